@@ -41,6 +41,7 @@ class Reset(LinkSetFault, kind="reset", momentary=True):
         """
         # On a tie the first set counts as the smaller one, as it does in ``harmed``.
         smaller, larger = sorted(chosen.sides.values(), key=chosen.participants.count)
+        # A rolling reset targets only some nodes of the smaller set at a time.
         active = [n for n in smaller if n in chosen.targets]
         in_both = [n for n in active if n in larger]
         only_smaller = [n for n in active if n not in in_both]
@@ -50,6 +51,7 @@ class Reset(LinkSetFault, kind="reset", momentary=True):
         pairs = [pair for pair in _RESET_BLOCK_PAIRS if set(pair) <= set(nonempty)]
         # (1, 1) stands for the connections among the nodes in both sets, so it needs two such nodes.
         pairs = [pair for pair in pairs if pair != (1, 1) or len(in_both) > 1]
+        # To keep the connections inside each participant, split the blocks by participant.
         if chosen.participants.spares_internal_links(smaller, larger):
             blocks, pairs = _between_participants(blocks, chosen.participants)
             nonempty = list(range(len(blocks)))
@@ -75,15 +77,17 @@ def _between_participants(
     ``blocks`` has the nodes only in the first set, in both sets, and only in the second. Returns the smaller
     blocks, and the index pairs of those whose connections are reset.
     """
+    # Each part is (index of the block that it came from, that block's nodes of one participant).
     parts = [
         (block_index, list(part))
         for block_index, block in enumerate(blocks)
         for part in participants.split(block)
     ]
-    pairs = [
-        (i, j)
-        for (i, (block_i, nodes_i)), (j, (block_j, nodes_j)) in combinations(enumerate(parts), 2)
-        if (block_i, block_j) in _RESET_BLOCK_PAIRS
-        and participants.key(nodes_i[0]) != participants.key(nodes_j[0])
-    ]
+    pairs: list[tuple[int, int]] = []
+    for i, j in combinations(range(len(parts)), 2):
+        block_i, nodes_i = parts[i]
+        block_j, nodes_j = parts[j]
+        blocks_are_reset = (block_i, block_j) in _RESET_BLOCK_PAIRS
+        if blocks_are_reset and participants.key(nodes_i[0]) != participants.key(nodes_j[0]):
+            pairs.append((i, j))
     return [part for _, part in parts], pairs

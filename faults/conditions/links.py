@@ -33,13 +33,13 @@ class LinkCondition(OnLinks, key="links"):
         """Add delays and jitters, combine probabilities as independent, and take the lower bandwidth."""
         rates = [r for r in (self.rate_bit_s, other.rate_bit_s) if r is not None]
         return LinkCondition(
-            round(self.delay_s + other.delay_s, 9),
-            round(self.jitter_s + other.jitter_s, 9),
-            _either(self.loss, other.loss),
-            _either(self.duplicate, other.duplicate),
-            _either(self.reorder, other.reorder),
-            _either(self.corrupt, other.corrupt),
-            min(rates) if rates else None,
+            delay_s=round(self.delay_s + other.delay_s, 9),
+            jitter_s=round(self.jitter_s + other.jitter_s, 9),
+            loss=_either(self.loss, other.loss),
+            duplicate=_either(self.duplicate, other.duplicate),
+            reorder=_either(self.reorder, other.reorder),
+            corrupt=_either(self.corrupt, other.corrupt),
+            rate_bit_s=min(rates) if rates else None,
         )
 
     def describe(self) -> dict[str, float]:

@@ -81,8 +81,13 @@ def changes(gate: Gate, campaign: Path, listed: Sequence[Result] = ()) -> list[s
 
 
 def prepare_gate(gate: Gate, path: Path, baseline: Baseline | None, listed: Sequence[Result]) -> None:
-    """Store a gate's definition. Raises GateFolderError if inputs or results changed, and DirectoryError."""
-    if altered := resume_check.alterations(path) or unrecorded(path, listed):
+    """Check that the trials in the folder ``path`` are still valid, then store the gate's definition there.
+
+    ``listed`` has the results that the gate last wrote; it is empty for a new gate. Raises GateFolderError if
+    results or inputs have changed, and DirectoryError.
+    """
+    altered = resume_check.alterations(path) or unrecorded(path, listed)
+    if altered:
         raise GateFolderError(
             f"{path}: cannot resume, because its results cannot be verified: {short_list(altered)}; "
             f"restore them, or start again: seatrial gate {gate.file}"

@@ -51,7 +51,9 @@ def result_of(
 def early_end(gate: Gate, series: Series, trial: GateTrial) -> EarlyEndMode:
     """Return when a trial may end early: once ``decided``, once ``violated``, or never ("").
 
-    A trial runs to its end if the ``never`` or ``slower`` rule needs the rest of it.
+    A ``brief`` gate ends a trial once its ``after`` expectations have held. Two gate rules can need the whole
+    trial: ``never`` lists predicates that no trial may violate, and ``slower`` compares recovery times with
+    the baseline. ``series.ignores`` has the ``never`` predicates that the scenario does not check.
     """
     checks_never_rule = bool(set(gate.rules.never) - set(series.ignores))
     if gate.brief and not checks_never_rule:
@@ -96,6 +98,9 @@ class CampaignScheduler:
 
         ``whole`` runs all trials even after the decision is certain. ``words`` are further flags for each
         trial. ``trials`` creates the manager of the trial processes, and ``note`` receives progress lines.
+
+        ``prepare`` is called once the folder is locked. With ``first_seed``, trial 1 gets that seed, trial 2
+        the next one, and so on.
         """
         self._gate = gate
         self._folder = folder
@@ -142,6 +147,7 @@ class CampaignScheduler:
             pool.recover(self._earlier_results)
             self._update_decision()
             with self._open_processes() as pool.processes:
+                # Trials inherit the lock, so that a resume waits for any that outlive this process.
                 pool.processes.inherited = (lock,)
                 while self._step(pool.processes):
                     pool.wait()
@@ -159,8 +165,12 @@ class CampaignScheduler:
         pool = self._pool
         is_settled = self._decision.is_settled
         waiting = self._pending_trials()
-        if processes.stopped and processes.stopped != DECISION_FINAL:
-            # Cancelled trials become pending again. Without any, the signal interrupted nothing.
+        # ``processes.stopped`` is why the trials were stopped, and ``ended_by`` why the session ends before
+        # all required trials have run. Each is empty until that happens.
+        was_interrupted = processes.stopped and processes.stopped != DECISION_FINAL
+        if was_interrupted:
+            # Once the cancelled trials have exited, they are pending again. If none is pending, the
+            # interruption came too late to matter.
             if waiting and not pool.running:
                 self.ended_by = self.ended_by or f"interrupted ({processes.stopped})"
         elif not self.ended_by:
@@ -169,7 +179,8 @@ class CampaignScheduler:
         if not pool.is_busy and not has_trials_to_start:
             return False
         # Running trials are cancelled once they cannot matter, unless all trials were requested.
-        if (is_settled or self.ended_by) and not self._run_all and not processes.stopped:
+        is_over = is_settled or self.ended_by
+        if is_over and not self._run_all and not processes.stopped:
             processes.stop(DECISION_FINAL if is_settled else self.ended_by)
         return True
 
@@ -177,9 +188,10 @@ class CampaignScheduler:
         """Offer the pending trials to the pool, and prestart a process if some must still wait."""
         pool = self._pool
         for trial in waiting:
-            if pool.has_room(network := self._series[trial.series].network_key):
+            network = self._series[trial.series].network_key  # trials that share a network run in turn
+            if pool.has_room(network):
                 pool.offer(trial, self._request(trial), network)
-        self.ended_by = pool.failure
+        self.ended_by = pool.failure  # empty unless the pool cannot continue, as after a failed reset
         if any(trial not in pool.running for trial in waiting):
             processes.prestart()
 

@@ -107,8 +107,11 @@ class Processes(Generic[Key]):
     """
 
     def __init__(self, heard: EventCallback | None = None, *, side_by_side: bool = False) -> None:
-        self._on_event, self._parallel = heard, side_by_side
+        self._on_event = heard
+        self._parallel = side_by_side
+        """Whether trials may run concurrently, so that each event must be tagged with its run."""
         self._running: dict[int, _Child] = {}
+        """The running children, by pidfd."""
         self._spare: _Child | None = None
         """A trial process that has no request yet."""
         self._previous_handlers: dict[signal.Signals, object] = {}
@@ -154,7 +157,8 @@ class Processes(Generic[Key]):
     ) -> None:
         """Start a trial by writing its request to the stdin of a prestarted process.
 
-        With further flags (``words``), or in a subclass that starts trials itself, it goes through ``begin``.
+        If there are further command-line flags (``words``), or a subclass overrides how trials start, the
+        request is instead converted to a ``seatrial run`` command, which ``begin`` starts.
         """
         if words or self._is_customised:
             series = Series(
@@ -169,7 +173,7 @@ class Processes(Generic[Key]):
             self.begin(trial, series, out=Path(request.out), words=flags, run=request.options.name)
             return
         with self._signals_deferred():
-            self.prestart()
+            self.prestart()  # ensures that there is a spare process
             child, self._spare = self._spare, None
             assert child is not None
             child.key = trial
@@ -190,7 +194,7 @@ class Processes(Generic[Key]):
             events = EventPipeReader() if self._on_event else None
             self._spare = _spawn(child_command(CHILD), subprocess.PIPE, None, events, self.inherited)
             if events:
-                events.started()
+                events.started()  # closes this process's copy of the pipe's write end
 
     @property
     def _is_customised(self) -> bool:
@@ -206,25 +210,28 @@ class Processes(Generic[Key]):
         words: Sequence[str],
         run: str = "",
     ) -> None:
-        """Start ``seatrial run`` with the flags ``words``. Its folder is made in ``out``, named ``run``."""
+        """Start one trial of a series as a ``seatrial run`` command, with the further flags ``words``.
+
+        The trial's folder is created in ``out``. ``run`` is that folder's name; empty for the default name.
+        """
         argv = ["run", series.file, "--json", "--quiet", "--out", str(out), *words]
         argv += ["--run-name", run] if run else []
         argv += ["--network", series.network] if series.network else []
-        argv += [
-            argument for name, value in series.params.items() for argument in ("--param", f"{name}={value}")
-        ]
-        argv += [argument for path, value in series.sets.items() for argument in ("--set", f"{path}={value}")]
+        for name, value in series.params.items():
+            argv += ["--param", f"{name}={value}"]
+        for path, setting in series.sets.items():
+            argv += ["--set", f"{path}={setting}"]
         self.start_trial(trial, seatrial(*argv))
 
     def start_trial(self, key: Key, argv: Sequence[str]) -> None:
-        """Start a trial (``seatrial run …``)."""
+        """Start a trial (``seatrial run …``), with a pipe for its events if a callback wants them."""
         reader = EventPipeReader() if self._on_event else None
         try:
             event_args = ["--events", str(reader.write_fd)] if reader else []
             self.start(key, [*argv, *event_args], events=reader, keep=self.inherited)
         finally:
             if reader:
-                reader.started()
+                reader.started()  # closes this process's copy of the pipe's write end
 
     def start(
         self,
@@ -261,11 +268,15 @@ class Processes(Generic[Key]):
                 self._read_events(child)
             # Running children are keyed by their pidfd, which becomes readable when they exit.
             exited = [self._running.pop(descriptor) for descriptor in ready & self._running.keys()]
+            # Nothing is ready if the poll timed out. If only events arrived, keep waiting.
             if exited or not ready or time.monotonic() > deadline:
                 return [self._ended(child) for child in exited]
 
     def stop(self, why: str) -> None:
-        """Stop starting trials and send SIGTERM to running ones; a second call makes it urgent."""
+        """Start no further trials, and send SIGTERM to the running ones.
+
+        ``stopped`` keeps the reason ``why`` of the first call. Every call sends the signal again.
+        """
         self.stopped = self.stopped or why
         for child in self._running.values():
             if child.process.poll() is None:
@@ -293,7 +304,7 @@ class Processes(Generic[Key]):
 
     def _ended(self, child: _Child) -> ProcessExit[Key]:
         """Reap an exited child, and forward its remaining events followed by an ``exit`` event."""
-        ended = _ended(child)
+        ended = _ended(child)  # the module-level function, which also collects the output
         self._read_events(child)
         if child.events:
             child.events.close()

@@ -66,8 +66,10 @@ class AdminRequests:
             # Only an operation that does not change the nodes' stake is retried.
             while request.operation and request.new_stake is None:
                 failed = [node for node in nodes if _has_failed(request, responses[node])]
-                remaining_s = deadline - time.monotonic() - RETRY_S
-                if not failed or remaining_s < RETRY_S or self._closed.wait(RETRY_S):
+                remaining_s = deadline - time.monotonic() - RETRY_S  # the time left after the pause
+                if not failed or remaining_s < RETRY_S:
+                    break
+                if self._closed.wait(RETRY_S):  # pause before the retry; true if closed meanwhile
                     break
                 responses |= self._fetch(request, failed, remaining_s)
         except (LinkError, CredentialUnavailable, UnknownVariable) as error:

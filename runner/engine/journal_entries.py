@@ -47,9 +47,10 @@ def header(plan: Plan, nodes: Iterable[NodeInfo], run: str) -> RunEvent:
 
 
 def startup_graces(network: Network) -> dict[str, float]:
-    """Return the longest start-up grace of each node that has a readiness check, in seconds.
+    """Return how many seconds each node with a readiness check may take to respond after a restart.
 
-    Only a ``within`` that the scenario sets extends the grace; its default is just a timeout.
+    This grace is at least ``STARTUP_GRACE_S``. The check's timeout, ``within``, extends it only if the
+    scenario sets that explicitly.
     """
     graces: dict[str, float] = {}
     for group in network.groups:

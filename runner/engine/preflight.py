@@ -36,7 +36,9 @@ def check_hosts(plan: Plan, scheduler: Scheduler, fleet: Fleet) -> None:
         for name, capabilities in hosts_by_label.items()
         for problem in missing_capabilities(required, capabilities, name)
     ]
-    if missing := missing or shaping_mismatch(required, hosts_by_label):
+    if not missing:
+        missing = shaping_mismatch(required, hosts_by_label)
+    if missing:
         raise PreflightError(
             [str(problem) for problem in missing],
             # Reversed, so that each step keeps its first problem.

@@ -18,7 +18,8 @@ def earlier_faults(plan: Plan, step: str) -> tuple[float, float] | None:
     """
     earlier_steps = set(takewhile(lambda name: name != step, plan.steps))
     occurrences = [occurrence for occurrence in plan.occurrences if occurrence.step in earlier_steps]
-    # The times are unknown while a step is open, a roll has pending batches, or an activity's end is awaited.
+    # The times are unknown while a step has occurrences yet to be scheduled (``open_steps``), a rolling fault
+    # has batches left (``pending``), or an activity has yet to finish (``awaited``).
     if earlier_steps.intersection(plan.open_steps) or any(
         occurrence.pending or occurrence.awaited for occurrence in occurrences
     ):
@@ -46,6 +47,9 @@ class RecoveryWait:
         """Return whether the network has recovered and, if a recovery deadline was missed, the reason.
 
         ``now`` is in timeline seconds. While the wait lasts, ``unmet`` is updated with the reason for it.
+
+        Each recovery follows one expectation. Its ``hold`` is the period for which the condition must stay
+        met: ``hold.start`` is when that began, and ``hold.complete`` whether it has lasted long enough.
         """
         waiting = [recovery for recovery in self._recoveries if not recovery.has_recovered]
         # ``unmet`` explains the first condition that has not begun to hold.
@@ -55,7 +59,9 @@ class RecoveryWait:
             # window.
             if recovery.is_closed(self._timeline_start + now - LATE_WINDOW_S):
                 if recovery.hold.complete:
-                    self._recoveries.remove(recovery)  # A brief failure ended the window, but was no relapse.
+                    # The expectation was met in time. It was failing when its window closed, but too briefly
+                    # to undo that, so stop waiting for it.
+                    self._recoveries.remove(recovery)
                     continue
                 return False, f"'{recovery.expectation.name}' was not met in time ({recovery.last.reason})"
         return not waiting, ""

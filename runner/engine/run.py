@@ -141,6 +141,7 @@ def run_scenario(
             early=options.early,
         ) as live,
     ):
+        # With ``keep_failed``, teardown leaves a deployed network in place until the verdict is known.
         if live.deployment:
             live.deployment.defer_removal = options.keep_failed
         try:
@@ -151,13 +152,15 @@ def run_scenario(
             return _refused(error, live.tear_down(), directory)
         except (NetworkError, LinkError) as error:
             live.end("error", str(error), error.cause if isinstance(error, NetworkError) else "")
-        except BaseException as error:
+        except BaseException as error:  # clean up and close the journal before the exception propagates
             live.end("error", f"internal error: {error!r}")
             live.heal()
             rollback_failures = live.activities.roll_back()
             live.finish(live.tear_down() + rollback_failures, kept=False)
             raise
-        leftovers = live.heal()  # provisional: teardown reports leftovers more reliably
+        # Leftovers are the faults and resources that could not be removed. Teardown reports them more
+        # reliably, so its list replaces this one.
+        leftovers = live.heal()
         live.loads.finish()
         rollback_failures = live.activities.roll_back()
         keeps_network = (

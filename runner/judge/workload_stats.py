@@ -40,25 +40,28 @@ def _statistics(load: WorkloadHistory, index: JournalIndex) -> WorkloadVerdict:
     for stream in streams:
         for reason, failures in stream.failure_reasons.items():
             reasons[reason] = reasons.get(reason, 0) + failures
-    outage = _outage(load, streams, index.start)
+    most_frequent_first = sorted(reasons, key=lambda reason: (-reasons[reason], reason))
+    outage = _outage(load, streams, steady_at=index.start)
     node_outage = _longest_node_outage(load, index, outage)
     losses, is_certain = confirmed_losses(load)
     duplicated = duplicates(load)
     anomalies = islice(affected_writes(load, losses.lost or duplicated), SHOWN)
     phases = _tally_phases(load, index)
-    # The numbers of lost and of duplicated writes are None if none was found but some may have been missed.
+    # A count of zero is reported only if no write can have been missed. Otherwise the count is None.
+    is_lost_count_known = bool(losses.lost) or (is_certain and not losses.pending)
+    is_duplicate_count_known = bool(duplicated) or (is_certain and load.detects_duplicates)
     return WorkloadVerdict(
         about=load.about,
         sent=sum(stream.sent for stream in streams),
         acknowledged=total.acknowledged,
         refused=total.refused,
         unknown=total.unknown + total.missed,
-        whys=dict(sorted(reasons.items(), key=lambda reason: (-reason[1], reason[0]))),
+        whys={reason: reasons[reason] for reason in most_frequent_first},
         outage=outage,
         node_outage=node_outage,
         latency={phase: _latency(requests) for phase, requests in phases.items() if requests.acknowledged},
-        lost=count(losses.lost) if losses.lost or (is_certain and not losses.pending) else None,
-        doubled=count(duplicated) if duplicated or (is_certain and load.detects_duplicates) else None,
+        lost=count(losses.lost) if is_lost_count_known else None,
+        doubled=count(duplicated) if is_duplicate_count_known else None,
         astray=tuple(Anomaly(item.key, item.node, item.at - index.start, item.readers) for item in anomalies),
         late_s=load.late_s(load.streams, -inf, inf),
         unserved=tuple(
@@ -79,20 +82,23 @@ def confirmed_losses(load: WorkloadHistory) -> tuple[MissingWrites, bool]:
     if not controls.finds_written:  # a lookup that never works proves no loss
         return MissingWrites(), False
     losses = missing(load)
-    return losses, all(controls.rejects_unsent.values()) and load.read_back is not None and not losses.unread
+    is_trustworthy = all(controls.rejects_unsent.values())
+    is_complete = load.read_back is not None and not losses.unread
+    return losses, is_trustworthy and is_complete
 
 
 def _longest_node_outage(
     load: WorkloadHistory, index: JournalIndex, network_outage: ClientOutage | None
 ) -> ClientOutage | None:
     """Return the longest outage of a single node, if it is longer than that of the whole network."""
-    joins = index.model_timeline.joins()
+    joins = index.model_timeline.joins()  # node → the time at which a step started it
     outages = [
         replace(outage, node=stream.node)
         for stream in load.streams.values()
         if (outage := _outage(load, [stream], index.start, joins.get(stream.node))) is not None
     ]
     longest = max(outages, key=_length_s, default=None)
+    # Outages are measured in slots of ``SLOT_S`` seconds, so a difference of one slot is not significant.
     if longest and network_outage and _length_s(longest) <= _length_s(network_outage) + SLOT_S:
         return None
     return longest
@@ -112,10 +118,12 @@ def _outage(
     """
     slot_count = int((load.stopped - load.started_at) / SLOT_S) + 1
     # Each stream has one byte per time slot, which is non-zero if a request was acknowledged in it.
+    # Reading the bytes as one large integer lets a single OR combine all slots of a stream.
     served = 0
     for stream in streams:
         served |= int.from_bytes(stream.served[:slot_count], "little")
-    # Ignore the slots before the steady state (except in old journals), and before the node joined.
+    # Ignore the slots before the steady state, and before the node joined. Old journals, which have no final
+    # audit, count from the workload's start instead of the steady state.
     ignored_slots = max(0, ceil((steady_at - load.started_at) / SLOT_S)) if load.has_final_audit else 0
     if joined is not None:
         ignored_slots = max(ignored_slots, ceil((min(joined, load.stopped) - load.started_at) / SLOT_S))
@@ -125,11 +133,12 @@ def _outage(
         (outage.span() for outage in outages), key=lambda span: span[1] - span[0], default=(0, 0)
     )
     # Ignore an outage that is brief, or that spans only a few request intervals.
-    if (end_slot - start_slot) * SLOT_S < max(SHORTEST_S, GAPS * load.every / len(streams)):
+    min_outage_s = max(SHORTEST_S, GAPS * load.every / len(streams))
+    if (end_slot - start_slot) * SLOT_S < min_outage_s:
         return None
     return ClientOutage(
-        load.started_at + start_slot * SLOT_S - steady_at,
-        load.started_at + end_slot * SLOT_S - steady_at,
+        from_s=load.started_at + start_slot * SLOT_S - steady_at,
+        to_s=load.started_at + end_slot * SLOT_S - steady_at,
         ongoing=end_slot == slot_count,
     )
 
@@ -137,15 +146,18 @@ def _outage(
 def _tally_phases(load: WorkloadHistory, index: JournalIndex) -> Mapping[str, Tally]:
     """Count the requests before the first fault, during faults, and in later fault-free periods."""
     end = load.stopped + load.every
+    # A fault without an end lasts until the journal was closed.
     faults = [
         *_merge_spans(
             (occurrence.start, index.closed if occurrence.end is None else occurrence.end)
             for occurrence in index.occurrences.values()
         )
     ]
-    # From the end of the warm-up (``ready``) on, the edges pair up into the periods between the faults.
-    edges = [load.ready or load.started_at, *(edge for span in faults for edge in span), end]
-    fault_free = [*zip(edges[::2], edges[1::2], strict=True)]
+    # A fault-free period runs from the end of the warm-up or of a fault to the next fault or the end.
+    warm_up_end = load.ready or load.started_at
+    fault_free_starts = [warm_up_end, *(fault_end for _, fault_end in faults)]
+    fault_free_ends = [*(fault_start for fault_start, _ in faults), end]
+    fault_free = [*zip(fault_free_starts, fault_free_ends, strict=True)]
     phases = {"before": fault_free[:1], "during": faults, "after": fault_free[1:]}
     return {
         phase: tally(

@@ -108,39 +108,49 @@ class ExitAudit:
 
         This may block, so do not call it in a link's thread.
 
-        The agent's report is ``crash``, ``fault`` (a fault stopped the node), ``repeat`` (it killed a
-        restarted instance during that fault), or None. ``certain`` is false if a fault could also explain the
-        exit.
+        The agent's report is ``crash``, ``fault`` (a fault stopped the node), ``repeat`` (the agent killed a
+        restarted instance during that fault), or None if the agent saw no exit.
         """
         report = self._pop_agent_report(node)
         is_reachable = True
         if report is None:  # it may still be on its way
             is_reachable = self._flush(node)
             report = self._pop_agent_report(node)
-        if report == "fault":  # remember how this program exits on a fault's signal
-            self._fault_codes[node] = ended.code
-        if report == "crash" and node in self._failed_stops:
-            # The agent has no exit code, without which the judge ascribes the exit to the stop command.
-            if ended.is_oom or ended.code not in (None, 0, *SIGNALLED):
-                self._emit_crash(node, ended.code, certain=True)
-        elif report in ("crash", "fault"):
-            return  # the agent has already reported this exit
-        elif ended.is_oom:
+        if report == "fault":
+            self._fault_codes[node] = ended.code  # remember how this program exits on a fault's signal
+        elif report != "crash":
+            self._check_unexplained_exit(node, ended, is_repeat=report == "repeat", is_reachable=is_reachable)
+        # The agent has already reported the crash, but without an exit code. If the node's stop command has
+        # failed, the judge would ascribe such an exit to that command, so report an abnormal exit again.
+        elif node in self._failed_stops and (ended.is_oom or ended.code not in (None, 0, *SIGNALLED)):
             self._emit_crash(node, ended.code, certain=True)
-        # SIGKILL or SIGTERM may come from a fault. An unreachable agent may still report that later.
-        elif ended.code in SIGNALLED:
-            if report is None and not is_reachable:
+
+    def _check_unexplained_exit(
+        self, node: str, ended: ContainerExit, *, is_repeat: bool, is_reachable: bool
+    ) -> None:
+        """Emit ``crashed`` if an exit that the agent missed, or took for its own kill, may be a crash.
+
+        ``is_repeat`` means that the agent killed a restarted instance during a fault, and ``is_reachable``
+        that the agent responds. The event's ``certain`` is false if a fault could also explain the exit.
+        """
+        was_stopped_on_purpose = is_repeat or ended.is_requested
+        if ended.is_oom:
+            self._emit_crash(node, ended.code, certain=True)
+        elif ended.code in SIGNALLED:  # SIGKILL or SIGTERM, which faults send
+            if not is_repeat and not is_reachable:
                 with self._lock:
-                    self._early_exits[node] += 1
-            elif report is None and not ended.is_requested and node not in self._kept_down:
-                self._emit_crash(node, ended.code, certain=False)  # or the record of a fault's kill came late
-        elif report is None and not ended.is_requested:
+                    self._early_exits[node] += 1  # the agent may still report this exit once it reconnects
+            elif not was_stopped_on_purpose and node not in self._kept_down:
+                # This may also be a late record of a fault's kill.
+                self._emit_crash(node, ended.code, certain=False)
+        elif not was_stopped_on_purpose:
             # A program may exit with code 0 when the kubelet stops it, and with any code after a fault's
             # signal that an unreachable agent has yet to report.
             self._emit_crash(node, ended.code, certain=is_reachable and bool(ended.code))
-        # The stop was requested or a ``repeat``, but the exit code differs from that after a fault's signal.
         elif ended.code and ended.code != self._fault_codes.get(node):
-            self._emit_crash(node, ended.code, certain=False)  # it may have failed just before it was stopped
+            # This is not the code with which the program exited on a fault's signal, so it may have failed
+            # just before it was stopped.
+            self._emit_crash(node, ended.code, certain=False)
 
     def _emit_crash(self, node: str, code: int | None, **fields: bool) -> None:
         """Emit a ``crashed`` event for a node."""

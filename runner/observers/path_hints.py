@@ -19,9 +19,14 @@ _MIN_SIMILARITY = 0.55
 
 
 def explain_missing(document: Any, name: str, definition: Any, height: int | None = None) -> tuple[str, str]:
-    """Return why a fact is missing from a JSON document, and the nearest path or an empty string."""
+    """Return why a fact is missing from a JSON document, and the nearest path or an empty string.
+
+    ``name`` and ``definition`` are the fact's entry in the observer's ``facts``. ``height`` is the queried
+    block height, if any.
+    """
     paths = list(facts.json_paths({name: definition}))
-    # Peer lists, sets and lists of points need a collection; other facts need a single value.
+    # Peer lists (named with ``PREFIX``), sets and lists of points need a collection. The last two are defined
+    # by a mapping, as is a negation (``not``), which needs a single value like all other facts.
     wants_list = name.startswith(PREFIX) or (isinstance(definition, Mapping) and "not" not in definition)
     if isinstance(definition, Mapping) and "each" in definition:
         # For a list of blocks, examine its first item, or else the path of the list itself.

@@ -92,11 +92,16 @@ def group_units(units: Sequence[Unit], participants: Participants) -> dict[Unit,
 
 
 def expand_units(laid: SpanSchedule, together: Mapping[Unit, Sequence[Unit]]) -> SpanSchedule:
-    """Extend the schedule ``laid`` from the first unit of each group in ``together`` to the whole group."""
+    """Return the schedule ``laid`` with each unit (node or link) replaced by all units of its group.
+
+    Units that must be faulted together, such as the nodes of one participant, are scheduled as their first
+    unit alone. ``together`` maps that first unit to the whole group.
+    """
 
     def expand(units: Iterable[Unit]) -> tuple[Unit, ...]:
         return tuple(unit for first in units for unit in together[first])
 
+    # A span without ``units`` already applies to all of them.
     spans = (
         span if span.units is None else replace(span, units=frozenset(expand(span.units)))
         for span in laid.spans
@@ -144,7 +149,9 @@ def _clamp_offset(offset_s: float | None, duration_s: float | None, planned_s: f
     """
     if offset_s is None or duration_s is None or offset_s <= duration_s:
         return offset_s
-    return duration_s if planned_s is not None and offset_s >= planned_s else None
+    if planned_s is not None and offset_s >= planned_s:
+        return duration_s
+    return None
 
 
 def _schedule(timing: Timing, units: Sequence[Unit]) -> SpanSchedule:
@@ -180,12 +187,13 @@ def _gradual_spans(timing: Timing, units: Sequence[Unit], duration_s: float | No
     """
     start = timing.start_s
     onset_at = _spread_times(timing.onset, units, start)
-    if timing.momentary:
+    if timing.momentary:  # an instantaneous fault has nothing to heal, so each span ends as it starts
         spans = _merge_spans([(onset_at[unit], onset_at[unit], unit) for unit in units])
         last_onset = max(onset_at.values())
         return SpanSchedule(spans, end_s=last_onset, heals_s=last_onset)
     if duration_s is None:
-        return SpanSchedule(_merge_spans([(onset_at[unit], None, unit) for unit in units]), None, None)
+        spans = _merge_spans([(onset_at[unit], None, unit) for unit in units])
+        return SpanSchedule(spans, end_s=None, heals_s=None)
     heal_start = round_time(start + duration_s)
     healed_at = _spread_times(timing.heal, units, heal_start)
     spans = _merge_spans(

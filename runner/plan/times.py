@@ -26,11 +26,10 @@ def seconds(duration: Duration, units: Mapping[str, float]) -> float:
 def resolve_time(moment: Moment, occurrences: OccurrenceIndex, units: Mapping[str, float]) -> float:
     """Resolve a scheduled time to seconds on the timeline.
 
-    Raises Undecided if it depends on run-time information (a protocol time boundary or an open step), and
-    TimeError if it can never occur.
+    The time is an offset from its ``anchor``: the steady state, the boundary of a protocol time unit such as
+    an epoch (``next``, ``nth``), or the start or end of a step. ``moment.name`` names that unit or step.
 
-    The time's anchor is the steady state, a protocol boundary (``next``, ``nth``), or the start or end of the
-    step that it names.
+    Raises Undecided if the time is known only at run time, and TimeError if it can never occur.
     """
     offset_s = moment.sign * seconds(moment.plus, units)
     if moment.anchor == "steady":
@@ -39,7 +38,7 @@ def resolve_time(moment: Moment, occurrences: OccurrenceIndex, units: Mapping[st
         seconds(Duration(1, moment.name), units)  # raises TimeError for an unknown unit
         raise Undecided(str(moment))
     referenced = occurrences.by_name(moment.name)
-    if not referenced:
+    if not referenced:  # the step is not scheduled yet
         raise Undecided(moment.name)
     if moment.anchor == "start":
         return round_time(referenced[0].start_s + offset_s)
@@ -69,7 +68,8 @@ def resolve_protocol_time(moment: Moment, units: Mapping[str, float], genesis_s:
     offset_s = moment.sign * seconds(moment.plus, units)
     if moment.anchor == "nth":
         return round_time(genesis_s + moment.number * unit_s + offset_s)
-    # Begin at the last boundary whose result is not after time 0, then advance past any negative times.
+    # Boundary ``number`` is at ``genesis_s + number * unit_s``. Begin with the last one that, with the offset
+    # added, is not after the steady state (time 0). Then advance until neither of the two times is negative.
     number = max(0, -(genesis_s + offset_s) // unit_s)
     at_s = genesis_s + number * unit_s + offset_s
     while at_s < 0 or genesis_s + number * unit_s < 0:

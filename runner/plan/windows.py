@@ -36,6 +36,9 @@ def occurrence_windows(plan: Plan, expectation: Expectation) -> list[PlannedWind
 
     ``always`` has a single window, and ``before`` none. ``after: faults`` has one, which opens after the last
     fault. An ``after`` window is omitted while the end that it follows is unknown.
+
+    An end is unknown while a rolling fault has batches left (``pending``), an activity has yet to finish
+    (``awaited``), or a step has occurrences yet to be scheduled (``open_steps``).
     """
 
     def window(occurrence: str, begins_s: float, ends_s: float | None) -> PlannedWindow:
@@ -44,7 +47,7 @@ def occurrence_windows(plan: Plan, expectation: Expectation) -> list[PlannedWind
         return PlannedWindow(expectation.name, occurrence, round_time(times.opens), closes)
 
     if expectation.phase == "always":
-        return [window("", 0.0, None)]
+        return [window(occurrence="", begins_s=0.0, ends_s=None)]
     if expectation.phase == "before":
         return []
     if expectation.phase == "during":
@@ -57,7 +60,7 @@ def occurrence_windows(plan: Plan, expectation: Expectation) -> list[PlannedWind
         has_unknown_end = any(occurrence.pending or occurrence.awaited for occurrence in plan.occurrences)
         if not ends or plan.open_steps or has_unknown_end:
             return []
-        return [window("", 0.0, max(ends))]
+        return [window(occurrence="", begins_s=0.0, ends_s=max(ends))]
     return [
         window(occurrence.name, occurrence.start_s, occurrence.end_s)
         for occurrence in plan.index.by_name(expectation.of)

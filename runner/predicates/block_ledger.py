@@ -70,7 +70,8 @@ class Ledger:
         """Whether the chain is above height 0, and is known to have grown during the run."""
         # ``before`` has an entry for each node whose tip has moved, but a wipe removes that entry.
         moved_or_wiped = bool(self.before or self._reported_after_wipe)
-        # Different tips show growth too. No tips at all mean that blocks were only read by height.
+        # Otherwise, only one tip that all nodes share indicates a chain that stood still. Different tips show
+        # growth, and no tips at all mean that blocks were only read by height.
         return self.max_height > 0 and (moved_or_wiped or len(set(self.tip.values())) != 1)
 
     def flush(self) -> None:
@@ -105,10 +106,12 @@ class Ledger:
         self._update_current_chain(t, node, points, tip, old_tip, reorganised=is_reorg)
         # After a reorg, record its range of heights and forget the blocks above the new tip.
         if tip and is_reorg:
-            lowest_changed = tip[0] + 1 if lowest_replaced is None else lowest_replaced
-            self.rewrites.setdefault(node, []).append((lowest_changed, tip[0]))
+            tip_height, _ = tip
+            # If no block was replaced, the tip fell, and the blocks above it were abandoned.
+            lowest_changed = tip_height + 1 if lowest_replaced is None else lowest_replaced
+            self.rewrites.setdefault(node, []).append((lowest_changed, tip_height))
             latest = self.latest[node]
-            for height in [block_height for block_height in latest if block_height > tip[0]]:
+            for height in [block_height for block_height in latest if block_height > tip_height]:
                 del latest[height]
         return replaced or None
 
@@ -147,10 +150,13 @@ class Ledger:
         return len(points) == 1 or len(dict(points)) == len(points)
 
     def _extending_nodes(self, nodes: Sequence[str], lowest: int, tip: Point) -> Sequence[str]:
-        """Return the nodes whose chains are certainly just extended by new blocks from ``lowest`` to ``tip``.
+        """Return those of ``nodes`` for which a report certainly just appends blocks to the current chain.
 
-        ``_possibly_diverged`` has the nodes with earlier blocks that may no longer be on their chain, and
-        ``forked`` the heights with more than one hash. A tip is (height, hash).
+        The report has blocks from the height ``lowest`` up to ``tip``, a (height, hash) pair. The returned
+        nodes can be updated in one batch; the others must be recorded one by one.
+
+        ``_possibly_diverged`` has the nodes with earlier blocks that may no longer be on their chain.
+        ``forked`` has the heights with more than one hash, in order of discovery.
         """
         old_tips = set(map(self.tip.get, nodes))
         all_tips_are_lower = all(old_tip is not None and old_tip[0] < lowest for old_tip in old_tips)
@@ -259,7 +265,11 @@ class Ledger:
         self.max_height = max(self.max_height, highest)
 
     def _reporters(self, by_hash: dict[str, dict[str, float]], height: int, digest: str) -> dict[str, float]:
-        """Return the reporters of a hash at a height. Record a fork on a second distinct hash."""
+        """Return the mutable map of node → first report time for one block, creating it if the block is new.
+
+        ``by_hash`` is ``self.reports[height]``. A second distinct hash makes the height a fork: it is added
+        to ``forked``, and the earlier reporters are recorded as being on the first hash's side of it.
+        """
         reporters = by_hash.get(digest)
         if reporters is None:
             reporters = by_hash[digest] = {}
@@ -330,8 +340,11 @@ class Ledger:
     ) -> None:
         """Add a report's blocks to the node's current chain, discarding hashes that may no longer be on it.
 
-        ``self.chain[node]`` is the same dict as ``self.latest[node]``, which already has the new blocks,
-        until hashes are first discarded. ``_possibly_diverged`` has the nodes at which that has happened.
+        ``points`` are the reported (height, hash) blocks, and ``tip`` and ``old_tip`` the node's tip in this
+        report and before it. ``reorganised`` means that the report replaced a block or lowered the tip.
+
+        ``self.chain[node]`` starts as an alias of ``self.latest[node]``, to which the caller has already
+        added the blocks. It becomes a separate dict once hashes are discarded.
         """
         chain = self.chain[node]
         lowest, highest = min(points)[0], max(points)[0]
@@ -350,31 +363,38 @@ class Ledger:
         if chain is not self.latest[node]:
             chain.update(points)
         self.max_height = max(self.max_height, highest)
+        # Once there are forks, other reporters of this tip may disagree with the node about its ancestors.
         if tip and self.forked:
             self._invalidate_ancestors(node, tip)
 
     def _may_have_switched_forks(self, chain: dict[int, str], old_height: int, new_height: int) -> bool:
         """Check whether a node that skipped from ``old_height`` to ``new_height`` may have switched forks.
 
-        That needs a fork within its known chain. It may then have switched if some node had already reached
-        the new height, or if its chain has neither of the last two forked heights below the old one.
+        ``chain`` is the node's current chain, as height → hash. ``forked`` has the heights at which nodes
+        reported different hashes, in order of discovery.
         """
         if not self.forked:
             return False
         last_fork_height, first_known_height = self.forked[-1], next(iter(chain))
         if last_fork_height < first_known_height:
-            return False
-        was_already_reached = new_height <= self.max_height
-        return was_already_reached or not any(
+            return False  # the fork is below all of the node's known blocks
+        if new_height <= self.max_height:
+            return True  # this height was reported before, so the node may have adopted that branch
+        # The node now leads. It is taken to have kept its branch if it had already built on its own block at
+        # one of the last two forks.
+        has_built_on_fork = any(
             fork_height in chain and fork_height < old_height for fork_height in self.forked[-2:]
         )
+        return not has_built_on_fork
 
     def _invalidate_ancestors(self, node: str, tip: Point) -> None:
-        """Discard a tip's ancestors from its reporters' current chains, if the reporters disagree on them.
+        """Handle a tip whose reporters disagree on earlier blocks: discard those blocks from their chains.
 
-        Equal hashes imply equal ancestors. A disagreement means that some nodes had a reorg, but not which
-        ones. Such a tip is ``disputed``. ``node`` has just reported it, and is compared with a few earlier
-        reporters.
+        Nodes with the same tip hash must have the same ancestors. If their recorded ancestors differ, some of
+        the nodes had an unobserved reorg, but it is not known which. The tip is then added to ``disputed``.
+
+        ``node`` has just reported the tip. It is compared with up to ``WITNESSES`` other nodes that still
+        have the tip on their current chain.
         """
         height, digest = tip
         reporters: Iterable[str] = self.reports[height][digest]
@@ -384,8 +404,8 @@ class Ledger:
         if tip in self.disputed:
             # The earlier reporters were handled when the tip became disputed.
             reporters = (node,)
-        elif not any(self._differ(node, other, height) for other in islice(witnesses, WITNESSES)):
-            return
+        elif not any(self._differ(node, other, below=height) for other in islice(witnesses, WITNESSES)):
+            return  # the witnesses agree with the node
         self.disputed.add(tip)
         for reporter in reporters:
             chain = self.chain.get(reporter, {})
@@ -396,7 +416,7 @@ class Ledger:
                     if block_height >= height
                 }
                 self._possibly_diverged.add(reporter)
-                self._sides.pop(reporter, None)
+                self._sides.pop(reporter, None)  # the cached ID of its side of the forks is outdated
 
     def _differ(self, a: str, b: str, below: int) -> bool:
         """Check whether two nodes differ at the latest fork under ``below`` that both reported."""
@@ -425,7 +445,11 @@ class Ledger:
         return Depth()
 
     def _shorter_branch(self, node: str, rivals: Sequence[str], fork_height: int) -> Depth:
-        """Return bounds on the length of the shorter of two branches: the node's and its rivals'."""
+        """Return bounds on the length of the shorter of two branches: the node's and its rivals'.
+
+        ``rivals`` are the nodes that have another block than ``node`` at ``fork_height``. For speed, the last
+        common block is sought only among the first ``WITNESSES`` of them.
+        """
         lower_tip_height = min(self.tip[node][0], max(self.tip[other][0] for other in rivals))
         ancestor = self._common_height(node, rivals[:WITNESSES], fork_height)
         if EMPTY not in self.chain[node].values():
@@ -434,9 +458,11 @@ class Ledger:
                 least=max(0, lower_tip_height - fork_height + 1), most=max(0, lower_tip_height - ancestor)
             )
         # On a chain with empty slots, count only the slots that have a block.
-        highest_rival = max(rivals, key=self.tip.__getitem__)
+        highest_rival = max(rivals, key=lambda rival: self.tip[rival])
         lengths = [self._blocks_above(other, ancestor, fork_height) for other in (node, highest_rival)]
-        return Depth(min(length.least for length in lengths), min(length.most for length in lengths))
+        return Depth(
+            least=min(length.least for length in lengths), most=min(length.most for length in lengths)
+        )
 
     def _blocks_above(self, node: str, ancestor: int, fork_height: int) -> Depth:
         """Return bounds on the number of blocks in a node's branch, on a chain with empty slots.
@@ -471,18 +497,24 @@ class Ledger:
         return -1
 
     def last_common_height(self, a: str, b: str) -> int | None:
-        """Return the greatest height with a hash on both nodes' current chains, unless empty on both."""
+        """Return the greatest height at which nodes ``a`` and ``b`` can be compared, or None.
+
+        Both nodes' current chains must have an entry for the height, and at least one entry must be a block
+        rather than an empty slot. The hashes may differ.
+        """
         self.flush()
         chain_a, chain_b = self.chain.get(a, {}), self.chain.get(b, {})
-        common = sorted(chain_a.keys() & chain_b.keys(), reverse=True)
-        return next((h for h in common if not chain_a[h] == chain_b[h] == EMPTY), None)
+        for height in sorted(chain_a.keys() & chain_b.keys(), reverse=True):
+            if chain_a[height] != EMPTY or chain_b[height] != EMPTY:
+                return height
+        return None
 
     def may_be_reorg(self, a: str, b: str, height: int, since: float) -> bool:
-        """Return whether two nodes may differ at a height only because both had a reorg since the last
-        sample.
+        """Return whether the differing hashes of two nodes at a height may stem from a reorg, not a fork.
 
-        ``since`` is the time of that sample. One node must have reported its hash by then, and the other
-        later. The first must have moved to a higher tip since, so that its hash may be outdated.
+        If both nodes had a reorg after the previous sample, at time ``since``, one node's old hash is being
+        compared with the other's new one. That is possible if the first hash was reported by ``since``, its
+        reporter has since moved to a tip above ``height``, and the second hash was reported after ``since``.
         """
         reports = self._conflict(a, b, height)
         if not reports:
@@ -496,8 +528,8 @@ class Ledger:
             return False
         # A conflict whose second hash was reported by ``since`` shows that the fork is not new.
         recent_conflicts = (self._conflict(a, b, fork_height) for fork_height in self.forked[-FORKS:])
-        second_reports = (conflict[1] for conflict in recent_conflicts if conflict)
-        return not any(reported_at <= since for reported_at, _ in second_reports)
+        later_reports = (conflict[1] for conflict in recent_conflicts if conflict)  # each is (time, node)
+        return not any(reported_at <= since for reported_at, _ in later_reports)
 
     def _conflict(self, a: str, b: str, height: int) -> list[tuple[float, str]]:
         """Return (report time, node) for two nodes with different blocks at a height, earliest first.
@@ -532,6 +564,7 @@ class Ledger:
         has the previous height. Chains that grow fast are compared at that height.
         """
         self.flush()
+        # The default stands for a tip that has never moved: its time is not after ``since``.
         advanced_at, previous_height = self.before.get(node, (since, 0))
         tip_height, _ = tip
         advanced_recently = advanced_at > since and tip_height - MAX_SKIPPED <= previous_height <= tip_height

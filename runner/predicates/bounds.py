@@ -38,7 +38,11 @@ def needs_of(bound: Bound, graph: str | None = None) -> Needs:
 def examine_bound(
     view: View, bound: Bound, targets: Targets, share: str, graph: str | None = None
 ) -> Evidence:
-    """Compare each target with the bound; a bound on the whole graph applies to the targets' subgraph."""
+    """Compare each target with the bound; a bound on the whole graph applies to the targets' subgraph.
+
+    ``share`` is how many of the targets must meet the bound, such as ``all``. A graph that the nodes report
+    may be examined twice, with and without the edges that only one end lists; the worse result counts.
+    """
     graph = graph or _default_graph(view, bound.fact)
     if bound.fact not in (*GRAPH_FACTS, "degree"):
         return _examine_each_node(view, bound, view.judged(targets), share, graph)
@@ -54,9 +58,9 @@ def _on_graph(view: View, bound: Bound, targets: Targets, share: str, graph: str
         if is_per_node
         else _examine_whole_graph(view, bound, target_nodes, graph)
     )
-    return within_coverage(
-        view, graph, target_nodes, with_udp_notes(view, graph, evidence), local=is_per_node
-    )
+    evidence = with_udp_notes(view, graph, evidence)
+    # A result becomes unknown if a peer list that a node did not report could change it.
+    return within_coverage(view, graph, target_nodes, evidence, local=is_per_node)
 
 
 def _examine_each_node(view: View, bound: Bound, nodes: tuple[str, ...], share: str, graph: str) -> Evidence:

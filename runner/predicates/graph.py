@@ -58,19 +58,27 @@ def adjacency(view: View, graph: str) -> Mapping[str, frozenset[str]] | None:
         return None if edges is None else graph_algorithms.neighbours(edges, running)
     if view.now.reach is None:
         return None
-    # Nodes with equal reachability form a block, and ``cut`` has the pairs of blocks that cannot communicate.
-    block = graph_algorithms.block_of(view.now.reach)
-    _, cut = view.now.reach
+    # Nodes with equal reachability form a block. ``cuts`` has the pairs of blocks that cannot communicate.
+    block_of_node = graph_algorithms.block_of(view.now.reach)
+    _, cuts = view.now.reach
     return {
-        a: frozenset(
-            b for b in running if a != b and not _is_cut(block, cut, a, b) and not _is_cut(block, cut, b, a)
+        node: frozenset(
+            peer
+            for peer in running
+            if node != peer
+            and not _is_cut(block_of_node, cuts, node, peer)
+            and not _is_cut(block_of_node, cuts, peer, node)
         )
-        for a in running
+        for node in running
     }
 
 
 def components(view: View, graph: str) -> graph_algorithms.Components | None:
-    """Return the components of the nodes that should be running; None if not observed."""
+    """Return the connected components of the nodes that should be running; None if not observed.
+
+    The ``reach`` graph comes from the reachability scan. It leaves out the nodes that briefly escaped the
+    faults during the scan, because they had a new process or address.
+    """
     if graph == "reach":
         if view.now.reach is None:
             return None
@@ -202,7 +210,9 @@ class Connected(GraphPredicate, name="connected"):
             else (Observed.MISMATCH, f"has no connection to the other {len(main_component)}")
             for node in compared_nodes
         }
-        if self.share == "all":  # in a split without a majority, the main component fails too
+        # ``share`` is how many of the targets must be connected. If all must, and the main component has no
+        # majority, its nodes fail too: otherwise the order of the nodes would decide which half is blamed.
+        if self.share == "all":
             outcomes |= relations.without_majority(
                 outcomes, disconnected, f"is in a component of only {len(main_component)}"
             )
@@ -264,13 +274,18 @@ class MatchesModel(GraphPredicate, name="matches_model"):
     """
 
     def is_per_layer(self) -> bool:
-        """Return whether each layer is checked separately: not for ``reach``, because a partition also cuts
-        the links between layers.
+        """Return whether each layer of a multi-layer network is checked separately.
+
+        The ``reach`` graph is checked as a whole, because a partition also cuts the links between layers.
         """
         return self.graph != "reach"
 
     def examine_graph(self, view: View) -> Evidence:
-        """Check that each target's links match the model."""
+        """Check that each target's links match the model: the connectivity that the active faults imply.
+
+        Several targets are compared with each other, and a single target with the other running nodes. Nodes
+        that briefly escaped the faults, because they had a new process or address, are left out.
+        """
         targets = _without_escaped(view, self.judged(view))
         model = graph_algorithms.as_reach(view.now.model.get("cuts"), view.roster.names)
         compared_nodes = _without_escaped(view, relations.compared(view, self, targets))
@@ -299,21 +314,24 @@ class MatchesModel(GraphPredicate, name="matches_model"):
         """
         if view.now.reach is None:
             return None
-        observed, modeled = (graph_algorithms.block_of(view.now.reach), graph_algorithms.block_of(model))
+        observed_block_of = graph_algorithms.block_of(view.now.reach)
+        modeled_block_of = graph_algorithms.block_of(model)
+        no_block = -1  # for a node that the observation lacks, which counts as unreachable
         _, modeled_cuts = model
         _, observed_cuts = view.now.reach
         # Nodes in the same block of both the model and the observation are compared once.
         nodes_by_blocks: dict[tuple[int, int], list[str]] = {}
         for node in targets:
-            nodes_by_blocks.setdefault((modeled.get(node, 0), observed.get(node, -1)), []).append(node)
+            blocks = modeled_block_of.get(node, 0), observed_block_of.get(node, no_block)
+            nodes_by_blocks.setdefault(blocks, []).append(node)
         mismatches: dict[str, str] = {}
         for (source_modeled, source_observed), sources in nodes_by_blocks.items():
             for (sink_modeled, sink_observed), sinks in nodes_by_blocks.items():
                 if sources is sinks and len(sources) == 1:
-                    continue
+                    continue  # a node has no link to itself
                 expect_cut = (source_modeled, sink_modeled) in modeled_cuts
                 observed_blocks = source_observed, sink_observed
-                is_cut = -1 in observed_blocks or observed_blocks in observed_cuts  # -1: in no block
+                is_cut = no_block in observed_blocks or observed_blocks in observed_cuts
                 if expect_cut != is_cut:
                     text = "reaches {} despite the partition" if expect_cut else "does not reach {}"
                     for node in sources:
@@ -427,7 +445,10 @@ class Eclipsed(GraphPredicate, name="eclipsed"):
     """
 
     def examine_graph(self, view: View) -> Evidence:
-        """Check the fraction of each target's connections that lead to ``peers``."""
+        """Check that all of each target's connections lead to ``peers``, or more than the fraction ``above``.
+
+        A target without any connection is not eclipsed.
+        """
         neighbors, peers = adjacency(view, self.graph), set(view.chosen(self.peers))
         if neighbors is None:
             return GRAPH_UNOBSERVED

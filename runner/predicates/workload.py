@@ -65,8 +65,9 @@ class WorkloadPredicate(Predicate):
     def _checked(self, load: WorkloadHistory, view: View) -> Evidence:
         """Examine one workload, and add the coverage requirements that all workload predicates share.
 
-        These are the final read-back if the predicate uses ``find``, requests during every fault, and the
-        self-tests of its ``lookup`` request.
+        ``self.lookup`` names the request with which the predicate looks writes up, if any: ``find`` (in the
+        final read-back) or ``read``. The requirements are the final read-back for ``find``, requests during
+        every fault, and passed self-tests (``controls``) of the lookup request.
         """
         if self.lookup == "find" and load.read_back is None:
             text = (
@@ -108,7 +109,7 @@ class NothingLost(ReadBackPredicate, name="nothing_lost", short="load"):
     whole_run: ClassVar[bool] = True
 
     def examine_load(self, load: WorkloadHistory, view: View) -> Evidence:
-        """Report the writes that a node lacks."""
+        """Report the acknowledged writes that a node lacks, or has with a wrong value."""
         losses, total = missing(load), load.acknowledged
         lost_count = count(losses.lost)
         reported_writes = losses.wrong or losses.lost  # a wrong value is reported first
@@ -119,12 +120,11 @@ class NothingLost(ReadBackPredicate, name="nothing_lost", short="load"):
                 f"{describe_first_write(load, reported_writes, view, problem)}; "
                 f"lost: {lost_count} of {total} acknowledged"
             )
-            if losses.unread:
+            if losses.unread:  # some writes could not be read back
                 counterexample += ", or more: the read-back is incomplete"
             if losses.wrong:
-                counterexample += _quote_mismatch(
-                    load, "find", next(affected_writes(load, reported_writes)).readers
-                )
+                first_write = next(affected_writes(load, reported_writes))
+                counterexample += _quote_mismatch(load, "find", first_write.readers)
         return Evidence(
             summary=f"all {total} acknowledged writes are at {names(load.running_readers)}",
             counterexample=counterexample,
@@ -191,12 +191,15 @@ class Included(ReadBackPredicate, name="included", short="load"):
         if not load.scans_blocks:
             return Evidence(gaps=(Gap("this 'find' gives no inclusion times", "read blocks by $height"),))
         included = inclusion(load, self.latency.seconds(view.units))
-        # Times are whole seconds since the workload's start.
-        now, since = int(view.now.t - load.started_at), max(0, ceil(view.since - load.started_at))
-        start = since
+        # These times are whole seconds since the workload's start.
+        now = int(view.now.t - load.started_at)
+        window_start = max(0, ceil(view.since - load.started_at))
+        start = window_start
         # Outside 'during' and 'always', evaluate only the latest writes.
         if view.phase not in ("during", "always"):
-            start = max(since, now - ceil(recent_s(load, len(load.streams))))
+            start = max(window_start, now - ceil(recent_s(load, len(load.streams))))
+        # ``total`` counts the acknowledged writes, of which ``in_time`` were certainly and ``maybe_in_time``
+        # possibly included in time. ``unrecorded`` counts further writes whose response was not recorded.
         total, in_time, maybe_in_time, unrecorded = included.between(start, now)
         if not total:
             gap = Gap("nothing was acknowledged", rules.CHECK_SEND)
@@ -299,7 +302,10 @@ def _has_just_opened(load: WorkloadHistory, view: View) -> bool:
 
 
 def _read_back(load: WorkloadHistory, view: View) -> tuple[Coverage, ...]:
-    """Return the coverage of the final read-back, in which writes that may still reach a block are a gap."""
+    """Return the coverage of the final read-back, followed by the acknowledged writes during each fault.
+
+    A write that is missing but may still reach a block does not count as read back.
+    """
     not_yet_included = missing(load).pending
     # The gap is always attached, but is reported only if too few writes were read back.
     gap = Gap("nothing was acknowledged", rules.CHECK_SEND)
@@ -309,11 +315,15 @@ def _read_back(load: WorkloadHistory, view: View) -> tuple[Coverage, ...]:
             f"the chain did not advance far enough"
         )
         gap = Gap(text, "increase 'find.within', and check that the chain makes progress")
+    whole_run = (-inf, inf)
     writes_by_fault = {
-        fault: load.during[fault].acknowledged for fault in rules.faults_within(view, (-inf, inf))
+        fault: load.during[fault].acknowledged for fault in rules.faults_within(view, whole_run)
     }
     writes = Coverage(
-        "writes read back", load.acknowledged - count(not_yet_included), load.acknowledged, gap=gap
+        "writes read back",
+        examined=load.acknowledged - count(not_yet_included),
+        required=load.acknowledged,
+        gap=gap,
     )
     return writes, *rules.per_fault("writes", writes_by_fault)
 
@@ -324,9 +334,12 @@ def _labelled(evidence: Evidence, name: str, several: bool) -> Evidence:
     def label(gap: Gap) -> Gap:
         return Gap(f"{name}: {gap.text}", gap.remedy)
 
+    def is_count_by_fault(item: Coverage) -> bool:
+        return item.required is None and item.minimum == 0  # it only informs, and sets no threshold
+
     suffix = f" ({name})" if several else ""
     # Totals before the counts by fault: "412 of 412 writes read back; 3 of 3 nodes; 96 writes during split".
-    coverage = sorted(evidence.coverage, key=lambda item: item.required is None and item.minimum == 0)
+    coverage = sorted(evidence.coverage, key=is_count_by_fault)
     return replace(
         evidence,
         summary=f"{name}: {evidence.summary}" if evidence.summary else "",

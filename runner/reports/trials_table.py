@@ -21,13 +21,17 @@ def render_text(
     """Format the tables as text, followed by notes and unreadable runs. Raises QuantityError."""
     paint = paint or Paint()
     table = rows(summary)
-    held_width = max(8, *(len(row[1]) for row in [HEADING, *table]))
-    # The fixed columns and the gaps take about 48 characters. The group's label (column 0) gets up to three
-    # fifths of the rest, and the expectation's name (column 3) what remains, or up to 12 if that is more.
+
+    def longest_cell(column: int) -> int:
+        return max(len(cells[column]) for cells in [HEADING, *table])
+
+    label_column, held_column, name_column = 0, 1, 3
+    held_width = max(8, longest_cell(held_column))
+    # The fixed columns and the gaps take about 48 characters. The group's label gets up to three fifths of
+    # the rest, and the expectation's name what remains, or up to 12 if that is more.
     free_width = width - 48 - held_width
-    label_width = min(max(len(cells[0]) for cells in [HEADING, *table]), free_width * 3 // 5)
-    natural_name_width = min(max(len(cells[3]) for cells in [HEADING, *table]), free_width)
-    name_width = min(natural_name_width, max(free_width - label_width, 12))
+    label_width = min(longest_cell(label_column), free_width * 3 // 5)
+    name_width = min(longest_cell(name_column), free_width, max(free_width - label_width, 12))
 
     def format_row(row: Sequence[str]) -> str:
         name, held, pass_rate, expectation, recovered, never = row
@@ -101,10 +105,14 @@ def quantity_tables(
 
 
 def _tabulated_metrics(summary: Mapping[str, Any], quantities: Sequence[str]) -> list[Metric]:
-    """Select the metrics that get a table of their own. The main table already has the recovery times."""
-    return [
-        metric for metric in select(summary["groups"], quantities) if quantities or metric.name != "recovery"
-    ]
+    """Select the metrics that get a table of their own: the requested ``quantities``, or the default ones.
+
+    The defaults leave out the recovery time, because the main table already shows it.
+    """
+    metrics = select(summary["groups"], quantities)
+    if quantities:
+        return metrics
+    return [metric for metric in metrics if metric.name != "recovery"]
 
 
 def label(group: Mapping[str, Any], shown: Sequence[str], *, alone: bool) -> str:

@@ -102,8 +102,9 @@ def read_external(
         if use.endswith(SUFFIXES):
             folder = context.folder if loc[0] == "network" else context.scenario_folder
             text = context.plugins.read(kind, use, folder / use)
-        # Prefer a stored run's copy to the installed file.
-        elif not (text := context.plugins.stored_text(kind, use) or ""):
+        elif stored_text := context.plugins.stored_text(kind, use):  # a stored run's copy takes precedence
+            text = stored_text
+        else:  # the preset of an installed package
             text = context.plugins.read(kind, use, INSTALLED.get(use, Path(use)), source_of("preset", use))
     except PluginError as error:
         context.report.add(loc, str(error))
@@ -111,7 +112,8 @@ def read_external(
     file = PresetFile(use, text)
     parsed = parser(file)
     context.report.found.extend(file.report.found)
-    if loc[0] == "workload":  # the caller records observer commands, also those of bundled presets
+    # Record the external programs that a workload preset runs. For a network, the caller does that.
+    if loc[0] == "workload":
         context.programs.extend(file.context.programs)
     # The preset's references are checked with the scenario's, at the position that uses the preset.
     context.mentions.extend(replace(mention, loc=loc) for mention in file.context.mentions)

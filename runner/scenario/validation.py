@@ -266,16 +266,19 @@ class Checker:
         values = dict(parameters.recorded_values(self._recorded))
         folder, home = str(self.assembly.folder.absolute()), str(self.assembly.home.absolute())
         sha256 = str(self.origin.get("sha256", self.sha256))
+        # The stored document has its parameters substituted, so it omits the sections that define them.
         data = {
             section: content
             for section, content in self.data.items()
             if section not in ("parameters", "sweep")
         }
+        # Keep command arguments as strings, exactly as written, even if YAML reads them as numbers.
         for key in ("network", "workload"):
             if key in data:
                 data[key] = parameters.with_verbatim_scalars(
                     data[key], (key,), self.assembly.document.scalar_texts
                 )
+        # Dollar signs are escaped, so that loading the stored document does not substitute them again.
         resolved = {
             **{section: parameters.escape_dollars(content, (section,)) for section, content in data.items()},
             "name": name,

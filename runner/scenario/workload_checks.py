@@ -22,13 +22,14 @@ if TYPE_CHECKING:
 
 
 def check_workload_predicates(loads: Sequence[Workload], context: Context) -> None:
-    """Check each workload predicate against the declared workloads.
+    """Report each workload predicate that the declared workloads (``loads``) cannot support.
 
-    ``context.of_loads`` has the predicates with their document paths. ``predicate.lookup`` names the workload
-    request that a predicate needs.
+    ``context.of_loads`` has the predicates with their document paths. ``predicate.load`` is the name of the
+    workload to check, or None for all. ``predicate.lookup`` names the workload request that it needs.
     """
     for predicate, loc in context.of_loads:
         matching = [workload for workload in loads if predicate.load in (None, workload.name)]
+        # A predicate may apply only to register workloads, or only to workloads with unique keys.
         applicable = [
             workload
             for workload in matching

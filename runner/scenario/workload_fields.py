@@ -77,7 +77,8 @@ def _rate(value: Any) -> Any:
     if isinstance(value, float):  # taken as requests per second
         rate = value
     elif isinstance(value, str) and re.fullmatch(_RATE, value):
-        rate = float(value[:-2]) / (60 if value.endswith("m") else 1)
+        number, _, time_unit = value.partition("/")
+        rate = float(number) / (60 if time_unit == "m" else 1)
     else:
         raise problem("rate", "{v} is not a request rate: write 50/s or 30/m", v=format_value(value))
     if not 0 < rate <= MAX_RATE_HZ:

@@ -42,33 +42,47 @@ def parse_register(
             continue
         text = f"'{key}' needs unique keys, but a register overwrites its keys: use a second workload"
         context.report.add((*loc, key), text, key=True)
-    # A client program handles all operations. Otherwise, ``send`` stands in until ``read`` is parsed below.
-    register = preset or Register(fields.keys, read=send, cas=send if send.program else None)
-    if "keys" in fields.model_fields_set:
-        register = replace(register, keys=fields.keys)
-    if fields.read and (
-        read := _read_register_request("read", fields.read, raw, send, register_loc, context)
-    ):
-        value = json_path(fields.read.value or ".")
-        revision = json_path(fields.read.revision or ".")
-        register = replace(
-            register, read=replace(read, coded=fields.read.coded), value=value, revision=revision
-        )
-    elif not (fields.read or preset or send.program):
-        context.report.add(
-            register_loc, "'register' needs 'read': the request that returns the value of '$key'", key=True
-        )
-    if fields.cas is not None:  # False disables compare-and-set
-        cas = (
-            _read_register_request("cas", fields.cas, raw, send, register_loc, context)
-            if fields.cas
-            else None
-        )
-        register = replace(register, cas=cas)
+    register = _merge_with_preset(fields, raw, send, preset, register_loc, context)
+    # Check the requests' variables only if the requests themselves are valid.
     if not send.program and len(context.report.found) == problems_before:
         _check_variables("send", send, (*loc, "send"), context)
         _check_comparison(register, register_loc, context)
     return register if len(context.report.found) == problems_before else None
+
+
+def _merge_with_preset(
+    fields: RegisterFields,
+    raw: Mapping[str, Any],
+    send: RequestTemplate,
+    preset: Register | None,
+    loc: Loc,
+    context: Context,
+) -> Register:
+    """Return the preset's register, or a default one, with the scenario's ``fields`` applied to it.
+
+    ``raw`` is the workload's document, ``send`` its write request, and ``loc`` the path of its ``register``.
+    Problems are reported to ``context``, and make the result unusable.
+    """
+    # If ``send`` is a client program, it handles all operations. Otherwise it is a placeholder for ``read``.
+    register = preset or Register(fields.keys, read=send, cas=send if send.program else None)
+    if "keys" in fields.model_fields_set:
+        register = replace(register, keys=fields.keys)
+    if fields.read:
+        if read := _read_register_request("read", fields.read, raw, send, loc, context):
+            value = json_path(fields.read.value or ".")
+            revision = json_path(fields.read.revision or ".")
+            register = replace(
+                register, read=replace(read, coded=fields.read.coded), value=value, revision=revision
+            )
+    elif not (preset or send.program):
+        context.report.add(
+            loc, "'register' needs 'read': the request that returns the value of '$key'", key=True
+        )
+    if fields.cas:
+        register = replace(register, cas=_read_register_request("cas", fields.cas, raw, send, loc, context))
+    elif fields.cas is not None:  # False disables compare-and-set
+        register = replace(register, cas=None)
+    return register
 
 
 def reject_register_variables(

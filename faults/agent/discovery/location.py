@@ -90,12 +90,16 @@ class NodeLocation:
         self.undeclared: tuple[str, ...] = ()
         """Namespace addresses other than the configured ones. They are monitored but not partitioned."""
         self.shared = False
+        """Whether the network namespace also has processes that are not the node's."""
         self.main: Member | None = None
+        """The node's main process."""
         self.group: str | None = None
+        """The node's cgroup."""
         self.sandbox: Member | None = None
         """A pod's pause process, which holds its namespaces open."""
         self.containers = PodContainers()
         self._related_pids: dict[int, int] = {}
+        """PID → start time of the main process and of its known descendants."""
         self.host_namespace_polls = 0
         """Number of consecutive polls that unexpectedly found the node in the host's namespace."""
         self._next_query_at = 0.0
@@ -140,10 +144,15 @@ class NodeLocation:
         These are its secondary and link-local addresses and, in a private namespace, the
         addresses that were not configured.
         """
-        return (*self.addresses[1:], *self.link_local_addresses, *(self.undeclared if self.own else ()))
+        secondary = self.addresses[1:]
+        unconfigured = () if self.shared else self.undeclared
+        return (*secondary, *self.link_local_addresses, *unconfigured)
 
     def reset(self, what: Description | None) -> None:
-        """Reset the location and set a new description for ``discover``. None suspends discovery."""
+        """Forget the node's namespace and processes, so that ``discover`` starts afresh.
+
+        ``what`` is the new discovery method and its argument. None keeps the old one, but suspends discovery.
+        """
         self.leave()
         self.is_discovery_suspended = what is None
         self.what = what or self.what
@@ -178,10 +187,11 @@ class NodeLocation:
         return FoundProcesses(process, f"/proc/{process.pid}/ns/net", self.group)
 
     def _find(self, foreign: ExcludedProcesses) -> FoundProcesses:
-        """Discover the node like ``find``, but reuse its known cgroup.
+        """Find the node's processes, in its known cgroup if possible. Raises NotFound.
 
-        systemd or the container engine is queried only if that cgroup is empty, at most every
-        ``_QUERY_INTERVAL_S``.
+        A full discovery (``find``) may query systemd or the container engine. While a cgroup is known, that
+        happens only if the cgroup is empty, and at most every ``_QUERY_INTERVAL_S``. ``foreign`` has the
+        processes that never belong to a node.
         """
         method, cgroup = self.what.way, self.group
         if cgroup is None:
@@ -189,7 +199,7 @@ class NodeLocation:
         try:
             if self.contained:  # a container or pod
                 return find_in(method, cgroup, foreign)
-            if method == "unit":
+            if method == "unit":  # a systemd unit
                 return find(Description("cgroup", cgroup), foreign)
         except NotFound:
             # Only a container name or a systemd unit can come to refer to another cgroup.
@@ -266,10 +276,10 @@ class NodeLocation:
     def members(
         self, excluded: ExcludedProcesses, process_table: Callable[[], Mapping[int, Member]]
     ) -> list[Member]:
-        """List the processes of a node that its namespace does not identify.
+        """List the node's processes without relying on its network namespace, which may be shared.
 
-        They are the members of its cgroup if it has one. Otherwise they are its main process and all known
-        descendants, taken from ``process_table``.
+        They are the members of its cgroup if it has one, without the ``excluded`` ones. Otherwise they are
+        its main process and all known descendants, taken from ``process_table``.
         """
         if self.contained:  # a container or pod; ``group`` is its cgroup
             container_members = inside_of(self.what.way, self.group, excluded).members if self.group else []

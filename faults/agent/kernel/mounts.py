@@ -22,7 +22,12 @@ def list_mounts(table: str = "/proc/self/mountinfo") -> list[Mount]:
         rows = [os.fsdecode(line).rstrip("\n").split(" ") for line in file]
     # The number of optional fields varies, so the file system's type is found after the separator "-".
     return [
-        Mount(_unescaped(row[3]), _unescaped(row[4]), row[row.index("-") + 1], row[-1].split(","))
+        Mount(
+            root=_unescaped(row[3]),
+            point=_unescaped(row[4]),
+            file_system=row[row.index("-") + 1],
+            superblock_options=row[-1].split(","),
+        )
         for row in rows
     ]
 

@@ -138,13 +138,16 @@ def _build_filter(abi: _Abi) -> list[tuple[int, int, int, int]]:
     """
     allow, notify = (_RETURN, 0, 0, _ALLOW), (_RETURN, 0, 0, _NOTIFY)
     # Allow the calls of other architectures, then load the call's number.
-    program = [(_LOAD, 0, 0, 4), (_JUMP_IF_EQUAL, 1, 0, abi.audit), allow, (_LOAD, 0, 0, 0)]
+    load_architecture, load_number = (_LOAD, 0, 0, 4), (_LOAD, 0, 0, 0)
+    program = [load_architecture, (_JUMP_IF_EQUAL, 1, 0, abi.audit), allow, load_number]
     for number, name in abi.calls.items():
         # Notify the agent of this call. Some calls count only if an argument has a certain flag.
         decision = [notify]
         if name in _REQUIRED_FLAGS:
             argument, mask = _REQUIRED_FLAGS[name]
-            decision = [(_LOAD, 0, 0, 16 + 8 * argument), (_JUMP_IF_SET, 0, 1, mask), notify, allow]
+            load_argument = (_LOAD, 0, 0, 16 + 8 * argument)  # each argument takes 8 bytes
+            decision = [load_argument, (_JUMP_IF_SET, 0, 1, mask), notify, allow]
+        # For any other call, skip the decision's instructions.
         program += [(_JUMP_IF_EQUAL, 0, len(decision), number), *decision]
     return [*program, allow]
 

@@ -66,7 +66,8 @@ class KernelDelays:
     def capacity(self) -> float:
         """Return the cores that the nodes can use, given this process's CPU affinity and cgroup quotas.
 
-        The result is at least 1, so that a quota below one core counts as a shortage of the host.
+        The result is at least 1. The delays from a quota below one core then count as CPU shortage on the
+        host.
         """
         quotas = filter(None, map(_quota, self._own_cgroups))
         return max(1.0, min([float(self._cpus), *quotas]))

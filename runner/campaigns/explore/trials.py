@@ -96,7 +96,10 @@ class Trial:
 
     @property
     def unexplained_outage(self) -> str:
-        """An outage of a healthy quorum that is not a violation only because of CPU pressure, or ""."""
+        """The name and reason of an outage that the judge did not count because of CPU pressure, or "".
+
+        The judge gives such an ``always`` expectation the remedy ``MORE_CPU``.
+        """
         expectations = self.verdict.expectations if self.verdict else ()
         outages = (e for e in expectations if (e.phase, e.remedy) == ("always", MORE_CPU))
         return next((f"{e.name}: {e.reason}" for e in outages), "")
@@ -104,9 +107,9 @@ class Trial:
     @property
     def recovered(self) -> bool | None:
         """Whether the ``after`` expectations were met; None if unknown."""
-        results = (
-            {e.verdict for e in self.verdict.expectations if e.phase == "after"} if self.verdict else set()
-        )
+        expectations = self.verdict.expectations if self.verdict else ()
+        results = {expectation.verdict for expectation in expectations if expectation.phase == "after"}
+        # An uncounted failure is a failed recovery that is no violation only because a fault was unverified.
         if self.uncounted_failure or "violated" in results:
             return False
         return True if results == {"held"} else None
@@ -122,7 +125,8 @@ class Trial:
         first_lost_s = min(
             (write.acknowledged_s for load in loads for write in load.astray), default=-math.inf
         )
-        earlier_faults = _started_faults(self.verdict, first_lost_s + UNREPLICATED_S)
+        # A fault can also lose a write that was acknowledged shortly before it, but not yet replicated.
+        earlier_faults = _started_faults(self.verdict, until_s=first_lost_s + UNREPLICATED_S)
         if not earlier_faults:
             return ""
         return max(earlier_faults, key=lambda fault: fault.intervals[0].started_s or 0.0).name
@@ -170,9 +174,10 @@ class TrialRunner:
                 yield from self._feed(schedules, pool)
             except (GeneratorExit, SearchError):
                 if pool.processes.stopped:  # a signal came while the last result was examined
-                    self._end(pool)
+                    self._end(pool)  # raises Interrupted or SearchError
                 pool.cancel("cancelled")
-                # A fault left behind or a signal matters more than this exception: ``_end`` reports it.
+                # If a trial left a fault behind, or a signal came during the cancellation, drop this
+                # exception, so that ``_end`` below raises the more important one.
                 if not (pool.left_fault or pool.processes.is_signalled):
                     raise
             self._end(pool)
@@ -184,7 +189,7 @@ class TrialRunner:
         """
         # Trials with the same non-empty network key share that network, so the pool runs them serially.
         network = "existing" if self.reset or shared_network(self.scenario.network) else ""
-        schedule: Schedule | None = None
+        schedule: Schedule | None = None  # kept until the pool accepts it, as it may first reset the network
         has_more = True
 
         def has_stopped() -> bool:
@@ -203,7 +208,8 @@ class TrialRunner:
                     schedule = None
             can_start_another = has_more and pool.has_room(network)
             is_finished = not has_more and not pool.is_busy
-            for ended in pool.wait(0 if can_start_another or is_finished else POLL_INTERVAL_S):
+            timeout_s = 0 if can_start_another or is_finished else POLL_INTERVAL_S
+            for ended in pool.wait(timeout_s):
                 if not has_stopped():
                     result = next(
                         entry.result
@@ -256,23 +262,31 @@ class TrialRunner:
         elif ended.code in (BAD_INPUT, ABORTED) and not faults:
             if unsupported := self._unsupported(schedule, ended.unsupported):
                 return Trial(schedule, executed_schedule=(), result=result, unsupported=unsupported)
+            # ``_inputs`` is None until a trial is conclusive, so the network may be unable to start at all.
             if self._inputs is None and not result.began:
                 raise SearchError(result.reasons[0], ended.code)
         # Step name → targets. An occurrence of a repeated step is named STEP.NUMBER.
         victims = {fault.name.partition(".")[0]: fault.targets for fault in faults}
         steps = [replace(step, victims=victims.get(self.space.name(step), ())) for step in schedule]
+        started_rounds = [step.round for step in steps if self.space.name(step) in victims]
         # If no fault started, assume that a conclusive trial ran all rounds, and any other only the first.
         fallback_round = schedule[-1].round if result.counts else schedule[0].round
-        last_round = max((s.round for s in steps if self.space.name(s) in victims), default=fallback_round)
+        last_round = max(started_rounds, default=fallback_round)
         executed = tuple(step for step in steps if step.round <= last_round)
-        fault_summary = "; ".join(" + ".join(map(self.space.kind, steps)) for steps in rounds_of(executed))
+        fault_summary = "; ".join(
+            " + ".join(map(self.space.kind, round_steps)) for round_steps in rounds_of(executed)
+        )
         self.note(f"{result.trial.number:>4}  {result.outcome}: {fault_summary}")
         trial = Trial(schedule, executed, result, verdict)
         self._discard_node_data(trial)
         return trial
 
     def _symptom(self, trial: Trial) -> str:
-        """Identify a trial's failure, so that equal failures are recognised; "" if it has none."""
+        """Return a key that is equal for trials that failed in the same way; "" if the trial did not fail.
+
+        All failed recoveries that were not counted as violations, because a fault was unverified, share the
+        key ``uncounted``.
+        """
         if not trial.failed:
             return "uncounted" if trial.uncounted_failure else ""
         if (violation := trial.violation) and violation.causes:
@@ -288,7 +302,11 @@ class TrialRunner:
             shutil.rmtree(self.folder / TRIALS / trial.result.run / "data", ignore_errors=True)
 
     def _unsupported(self, schedule: Schedule, refusals: Mapping[str, str]) -> dict[int, str]:
-        """Return the default templates for which a host lacks a capability, each with the reason."""
+        """Return the reason, by template index, for each default fault in a schedule that a host cannot run.
+
+        A template describes a fault that the search may generate, and a default one was not requested by the
+        user. ``refusals`` maps the names of steps to the reasons why a host lacks a capability for them.
+        """
         return {
             step.template: refusals[name]
             for step in schedule

@@ -43,18 +43,21 @@ def choose_baseline(
 ) -> tuple[Gate, Baseline | None]:
     """Return the gate with its baseline's path filled in, and that baseline, if there is one.
 
-    A resumed gate keeps the baseline that it began with, so a retry cannot drop it.
+    The baseline is an earlier gate whose recovery times this one is compared with. A resumed gate keeps the
+    baseline that it began with, so a retry cannot drop it.
 
-    ``named`` is the value of ``--baseline``. ``own`` and ``stored`` are a resumed gate's folder and state.
+    ``named`` is the value of ``--baseline``: a path, ``last``, ``none`` or empty. ``out`` is the folder of
+    earlier gates. ``own`` and ``stored`` are a resumed gate's folder and state, and None for a new gate.
     """
     if stored and stored.baseline:
         if named.lower() == baselines.NONE:
             raise SetupError(f"--baseline {named}: this gate began with a baseline; start a new gate")
         if named.lower() in ("", LAST):
-            # ``regressed`` is set only for an old gate without a copy of its baseline, which is read again.
-            if stored.baseline.regressed is None:
+            # Old gates stored only the outcome of the comparison (``regressed``), not the baseline's figures.
+            has_stored_figures = stored.baseline.regressed is None
+            if has_stored_figures:
                 return replace(gate, baseline=stored.gate.baseline), stored.baseline
-            named = stored.gate.baseline
+            named = stored.gate.baseline  # read the figures again from the baseline's path
     if not named and not stored:  # only a new gate takes the baseline that its file names
         named = gate.baseline
     try:

@@ -41,7 +41,11 @@ class ReorgTracer:
         """The height that was chosen last, and how many times in a row."""
 
     def saw_tip(self, tip: Point, t: float) -> None:
-        """Record the node's current chain tip, before the other blocks of the sample at ``t``."""
+        """Record the node's chain tip in the sample at ``t``, and queue the re-reads that can reveal a reorg.
+
+        ``tip`` is (height, hash). Call this before ``check`` gets the sample's other blocks. ``_former_tips``
+        is the queue of heights to read again, each with the time at which it was queued.
+        """
         self._now = t
         if tip == self._tip:
             return
@@ -52,6 +56,7 @@ class ReorgTracer:
             self._former_tips.setdefault(previous_height, t)
             while len(self._former_tips) > BACKLOG:
                 del self._former_tips[list(self._former_tips)[BACKLOG // 2]]
+        # If the tip replaces a known block, this is when that block was first seen. Otherwise it is None.
         replaced_seen_at = self._store(tip_height, tip_hash)
         # A falling tip is a reorg. The known blocks above it are re-read once the node reaches them again.
         if previous_height is not None and tip_height < previous_height:
@@ -72,16 +77,19 @@ class ReorgTracer:
             del self._blocks[oldest], self._first_seen[oldest]
 
     def check(self, points: Iterable[Point], sent: float, *, rereads: bool = False) -> list[Point]:
-        """Process the blocks of a response; return those that were being re-read and are unchanged.
+        """Process the (height, hash) blocks of a response; return those that were re-read and are unchanged.
 
-        ``sent`` is when the request was sent: it counts as a re-read only of blocks that were queued by then.
-        A suspect is a known block below a replaced one, which may have been replaced too. With ``rereads``,
-        every known block counts as being re-read.
+        A block is being re-read if it is a former tip or a suspect, and was queued by the time ``sent`` of
+        the request. With ``rereads``, every known block counts as being re-read.
+
+        Suspects are the known heights below a replaced block, highest first, among which the fork is sought.
+        Each block of the response narrows that search, and a replaced block above it starts a new one.
         """
         confirmed = []
         for height, digest in sorted(points, reverse=True):
             is_suspect = height in self._suspects and sent >= self._searched_from
-            if is_former_tip := self._former_tips.get(height, inf) <= sent:
+            is_former_tip = self._former_tips.get(height, inf) <= sent
+            if is_former_tip:
                 del self._former_tips[height]
             is_reread = rereads and height in self._blocks
             # A replaced block moves the search further down; an unchanged one bounds the fork from below.
@@ -95,20 +103,25 @@ class ReorgTracer:
             elif (is_suspect or is_former_tip or is_reread) and digest != EMPTY:
                 confirmed.append((height, digest))
                 if is_suspect and self._first_seen[height] > self._old_chain_seen:
-                    self._suspects.remove(height)  # the fork may still be below it
+                    # The block was first seen after the replaced one, so it may be on the new chain already.
+                    # The fork may still be below it.
+                    self._suspects.remove(height)
                 elif is_suspect:
+                    # Both chains have this block, so the fork is above it.
                     self._suspects = [other for other in self._suspects if other > height]
         return confirmed
 
     def next_height(self, tip: int) -> int | None:
-        """Choose the next height to query. A height that cannot be read is given up.
+        """Choose the next height to query at a node whose chain reaches ``tip``; None if there is none.
 
-        The search for a fork (``_suspects``: blocks that may have been replaced) precedes re-reads of former
-        tips. Return None if there is nothing to read.
+        The search for a fork (``_suspects``: heights whose blocks may have been replaced) precedes re-reads
+        of former tips. A height is given up once it has been chosen ``MAX_ATTEMPTS`` times in a row.
         """
+        # If no search is running, start a postponed one.
         while self._postponed and not self._suspects:
             lowest = min(self._postponed)
-            self._search_below(lowest, *self._postponed.pop(lowest))
+            search_start, replaced_seen_at = self._postponed.pop(lowest)
+            self._search_below(lowest, search_start, replaced_seen_at)
         if self._suspects:
             # Skip further down after each replaced block, but at most to the middle of the suspects.
             height = self._suspects[min(self._step, len(self._suspects) // 2)]
@@ -121,7 +134,7 @@ class ReorgTracer:
         previous_height, previous_attempts = self._attempts
         attempts = previous_attempts + 1 if previous_height == height else 1
         self._attempts = height, attempts
-        if attempts >= MAX_ATTEMPTS:
+        if attempts >= MAX_ATTEMPTS:  # this is the last attempt; lower suspects are given up too
             self._former_tips.pop(height, None)
             self._suspects = [suspect for suspect in self._suspects if suspect > height]
         return height
@@ -141,7 +154,8 @@ class ReorgTracer:
         start time, and ``replaced_seen_at`` is when the replaced block was first seen.
         """
         if self._suspects and height > self._suspects[0]:
-            # The new search would end at a block of the earlier reorg, and leave that reorg's depth open.
+            # A search is running below this height. Replacing it would leave its reorg's depth unknown,
+            # because the new search would end at one of that reorg's new blocks.
             self._postponed[height] = t, replaced_seen_at
             if len(self._postponed) > BACKLOG:
                 del self._postponed[max(self._postponed)]
@@ -154,4 +168,6 @@ class ReorgTracer:
             ),
             reverse=True,
         )
-        self._step, self._searched_from, self._old_chain_seen = 0, t, replaced_seen_at
+        self._step = 0  # the first query skips no suspect
+        self._searched_from = t
+        self._old_chain_seen = replaced_seen_at

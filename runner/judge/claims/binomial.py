@@ -19,6 +19,8 @@ def confidence_interval(count: int, of: int, level: float = 0.99) -> tuple[float
         return 0.0, 1.0
     count = min(max(count, 0), of)
     tail_probability = (1 - level) / 2
+    # At the lower bound, ``count`` or more successes have the tail probability. At the upper bound, ``count``
+    # or fewer have it, so ``count + 1`` or more have its complement.
     low = 0.0 if count == 0 else _solve(lambda p: _at_least(count, of, p) > tail_probability)
     high = 1.0 if count == of else _solve(lambda p: _at_least(count + 1, of, p) > 1 - tail_probability)
     return low, high

@@ -79,9 +79,10 @@ class PeerDirectory:
             self._nodes_by_id.setdefault(entry.id or entry.endpoint, set()).add(node)
 
     def resolve(self, text: str, *, ids_complete: bool) -> set[str] | None:
-        """Return the node that an entry names, no node for an external peer, or None if that is uncertain.
+        """Resolve an entry of a peer list to a set of one node, an empty set for an external peer, or None.
 
-        ``ids_complete`` is whether every running node has reported its ID.
+        None means that the entry is ambiguous, or may be a node. ``ids_complete`` is whether every running
+        node has reported its ID.
         """
         entry = parse_entry(text)
         by_id = self._nodes_by_id.get(entry.id) or self._nodes_by_id.get(entry.endpoint) or set()
@@ -96,6 +97,8 @@ class PeerDirectory:
         # use.
         if entry.ip is not None and not entry.id:
             return None if entry.ip.is_loopback or entry.ip.is_unspecified else set()
-        # An unknown ID or name may still belong to a node that has not reported its ID yet.
+        # An unknown ID or name may still belong to a node that has not reported its ID yet, unless it has a
+        # public IP address, or a Tor or I2P name.
         is_remote = entry.ip is not None and entry.ip.is_global
-        return set() if ids_complete or is_remote or entry.host.endswith((".onion", ".i2p")) else None
+        is_external = ids_complete or is_remote or entry.host.endswith((".onion", ".i2p"))
+        return set() if is_external else None

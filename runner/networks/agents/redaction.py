@@ -21,7 +21,8 @@ _VERBATIM = frozenset({"pattern", "out", "argv", "env", "octets", "post"})
 def parse(line: bytes) -> Any:
     """Parse an agent's JSON message, and redact its secrets. Raises ValueError, RecursionError.
 
-    Text is also truncated where the agent marked it. Without secrets or such marks, nothing is changed.
+    An agent marks where a long text must be truncated, which is done here, after redaction. If no secret is
+    registered and the line has no such marker, the message is returned as it is.
     """
     message = json.loads(line)
     needs_redaction = bool(REGISTRY) or any(mark in line for mark in _MARKS)
@@ -57,11 +58,11 @@ def _redact_string(text: str, is_message: bool) -> str:
     An absolute path is left unchanged, unless ``is_message``.
     """
     if CUT in text:
-        # The agent has marked where to truncate. It sent some more text, so that a secret at the cut is
-        # recognized.
+        # The text is KEPT + ``CUT`` + LOOKAHEAD + ``END`` + REST. The agent sent the lookahead only so that a
+        # secret that spans the truncation is recognized; it is dropped after redaction.
         kept, _, rest = text.partition(CUT)
         lookahead, _, rest = rest.partition(END)
-        return REGISTRY.text(kept + lookahead, len(kept)) + _redact_string(rest, is_message=True)
+        return REGISTRY.text(kept + lookahead, limit=len(kept)) + _redact_string(rest, is_message=True)
     if text.startswith("/") and not is_message:
         return text
     if is_message or " " in text:

@@ -52,7 +52,10 @@ class _ExecTransport:
         return self.agents.connect(self.host)
 
     def left(self, within_s: float) -> list[str]:
-        """Heal from the daemon's undo records, if the pod responds, and describe the leftovers."""
+        """Make the host's agent pod apply its undo records, and describe the faults that are left.
+
+        While this run's agent still holds the host's lock, retry for up to ``within_s``.
+        """
         try:
             leftovers = heal_and_list_leftovers(lambda: self.agents.heal(self.host), self.run, within_s)
         except (NetworkError, ValueError, AttributeError):

@@ -18,6 +18,7 @@ def unrestartable_nodes(plan: Plan) -> Iterator[PlanProblem]:
     driver = driver_keys(plan.scenario.network.driver)
     for occurrence in plan.occurrences:
         stopped = {name for span in occurrence.spans for name in _down(plan, occurrence, span.start_s)}
+        # A restart counts as a stop too, unless a supervisor may start the node in the driver's place.
         if "restarted" in occurrence.fault.claims() and not driver.allows_external_restart:
             stopped.update(occurrence.chosen.targets)
         if down := sorted(unrestartable & stopped):

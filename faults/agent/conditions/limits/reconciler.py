@@ -41,11 +41,12 @@ class LimitsReconciler:
         self._emit = emit
         self._nodes = nodes
         self._undo = undo
-        self._hierarchies = find()
+        self._hierarchies = find()  # the host's cgroup hierarchies
         self._controller_errors: dict[str, str | None] = {}
         self._node_limits: dict[str, NodeLimits] = {}
         self._fillers: dict[str, TmpfsShrinker | Ballast] = {}
         self._ballast_records: dict[str, int] = {}
+        """Node → the number of the undo record for the file that fills its disk."""
         self._desired: WantedLimits = {}
         self._timer: Timer | None = None
         self._reported: set[str] = set()
@@ -80,7 +81,7 @@ class LimitsReconciler:
     def controller_error(self, controller: str) -> str | None:
         """Return why a cgroup controller is unusable on this host, or None if it works."""
         if controller not in self._controller_errors:
-            self._controller_errors[controller] = works(controller)
+            self._controller_errors[controller] = works(controller)  # an error message, or None
         return self._controller_errors[controller]
 
     def _check_disk(self, node: Node, throttled: bool) -> None:
@@ -109,8 +110,11 @@ class LimitsReconciler:
     def hold(self, wanted: Any, prepared: Any, since: float, done: Done) -> None:
         """Apply the resource limits in ``prepared`` (by node), and lift all others.
 
-        ``prepared`` is the validated form of ``wanted``. Calls ``done`` with any errors when the disks are
-        full and unused cgroups have been removed. Also starts the periodic check for new processes.
+        ``prepared`` is the validated form of ``wanted``. That and the scheduled time ``since`` belong to the
+        interface of all reconcilers, and are not needed here.
+
+        Calls ``done`` with any errors when the disks are full and unused cgroups have been removed. Also
+        starts the periodic check for new processes.
         """
         previous, self._desired = self._desired, dict(prepared)
         problems: list[str] = []
@@ -218,6 +222,7 @@ class LimitsReconciler:
         error = filler.free() if filler else None
         if error:
             return [f"{name}: {error}"]
+        # Close the ballast file's undo record. A shrunk tmpfs has none, and closing record 0 does nothing.
         self._undo.done(self._ballast_records.pop(name, 0))
         return []
 
@@ -253,9 +258,9 @@ class LimitsReconciler:
         """Lift all resource limits and copy the nodes' data out of their temporary volumes."""
         for name in self._desired:
             self._free(name)
-            self._node_limits[name].hold({}, partial(self._pids, self._nodes[name]))
+            self._node_limits[name].hold({}, partial(self._pids, self._nodes[name]))  # apply no limits
         for node_limits in self._node_limits.values():
-            node_limits.settle()
+            node_limits.settle()  # removes the cgroups that are now unused
         self._desired = {}
         if self._timer:
             self._timer.cancel()

@@ -62,10 +62,14 @@ class UnidentifiedFlows:
     def report(
         self, crossing: set[tuple[str, str]], blocked: Container[int] | None
     ) -> Task[dict[str, list[list[Any]]]]:
-        """Return the ``udp_`` fields of a ``streams`` reply. ``blocked`` restricts the ports.
+        """Return the UDP evidence about a partition, as the ``udp_`` fields of a ``streams`` reply.
 
-        They list the flows with addresses of no known node or sent across the cut, the known senders across
-        the cut, and read errors. ``crossing`` holds the node pairs that the partition separates.
+        ``crossing`` has the node pairs that the partition separates, and ``blocked`` its ports (None for
+        all). The task yields to the event loop after each node.
+
+        ``udp_unidentified`` lists the flows with an address of no known node, or sent across the partition.
+        ``udp_identified`` lists [sender, receiver, port] for known senders on the partition's other side.
+        ``udp_errors`` lists [node, message] for read errors.
         """
         flows: list[list[Any]] = []
         identified: list[list[Any]] = []
@@ -92,7 +96,8 @@ class UnidentifiedFlows:
         if not nodes_on_other_hosts:
             return
         for node in list(self._nodes):
-            # Nodes and settings may change while the caller yields to the event loop.
+            # Nodes and settings may change while the caller yields to the event loop, so check each time that
+            # counting is still enabled and the node still registered.
             if self.enabled and node in iter(self._nodes) and not node.lacks_namespace:
                 yield node, self._states.setdefault(node.name, _NodeState())
 
@@ -112,6 +117,7 @@ class UnidentifiedFlows:
             }
         # In a shared namespace, only the sockets of the node's processes are its own; otherwise all are.
         own_inodes = state.owners.of([node], set(ports)) if node.shared or node.pids else ports
+        # A port that the scenario declares for the node counts, whichever process has its socket.
         declared = self._nodes.ports_of(node.name).values()
         return {port for inode, port in ports.items() if inode in own_inodes or port in declared}
 

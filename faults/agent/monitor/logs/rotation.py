@@ -164,11 +164,13 @@ class NodeLog:
                 self._poll(file)
             except OSError:
                 self._fail(file)
+        # ``self.path`` may match several files. Forget those that are gone, then open the new ones.
         names = container_logs.files(self.path) if self.path else []
         self._current_files = {
             name: self._current_files[name] for name in names if name in self._current_files
         }
-        with contextlib.suppress(OSError):  # a file that cannot be opened holds back ``read_until``
+        # If a file cannot be opened, ``_listed_at`` does not advance, so the log does not count as searched.
+        with contextlib.suppress(OSError):
             for name in names:
                 if not any(_is_rotated(name, other) for other in names):
                     self._discover(name)
@@ -188,16 +190,20 @@ class NodeLog:
         written = Interval(self._polled_at, self._clock())
         # Comparing the file with itself checks that the bytes read earlier are still there.
         truncated = file.status.st_size < file.size or not file.has_bytes_read_from(file)
-        # An empty file that was modified has been written and emptied, unless a truncation is just ending.
+        # A file that has changed but is empty was written and then truncated. That does not follow if the
+        # previous poll also saw a change: both may stem from one truncation, which is already handled.
         was_emptied = was_settled and file.status.st_size == 0
         self._recover(file, written, truncated=truncated or was_emptied)
         file.record_growth(written)
 
     def _recover(self, file: _File, written: Interval, *, truncated: bool) -> None:
-        """Handle a copytruncate rotation: continue in the copy, and read the original from its start.
+        """Handle a copytruncate rotation, if there was one: continue in the copy, and rewind the original.
 
         ``truncated`` means that a truncation is already known; otherwise only a copy can reveal one.
-        ``written`` is the interval since the last poll. Any truncation is reported as a possible loss.
+        ``written`` is the interval since the last poll.
+
+        Lines written between the copying and the truncation are in neither file, so a possible loss is always
+        reported. Its cause is ``copied`` if the copy has all known bytes, and ``truncated`` otherwise.
         """
         copy = self._find_copy(file, truncated=truncated)
         if copy is None and not truncated:
@@ -224,19 +230,22 @@ class NodeLog:
         # Carry over the unread parts, as far as the copy has them. Its remaining bytes were
         # written since the last poll, in the interval ``written``.
         for part_end, part_written in (*file.unread_parts, (copy.status.st_size, written)):
-            if min(part_end, copy.status.st_size) > copy.size:
-                copy.size = min(part_end, copy.status.st_size)
+            end_in_copy = min(part_end, copy.status.st_size)
+            if end_in_copy > copy.size:
+                copy.size = end_in_copy
                 copy.unread_parts.append((copy.size, part_written))
         self._handled_versions[file.path].add(_version(copy.status))
-        copy.path = ""  # closed once it is read: the next rotation may overwrite it
+        # A file without a path is closed once it is read. The next rotation may overwrite this one.
+        copy.path = ""
         self._files.insert(self._files.index(file), copy)
         if any(status.st_mtime_ns >= copy.status.st_mtime_ns for _, status in self._new_siblings(file.path)):
             self._report_loss(written, "truncated")  # rotated more than once between two polls
 
     def _find_copy(self, file: _File, *, truncated: bool) -> _File | None:
-        """Open the rotated copy that holds what was read from ``file``, or return None.
+        """Open the copytruncate copy that has the bytes already read from ``file``, or return None.
 
-        Unless ``file`` is known to be ``truncated``, the copy's unread bytes must also differ from its own.
+        ``truncated`` means that ``file`` is known to have been truncated. Otherwise a copy counts only if it
+        proves a truncation: its bytes after the read position differ from those now in ``file``.
         """
         if file.is_renamed():  # a file that was rotated by renaming has no copy
             return None
@@ -246,9 +255,9 @@ class NodeLog:
             except OSError:
                 continue
             # A log of identical lines can regrow to look untouched; only its copy shows the truncation.
-            unread = os.pread(copy.fd, _CHUNK, file.offset)
+            unread_in_copy = os.pread(copy.fd, _CHUNK, file.offset)
             if copy.has_bytes_read_from(file) and (
-                truncated or unread != os.pread(file.fd, len(unread), file.offset)
+                truncated or unread_in_copy != os.pread(file.fd, len(unread_in_copy), file.offset)
             ):
                 return copy
             os.close(copy.fd)

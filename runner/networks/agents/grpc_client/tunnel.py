@@ -28,13 +28,17 @@ class Tunnel:
     def __init__(self, forward: Callable[..., Any], target: Mapping[str, Any]) -> None:
         self._forward, self._target = forward, target
         self.why = ""
+        """Why the tunnel was closed; empty while it is open."""
         self.name = f"seatrial-{secrets.token_hex(12)}"
         self._sock = socket.socket(socket.AF_UNIX)
         self._sock.bind(f"\0{self.name}")
         self._sock.listen()
         self._received = 0
+        """The number of bytes received from the node."""
         self._link_s = 0.0
+        """The total time spent waiting for the agent, in finished requests."""
         self._sending_since: float | None = None
+        """When the pending request to the agent began, if there is one."""
         threading.Thread(target=self._run, name="grpc-tunnel", daemon=True).start()
 
     @property
@@ -67,6 +71,8 @@ class Tunnel:
                 try:
                     self._forward(octets=b64encode(data).decode(), **first_request_fields)
                 except LinkError as error:
+                    # An error that names a 'tls.…' setting is a configuration problem. Any other error is
+                    # blamed on the connection to the agent (``RELAY_LATE``), and not on the node.
                     names_tls_setting = "'tls." in str(error)
                     self.close(f"TLS: {error}" if names_tls_setting else RELAY_LATE)
                 # Save the total time spent waiting for the agent: the property ``link_s`` adds this request.
