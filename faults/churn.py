@@ -134,6 +134,7 @@ class Churn(Fault, Targets, kind="churn", short="leave", timed=True):
         # Schedule one node per participant. Its other clients get the same times at the end.
         clients = {names[0]: names for names in pool.participants.split(selected)}
         members = list(clients)
+        # A node is waiting for its first start, present, or departed in an earlier step.
         left_nodes = pool.left or frozenset()
         waiting = [n for n in members if n in pool.absent and n not in left_nodes]
         present = [n for n in members if n not in pool.absent]
@@ -141,14 +142,17 @@ class Churn(Fault, Targets, kind="churn", short="leave", timed=True):
         size = (len(members) - len(waiting)) or len(members)
         leaves, joins = self._counts(size, pool)
         departed = [n for n in members if n in left_nodes]
-        self._check_capacity(leaves, joins, len(present), len(departed) + len(waiting), pool)
+        self._check_capacity(
+            leaves, joins, present=len(present), free=len(departed) + len(waiting), pool=pool
+        )
         builder = _ScheduleBuilder(pool, present, departed, waiting)
         builder.run(self._waves(leaves, joins, pool), self._rates(leaves, joins, pool))
         draws = {
             event: {client: at_s for name, at_s in times.items() for client in clients[name]}
             for event, times in builder.draws.items()
         }
-        return Chosen(in_order((n for name in builder.touched() for n in clients[name]), pool), draws=draws)
+        leaving_or_joining = (client for name in builder.touched() for client in clients[name])
+        return Chosen(in_order(leaving_or_joining, pool), draws=draws)
 
     def _check_capacity(self, leaves: int, joins: int, present: int, free: int, pool: Pool) -> None:
         """Reject counts that exceed the available nodes. ``free`` counts departed and waiting nodes."""
@@ -192,14 +196,14 @@ class Churn(Fault, Targets, kind="churn", short="leave", timed=True):
         return count
 
     def _rates(self, leaves: int, joins: int, pool: Pool) -> tuple[int, int]:
-        """Return how many leaves and joins are spread over the step at a rate.
+        """Return how many of the step's ``leaves`` and ``joins`` are spread evenly over its duration.
 
-        An amount without a time unit (``per``) is a single wave, and counts as 0 here.
+        A field with a time unit (``per``), such as ``2/m``, spreads all its events. A field without one, such
+        as ``30%``, spreads none, because its events happen at once.
         """
-        return (
-            leaves if self.leave is not None and self.leave.per else 0,
-            joins if self.join is not None and self.join.per else 0,
-        )
+        spread_leaves = leaves if self.leave is not None and self.leave.per else 0
+        spread_joins = joins if self.join is not None and self.join.per else 0
+        return spread_leaves, spread_joins
 
     def _waves(self, leaves: int, joins: int, pool: Pool) -> tuple[int, int, float]:
         """Return the sizes of the initial leave wave and of the join wave, and the join wave's time.
@@ -330,10 +334,12 @@ class _ScheduleBuilder:
         """Pick a node that can leave without breaking the quorum, or return None."""
         order = list(self.present)
         self.pool.rng.shuffle(order)
-        return next(
-            (n for n in order if self._running_stake - self._stake[n] > self._total_stake * self._quorum),
-            None,
-        )
+        quorum_stake = self._total_stake * self._quorum
+        for node in order:
+            stake_after_leaving = self._running_stake - self._stake[node]
+            if stake_after_leaving > quorum_stake:
+                return node
+        return None
 
     def _leave(self, at: float, node: str) -> None:
         """Schedule a node's departure at ``at`` seconds, and remove its stake from the running stake."""

@@ -162,7 +162,7 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
     def choose(self, pool: Pool) -> Chosen:
         """Select the sides, whose members are the targets. Partitions may overlap."""
         participants = pool.participants
-        # Sides are drawn over one node per participant. Its other clients are added at the end.
+        # Sides are drawn over one node per participant. Its other nodes (clients) are added at the end.
         candidates = participants.representatives(select(self, pool, avoid_busy=self.pick is not None))
         # A layer is one kind of client. Layers that ``of`` does not cover are not added to the sides.
         layers = selected_layers(self, pool) or frozenset(participants.layers)
@@ -195,17 +195,7 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
         placed = {*participants.whole(chain(bridge, *sides.values())), *in_other_layers}
         outside = participants.representatives(n for n in pool.members if n not in placed)
         self._assign_others(outside, sides, pool)
-        # Add each participant's other clients to its side, unless they are already placed elsewhere.
-        placed = set(chain(bridge, *sides.values()))
-        final_sides = {}
-        for name, members in sides.items():
-            final_sides[name] = in_order(
-                [*members, *(n for n in selected_clients(members) if n not in placed)], pool
-            )
-            placed.update(final_sides[name])
-        # Nodes that are on no side reach every side.
-        if unplaced := in_order([*bridge, *(n for n in pool.names if n not in placed)], pool):
-            final_sides[BRIDGE] = unplaced
+        final_sides = _complete_sides(sides, bridge, selected_clients, pool)
         return Chosen(in_order((n for name in sides for n in final_sides[name]), pool), final_sides)
 
     def graphs_needed(self) -> frozenset[str]:
@@ -242,7 +232,11 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
         return dict(zip(LETTERS, parts, strict=False))
 
     def _explicit_sides(self, candidates: Sequence[str], pool: Pool) -> dict[str, list[str]]:
-        """Fill the sides: selectors first, then amounts (relative to all candidates), then ``rest``."""
+        """Return the nodes of each side that the field ``sides`` declares. Raises ChoiceError.
+
+        Sides with a node selector are filled first. Sides with an amount, such as 30% of all ``candidates``,
+        are then drawn from the remaining candidates. The side ``rest`` gets those that are left.
+        """
         assert self.sides is not None
         selected = {
             name: list(select(selector, pool, avoid_busy=False))
@@ -255,19 +249,20 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
                 if node in side_of:
                     raise ChoiceError(f"{node} would be on two sides, '{side_of[node]}' and '{name}'")
                 side_of[node] = name
-        amounts = {name: a for name, a in self.sides.items() if isinstance(a, Amount) and a.kind != "rest"}
-        fractions = [Fraction(str(a.value)) / 100 for a in amounts.values() if a.kind == "percent"]
-        assigned = set(pool.participants.whole(side_of))
+        amounts = {
+            name: side
+            for name, side in self.sides.items()
+            if isinstance(side, Amount) and side.kind != "rest"
+        }
+        fractions = [
+            Fraction(str(amount.value)) / 100 for amount in amounts.values() if amount.kind == "percent"
+        ]
+        assigned = set(pool.participants.whole(side_of))  # all nodes of the selected nodes' participants
         remaining = [n for n in candidates if n not in assigned]
         # Percentages that add up to 100% are split together, so that rounding leaves no node out.
         if not selected and len(fractions) == len(self.sides) and sum(fractions) == 1:
-            return dict(
-                zip(
-                    self.sides,
-                    split_proportionally(candidates, fractions, pool.rng, self._stake_weights(pool)),
-                    strict=True,
-                )
-            )
+            parts = split_proportionally(candidates, fractions, pool.rng, self._stake_weights(pool))
+            return dict(zip(self.sides, parts, strict=True))
         sampled: dict[str, list[str]] = {}
         for name, amount in amounts.items():
             sampled[name] = self._sample_side(amount, candidates, remaining, pool)
@@ -325,9 +320,10 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
     def _choose_ring(
         self, candidates: Sequence[str], selected_clients: Callable[[Iterable[str]], list[str]], pool: Pool
     ) -> Chosen:
-        """Shuffle the nodes into side ``ring``, where each node and its neighbours form a majority.
+        """Shuffle the candidates into the side ``ring``, where each one and its neighbours form a majority.
 
-        All other nodes form the side ``bridge``, which is cut from no node.
+        Each candidate represents a participant, and ``selected_clients`` expands candidates to their
+        participants' nodes. All other nodes form the side ``bridge``, which is cut from no node.
         """
         if len(candidates) < 4:
             raise ChoiceError(
@@ -386,6 +382,28 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
     def claims(self) -> frozenset[str]:
         """Require evidence that packets are dropped."""
         return frozenset({"cut"})
+
+
+def _complete_sides(
+    sides: Mapping[str, Sequence[str]],
+    bridge: Sequence[str],
+    selected_clients: Callable[[Iterable[str]], list[str]],
+    pool: Pool,
+) -> dict[str, tuple[str, ...]]:
+    """Return the sides with each participant's other nodes added, unless those are placed elsewhere.
+
+    ``selected_clients`` expands nodes to all nodes of their participants. The ``bridge`` nodes, and all nodes
+    that remain on no side, form the extra side ``bridge``, which reaches every side.
+    """
+    placed = set(chain(bridge, *sides.values()))
+    final_sides = {}
+    for name, members in sides.items():
+        unplaced_clients = [n for n in selected_clients(members) if n not in placed]
+        final_sides[name] = in_order([*members, *unplaced_clients], pool)
+        placed.update(final_sides[name])
+    if unplaced := in_order([*bridge, *(n for n in pool.names if n not in placed)], pool):
+        final_sides[BRIDGE] = unplaced
+    return final_sides
 
 
 def _sides_by_zone(candidates: Sequence[str], pool: Pool) -> dict[str, list[str]]:

@@ -108,6 +108,11 @@ class LazyRegistry(Mapping[str, Class]):
     def __init__(
         self, package: str, keyword: str, known: Mapping[str, Class], *, literal: bool = False
     ) -> None:
+        """Store the settings without importing anything.
+
+        ``known`` is the mapping in which classes register when they are imported. ``literal`` means that
+        every name appears in a class header, so an unknown name is rejected without importing all modules.
+        """
         self._package, self._keyword, self._known = package, keyword, known
         self._literal = literal
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 import difflib
 import math
 import random
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from fractions import Fraction
 from typing import Any
 
@@ -64,17 +64,16 @@ def select(wanted: Targets, pool: Pool, *, avoid_busy: bool = True) -> tuple[str
 def _pick(
     selector: Targets, nodes: Sequence[NodeInfo], named: frozenset[str], busy: frozenset[str], pool: Pool
 ) -> tuple[str, ...]:
-    """Pick participants at random: free ones first, then busy ones that were named explicitly.
-
-    The amount is relative to all of ``nodes``.
+    """Pick the amount ``selector.pick`` of the participants in ``nodes``, and return their nodes.
 
     ``busy`` has the nodes that an overlapping step of the same kind targets, and ``named`` those that the
-    selector gives by node or step name.
+    selector gives by node or step name. Free participants are picked first, at random, then busy ones that
+    were named. The amount is relative to all participants in ``nodes``. Raises ChoiceError.
     """
     assert selector.pick is not None
     participants, noun = pool.participants, pool.participants.noun
     matching = {n.name: n for n in nodes}
-    # Each participant is represented by one of its matching clients.
+    # From here on, one node represents each participant. ``clients`` maps it to all its matching nodes.
     clients = {participants.representatives(names)[0]: names for names in participants.split(matching)}
     nodes = [matching[name] for name in clients]
     busy_clients = {name: busy.intersection(names) for name, names in clients.items()}
@@ -94,7 +93,7 @@ def _pick(
                 f"{describe(selector)}: only {len(candidates)} of {len(nodes)} {noun} are not already "
                 "targeted by an overlapping step of the same kind"
             )
-        # An invalid count is reported below, without waiting for a graph.
+        # ``_take`` may need a live graph. Skip it for a count that is rejected below anyway.
         selects_all_of_several = count == len(nodes) and len(nodes) > 1
         if count == 0 or selects_all_of_several:
             chosen = [n.name for n in candidates[:count]]
@@ -151,9 +150,10 @@ def amount_to_count(amount: Amount, size: int, quorum: float = 2 / 3) -> int:
 def by_stake(amount: Amount, order: Sequence[NodeInfo], total: float, quorum: float = 2 / 3) -> list[str]:
     """Select nodes greedily, in the given order, until their stake is ``amount`` of ``total``.
 
-    ``minority`` and ``f`` skip nodes that would exceed the limit. ``majority`` and ``f+1`` reach the
-    threshold and then drop unnecessary nodes. A percentage is approached from below, with one more node if
-    that is closer. The result is deterministic but not always optimal.
+    ``minority`` stays below half of the stake, and ``f`` below the stake whose loss would break the
+    ``quorum``; both skip nodes that do not fit. ``majority`` and ``f+1`` reach these thresholds and then drop
+    unnecessary nodes. A percentage is approached from below, with one more node if that is closer. The result
+    is deterministic but not always optimal.
     """
     stakes = [(n.name, _exact(n.stake)) for n in order]
     exact_total, quorum_fraction = _exact(total), _quorum_fraction(quorum)
@@ -194,7 +194,9 @@ def _nearest_subset(stakes: Sequence[tuple[str, Fraction]], target: Fraction) ->
     return taken
 
 
-def _minimal_subset(stakes: Sequence[tuple[str, Fraction]], is_enough: Any) -> list[str]:
+def _minimal_subset(
+    stakes: Sequence[tuple[str, Fraction]], is_enough: Callable[[Fraction], bool]
+) -> list[str]:
     """Take nodes until their stake is enough, then drop the unnecessary ones. Empty if it never is."""
     taken: list[tuple[str, Fraction]] = []
     weight = Fraction(0)

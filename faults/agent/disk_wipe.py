@@ -26,6 +26,7 @@ class DiskWiper:
     def __init__(
         self, emit: Emit, members: Callable[[Iterable[Node]], Mapping[str, Sequence[Member]]]
     ) -> None:
+        """Store the callbacks: ``emit`` sends an event, and ``members`` lists the live processes by node."""
         self._emit = emit
         self._members = members
 
@@ -70,13 +71,14 @@ class DiskWiper:
         if not data_folder:
             return False, "its data folder is not specified"
         try:
+            # Count the files that the node wrote, as opposed to those that Seatrial provided.
             file_count = sum(1 for file in _list_files(data_folder) if file not in node.provided_files)
             wipe(data_folder)
             remaining = os.listdir(data_folder)
             # If a copy of the set-up files exists (``kept``), mark it to be restored at the next start.
             node.needs_setup_files = node.spec.kept is not None
             write_files(data_folder, node.spec.files)
-            if node.spec.disk:
+            if node.spec.disk:  # the data folder has its own file system
                 syncfs(data_folder)  # a later power loss must not undo the wipe
         except OSError as problem:
             return False, f"its data folder could not be emptied: {problem}"
@@ -86,9 +88,9 @@ class DiskWiper:
         if remaining:
             return False, f"{remaining[0]} is still in its data folder"
         # An empty folder proves the loss only if the node keeps its data there.
-        removed = f"{file_count or 'none'} {'was' if file_count == 1 else 'were'} left to remove"
         if misplaced_outcome := misplaced_data(node):
             return misplaced_outcome
+        removed = f"{file_count or 'none'} {'was' if file_count == 1 else 'were'} left to remove"
         return True, f"of the files that it wrote in {data_folder}, {removed}"
 
 

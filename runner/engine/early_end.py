@@ -55,20 +55,25 @@ class EarlyEnd:
             if status.answer is Answer.VIOLATED and (status.phase == "always" or status.state == "closed")
         ]
         # Without expectations, ``closes_at`` gives a time just after the last fault's end.
-        closes_s = closes_at(plan, ())
+        faults_end_s = closes_at(plan, expectations=())
         are_windows_finished = self._are_recovery_windows_finished(pending)
         # Only the mode ``decided`` may end a run that has no violation.
-        are_faults_over = self._mode == "decided" and closes_s is not None and at > closes_s + AFTER_S
+        are_faults_over = self._mode == "decided" and faults_end_s is not None and at > faults_end_s + AFTER_S
         seems_decided = are_windows_finished and are_faults_over
         if not (violated or seems_decided):
             return ""
-        # Confirm with the full judge: unlike the live watch, it shifts windows for late restarts.
+        # Confirm with the full judge: unlike the live watch, it shifts windows for late restarts. A violation
+        # in the last ``UNREPORTED_S`` is not certain, because a host stall may still explain it.
         verdict = judge(self._scenario, events, unreported_s=UNREPORTED_S if violated else 0.0, stages=False)
         if any(expectation.verdict == "violated" for expectation in verdict.expectations):
             return "violated"
         # The judge has not confirmed this live violation of an ``always`` expectation, but it still may.
         may_fail = any(status.phase == "always" for status in violated)
-        if seems_decided and not may_fail and _is_certain(verdict, at, at - (closes_s or 0.0)):
+        if (
+            seems_decided
+            and not may_fail
+            and _is_certain(verdict, at, since_faults_s=at - (faults_end_s or 0.0))
+        ):
             return "decided"
         self._every_s = min(2 * self._every_s, MAX_INTERVAL_S)  # judging a large network is slow
         return ""

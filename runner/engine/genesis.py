@@ -22,9 +22,11 @@ class Genesis:
     def __init__(
         self, driver: Driver, clock: RunClock, facts: Callable[[], Mapping[str, Mapping[str, Any]]]
     ) -> None:
+        """Prepare to resolve the ``genesis`` setting. ``facts`` returns each node's latest facts."""
         self._driver, self._clock, self._facts = driver, clock, facts
         self._source = driver.network.genesis
         self._at = 0.0 if self._source == START else None
+        """The genesis time on the run clock, once known. ``START`` stands for that clock's zero."""
 
     def at(self) -> float | None:
         """Return the genesis time on the run clock, or None while it is unknown. It is resolved only once."""

@@ -93,10 +93,11 @@ class WorkloadController:
         return missing_variables((request.ask for request in requests), "workload")
 
     def on_sample(self, nodes: Mapping[str, Any]) -> None:
-        """Do the workloads' periodic work when a sample arrives. Raises LinkError.
+        """Do the workloads' periodic work for a sample, whose entries by node are ``nodes``. Raises
+        LinkError.
 
-        Running workloads refresh rejected credentials and relay acknowledged keys to other hosts. Before they
-        start, record each node's height, which determines the first block to search for writes.
+        While the workloads run, refresh rejected credentials and relay acknowledged keys to other hosts.
+        Before they start, record each node's height, which determines the first block to search for writes.
         """
         if self._refused:
             self._live.if_reachable(self._refresh_credentials)
@@ -113,7 +114,11 @@ class WorkloadController:
                 self._heights[name] = height
 
     def _relay_acknowledged_keys(self) -> None:
-        """Pass acknowledged keys to the readers and read-back self-tests on other hosts."""
+        """Send each writer's newest acknowledged key to the agents, so that other hosts can read it back.
+
+        A key is identified by [stream index, request number]. ``eye`` addresses the agents' monitor
+        processes.
+        """
         latest, self._unrelayed_acks = self._unrelayed_acks, {}
         for name, writers in latest.items():
             workload = self._running_by_id[name]
@@ -142,12 +147,14 @@ class WorkloadController:
         windows = (within_and_hold(expectation, units, hold_s) for expectation in self._before_expectations)
         longest_hold_s = max((hold for _, hold in windows), default=0.0)
         for name, warm_up in self._warm_ups.items():
+            # First wait for the clients' first responses. ``ready`` is the time at which that wait ended.
             if warm_up.ready is None:
                 if awaited := warm_up.awaited_client(now):
                     reasons.append(f"workload '{name}' needs {awaited}")
                     continue
                 warm_up.ready = now
                 emit(self._live.write, LoadControlEvent, t=now, load=name, request="send")
+            # Then wait for the read-back self-test, and for the longest hold time.
             if awaited := warm_up.awaited_control(now):
                 reasons.append(f"workload '{name}' needs {awaited}")
             elif now < warm_up.ready + longest_hold_s:
@@ -164,41 +171,47 @@ class WorkloadController:
         if self._running_by_id:
             return
         for load in self._loads:
+            # The key prefix is derived from the run, so that other runs' writes do not match.
+            key_prefix = "st" + blake2b(f"{self._run} {load.name}".encode(), digest_size=3).hexdigest()
             workload = RunningWorkload(
                 load,
-                # The key prefix is derived from the run, so that other runs' writes do not match.
-                "st" + blake2b(f"{self._run} {load.name}".encode(), digest_size=3).hexdigest(),
-                max(zero, self._live.clock.now()) + START_DELAY_S,
-                load.timeout.seconds(self._live.driver.network.units),
-                self.select_nodes(load.to),
-                self.select_nodes(load.at) if load.find else (),
+                prefix=key_prefix,
+                at=max(zero, self._live.clock.now()) + START_DELAY_S,
+                timeout=load.timeout.seconds(self._live.driver.network.units),
+                senders=self.select_nodes(load.to),
+                readers=self.select_nodes(load.at) if load.find else (),
                 read_at=self.select_nodes(load.read_at or load.at) if load.read else (),
                 several_hosts=self._live.driver.link.several,
             )
             self._warm_ups[load.name] = self._create_warm_up(workload)
             emit(self._live.write, WorkloadEvent, **workload.journal_fields())
-            self._start_streams(workload, workload.nodes, {})
+            self._start_streams(workload, workload.nodes, first_numbers={})
 
     def _create_warm_up(self, workload: RunningWorkload) -> WarmUp:
-        """Create the warm-up of a workload, leaving out the nodes that start later.
+        """Create a workload's warm-up, which waits for the first responses and self-tests the lookups.
 
-        ``controls`` maps each lookup (``read``, ``find``) to the nodes at which it must reject a key that was
-        never sent.
+        A lookup is the ``read`` or ``find`` request that retrieves a written key. Its self-test must reject a
+        key that was never sent. Nodes that start later, and streams whose first request is
+        ``FIRST_REQUESTS_S`` or more after the workload's start, are not awaited.
         """
         load = workload.load
         late_nodes = {
             node for group in self._live.driver.network.groups if group.waits for node in group.members
         }
-        controls = {"read": set(workload.read_at) - late_nodes} if load.read else {}
+        self_test_nodes = {"read": set(workload.read_at) - late_nodes} if load.read else {}
         if load.find:
-            controls["find"] = set() if load.find.by_height else set(workload.readers) - late_nodes
+            # A search of blocks by height queries no key, so no node has to reject one.
+            self_test_nodes["find"] = set() if load.find.by_height else set(workload.readers) - late_nodes
         early_senders = [
             node
             for node in workload.senders
             if node not in late_nodes and workload.phase(node) < FIRST_REQUESTS_S
         ]
         return WarmUp(
-            workload.at, early_senders, controls, load.within.seconds(self._live.driver.network.units)
+            at=workload.at,
+            senders=early_senders,
+            controls=self_test_nodes,
+            within_s=load.within.seconds(self._live.driver.network.units),
         )
 
     def select_nodes(self, targets: Targets) -> tuple[str, ...]:
@@ -210,13 +223,18 @@ class WorkloadController:
     def _start_streams(
         self, workload: RunningWorkload, nodes: tuple[str, ...], first_numbers: Mapping[str, int]
     ) -> None:
-        """Start the workload on these nodes' hosts, each stream at its number in ``first_numbers``."""
+        """Start one request stream for each of these nodes, in the monitor process (``eye``) of its host.
+
+        ``first_numbers`` gives the number of the first request of each stream that continues an earlier one.
+        Each start gets a new ID at the agents: the workload's name, then ``name/1``, ``name/2`` and so on.
+        """
         name = workload.load.name
         load_id = f"{name}/{len(workload.ids)}" if workload.ids else name
         workload.ids.append(load_id)
         self._running_by_id[load_id] = workload
         requests = WorkloadRequests(self._live.driver, self._folder)
         workload.headers |= {node: requests.headers(workload.load, node) for node in nodes}
+        # The search for writes begins at the lowest height that any node had before the workload.
         first_height = max(1, min(self._heights.values(), default=1))
         self._live.driver.link.request(
             "load",
@@ -248,6 +266,9 @@ class WorkloadController:
 
         The old stream ends, and the new one begins, at the first request that is due ``HAND_OVER_S`` from
         now.
+
+        A stream's requests are numbered, and a node that only serves reads uses the number 0. ``eye``
+        addresses the agents' monitor processes, which send the requests.
         """
         is_sender = node in workload.senders
         first_number = workload.number(node, self._live.clock.now() + HAND_OVER_S) if is_sender else 0
@@ -257,7 +278,11 @@ class WorkloadController:
         self._start_streams(workload, (node,), first_numbers)
 
     def _refresh_credentials(self) -> None:
-        """Restart streams whose credentials changed; some nodes rotate them at every start."""
+        """Restart streams whose credentials changed; some nodes rotate them at every start.
+
+        Only the nodes that have rejected a request's credentials since the last call (``_refused``) are
+        checked.
+        """
         refused, self._refused = self._refused, set()
         requests = WorkloadRequests(self._live.driver, self._folder)
         for workload in self._running():
@@ -272,7 +297,11 @@ class WorkloadController:
     # -- agent events
 
     def handle_event(self, event: Mapping[str, Any]) -> None:
-        """Journal request outcomes and read-back results."""
+        """Journal an agent's workload event: request outcomes (``load``) or read-back results.
+
+        The event also updates the workload's warm-up. Events of workloads that this controller did not start
+        go to ``on_other_event``.
+        """
         workload = self._running_by_id.get(event["load"])
         if workload is None:
             self.on_other_event(event)
@@ -281,10 +310,12 @@ class WorkloadController:
         warm_up.handle_event(event)
         if event["event"] == "load":
             self._collect_outcomes(workload, event["nodes"], needs_keys=warm_up.needs_keys)
+        # Leave out the envelope in which the event was delivered.
         fields = {
             key: value for key, value in event.items() if key not in ("event", "at", "raw", "host", "seq")
         }
         fields["load"] = workload.load.name
+        # The linearizability check of a register orders operations across hosts, so it needs their clocks.
         if workload.load.register and event["event"] == "load":
             fields["clock"] = self._host_clock(event, workload.timeout)
         relay(self._live.write, event["event"], t=self._live.clock.from_monotonic(event["at"]), **fields)
@@ -316,6 +347,7 @@ class WorkloadController:
         clock, measured = self._live.clock, self._live.driver.link.clocks()[event["host"]]
         # That operation began at most one request timeout and one reporting delay before the event.
         age_s = max(0.0, clock.now() - clock.from_monotonic(event["at"])) + timeout_s + REPORT_DELAY_S
+        # The offset is the run-clock time at which the host's clock showed zero.
         return {
             "host": event["host"],
             "offset_s": clock.from_monotonic(-measured["offset_s"]),
@@ -326,14 +358,15 @@ class WorkloadController:
 
     def finish(self) -> None:
         """Stop sending and read acknowledged writes back. Writes that cannot be read stay unknown."""
-        # Read back only after a complete run, or if a step timed out after all faults had healed.
+        # Read back only after a complete run, or if a step timed out after all faults healed (``stalled``).
         if self._live.ended_by not in COMPLETE and not self._live.stalled:
             return
-        # Treat every node with headers as if it had refused them, so that changed credentials are refreshed.
+        # The read-back needs current credentials, but a node that gets no writes has had no chance to
+        # reject stale ones. So check every node that uses headers, as if it had rejected them.
         self._refused = {
             node for running in self._running() for node, headers in running.headers.items() if any(headers)
         }
-        if self._refused:  # a node that gets no writes has not rejected stale credentials yet
+        if self._refused:
             with suppress(LinkError):
                 self._live.if_reachable(self._refresh_credentials)
         self._stopped = True
@@ -352,9 +385,14 @@ class WorkloadController:
                 return
 
     def _stop_and_read_back(self, load: Workload, workload: RunningWorkload) -> None:
-        """Stop a workload's streams, read its acknowledged writes back, and journal the result."""
+        """Stop a workload's streams, read its acknowledged writes back, and journal the result.
+
+        The agents' ``unload`` request stops the streams. Their ``seek`` request searches for the acknowledged
+        writes with the workload's ``find`` query: in blocks read by height, or else key by key.
+        """
         for load_id in workload.ids:
-            self._request("unload", 2 * workload.timeout, load=load_id)  # the last write, then its read
+            # Allow one timeout for the last write, and one for its read.
+            self._request("unload", within_s=2 * workload.timeout, load=load_id)
         if load.find is None:
             return
         within_s = load.within.seconds(self._live.driver.network.units)
@@ -366,28 +404,29 @@ class WorkloadController:
         if load.find.by_height:
             nodes: dict[str, Any] = {}
             deadline = self._live.clock.now() + within_s
-            for load_id in workload.ids:  # all read concurrently; the latest hand-over's result wins
+            # Each restart of a stream added an ID. Their block readers run concurrently, so they share one
+            # deadline. For each node, the result of the latest ID wins.
+            for load_id in workload.ids:
                 fields["within"] = max(MIN_AUDIT_S, deadline - self._live.clock.now())
-                reply = self._request("seek", 2 * fields["within"] + DRAIN_S, load=load_id, **fields)
+                reply = self._request("seek", within_s=2 * fields["within"] + DRAIN_S, load=load_id, **fields)
                 nodes |= reply["nodes"]
         else:
             requests = WorkloadRequests(self._live.driver, self._folder)
             streams = [requests.read_back_request(load, name) for name in workload.readers]
-            nodes = self._request("seek", 2 * within_s, load=load.name, streams=streams, **fields)["nodes"]
+            reply = self._request("seek", within_s=2 * within_s, load=load.name, streams=streams, **fields)
+            nodes = reply["nodes"]
         emit(self._live.write, SoughtEvent, load=load.name, nodes=nodes, within=within_s)
 
     def _request(self, action: str, within_s: float, **fields: Any) -> Any:
-        """Send a request to the monitor processes (``eye``), and return the reply.
+        """Send the request ``action`` to the agents' monitor processes (``eye=True``), and return the reply.
 
-        Events are processed meanwhile, including all that precede the reply. Raises _Interrupted and
-        LinkError.
-
-        ``within_s`` is the time that the request may need; the timeout is ``DRAIN_S`` longer.
+        ``within_s`` is the time that the request may need; the timeout is ``DRAIN_S`` longer. Events are
+        processed during the wait, and once more afterwards, so that none that precedes the reply is left
+        queued. Raises _Interrupted and LinkError.
         """
         within_s += DRAIN_S
-        meanwhile = self._poll
         reply = self._live.driver.link.request(
-            action, eye=True, within_s=within_s, meanwhile=meanwhile, **fields
+            action, eye=True, within_s=within_s, meanwhile=self._poll, **fields
         )
         self._live.process_events(0)
         return reply

@@ -27,6 +27,7 @@ from runner.predicates.predicate import Answer, Finding
 from runner.predicates.reported import missing_lists
 from runner.predicates.share import grouped, names
 from runner.predicates.snapshot import Snapshot
+from runner.predicates.view import View
 from runner.predicates.visibility import exceeds_resolution
 from runner.scenario.layers import declarations
 from runner.scenario.model import Expectation, Scenario, That
@@ -110,7 +111,7 @@ class LiveJudge:
     # -- queries from the engine
 
     def evaluate(self, that: That, *, since: float = 0.0) -> Finding:
-        """Evaluate an expression on the latest sample.
+        """Evaluate the expression ``that`` on the latest sample. The result is cached until the next sample.
 
         ``since`` is the start of monitoring, in timeline seconds.
         """
@@ -121,6 +122,7 @@ class LiveJudge:
         if key not in self._cache:
             # A trigger has no fault of its own, so the start of monitoring serves as the fault's start.
             monitored_from = since + (self.history.zero or 0.0)
+            # The entry keeps the expression alive, so that no other object can reuse its ``id``.
             self._cache[key] = (
                 that,
                 self._evaluate(that, "trigger", since=monitored_from, fault_began_at=monitored_from),
@@ -147,32 +149,16 @@ class LiveJudge:
         snapshot = self.history.snapshot
         if snapshot is None:
             return {}
-        timeline_start = self.history.zero or 0.0
-        view = view_of(
-            self.history,
-            snapshot,
-            phase="trigger",
-            since=timeline_start,
-            begun=timeline_start,
-            units=self._units,
-        )
+        view = self._timeline_view(snapshot)
         return {name: comparable(view, name) for name, node in snapshot.nodes.items() if node.answers}
 
     def graph(self, name: str) -> Adjacency:
         """Return the latest graph of the running nodes. Raises ChoiceError if any part is unknown."""
         snapshot = self.history.snapshot
-        timeline_start = self.history.zero or 0.0
         problem = f"cannot select targets: the graph '{name}' is unknown"
         if snapshot is None:
             raise ChoiceError(f"{problem}: nothing was observed yet")
-        view = view_of(
-            self.history,
-            snapshot,
-            phase="trigger",
-            since=timeline_start,
-            begun=timeline_start,
-            units=self._units,
-        )
+        view = self._timeline_view(snapshot)
         if name not in OBSERVED_GRAPHS and (missing := missing_lists(view, name)):
             raise ChoiceError(f"{problem}: there is no current peer list of {names(list(missing))}")
         edges = adjacency(view, name)
@@ -185,7 +171,10 @@ class LiveJudge:
         return patterns(self._scenario)
 
     def learnt(self) -> dict[str, float]:
-        """Return the learned hold time and, if known, the block interval, in seconds."""
+        """Return the learned hold time and, if known, the block interval, in seconds.
+
+        The hold time is the default for how long a condition must stay met to count as recovered.
+        """
         learned = {"hold_s": round(self.history.hold_s(), 3)}
         interval = self.history.interval_s()
         return learned if interval is None else {**learned, "interval_s": round(interval, 3)}
@@ -207,7 +196,8 @@ class LiveJudge:
             streak = self._before_streaks[expectation.name]
             within_s, hold_s = within_and_hold(expectation, self._units, self.history.hold_s())
             sampled_at = self.history.snapshot.t
-            if streak.since is not None and sampled_at - streak.since >= hold_s - SLACK_S:
+            has_held_long_enough = streak.since is not None and sampled_at - streak.since >= hold_s - SLACK_S
+            if has_held_long_enough:
                 continue
             deadline = (self.history.first_sample or now) + within_s
             # The expectation fails if its streak of passes had not begun by the deadline.
@@ -225,14 +215,17 @@ class LiveJudge:
                 )
         if pending_reasons:
             return SteadyStatus(False, reason="; ".join(dict.fromkeys(pending_reasons)))
-        allowance_s = max(within_and_hold(expectation, self._units)[0] for expectation in expectations)
+        # All have held. Allow up to the longest ``within`` for learning the block interval.
+        limits = (within_and_hold(expectation, self._units) for expectation in expectations)
+        allowance_s = max(within for within, _ in limits)
         return self._await_intervals(now, allowance_s) or SteadyStatus(True, learnt=self.learnt())
 
     def _steady_by_responses(self, now: float) -> SteadyStatus:
         """Check the steady state of a scenario without ``before`` expectations: all nodes must respond."""
         status = self._all_respond()
         if status.reached:
-            return self._await_intervals(now, BEFORE_WITHIN_S) or status
+            # The steady state may still have to wait until the block interval has been learned.
+            return self._await_intervals(now, allowance_s=BEFORE_WITHIN_S) or status
         if now > (self.history.first_sample or now) + BEFORE_WITHIN_S:
             return replace(
                 status, failed=True, reason=f"not met within {BEFORE_WITHIN_S:g} s: {status.reason}"
@@ -267,6 +260,21 @@ class LiveJudge:
 
     # -- internals
 
+    def _timeline_view(self, snapshot: Snapshot) -> View:
+        """Return the view of a sample for use outside any expectation, as by triggers and target selection.
+
+        There is no window and no fault, so the timeline's start stands in for the start of both.
+        """
+        timeline_start = self.history.zero or 0.0
+        return view_of(
+            self.history,
+            snapshot,
+            phase="trigger",
+            since=timeline_start,
+            begun=timeline_start,
+            units=self._units,
+        )
+
     def _evaluate(
         self,
         expression: That,
@@ -293,8 +301,8 @@ class LiveJudge:
             since=since,
             begun=fault_began_at,
             units=self._units,
-            counted=onset,
-            onset=onset,
+            counted=onset,  # the fault's first effect
+            onset=onset,  # its latest effect, which a live evaluation does not distinguish from the first
             occurrence=occurrence,
         )
         return evaluate(expression, view)
@@ -325,10 +333,11 @@ class LiveJudge:
         """Update the ``after`` expectations whose recovery windows are open with the latest sample."""
         for expectation in (candidate for candidate in self._scenario.expect if candidate.phase == "after"):
             for fault_name, opens, fault_began_at in self._opened_windows(expectation):
-                recovery = self._recoveries[expectation.name, fault_name] = self._recovery(
-                    expectation, fault_name, opens, fault_began_at
-                )
-                if recovery.wants(snapshot.t):
+                recovery = self._recovery(expectation, fault_name, opens, fault_began_at)
+                self._recoveries[expectation.name, fault_name] = recovery
+                if recovery.wants(snapshot.t):  # this sample can change the result
+                    # The window of ``after: faults`` belongs to all faults. A fault that does not belong to
+                    # the window may excuse a relapse, from the time ``excused_from`` on.
                     own_faults = self.history.occurrences if fault_name == "faults" else [fault_name]
                     others = other_faults(
                         self.history.occurrences.values(), own_faults, opens, expectation.despite
@@ -372,7 +381,9 @@ class LiveJudge:
     def awaits_progress(self) -> bool:
         """Whether the run must continue because a recovery needs more blocks, or may be relapsing.
 
-        Under ``always``, it must also continue until a node that came back stuck would violate ``progress``.
+        With an ``always`` expectation of ``progress``, a restarted node whose chain has not grown has a
+        deadline. The run also continues until one resolution after that deadline, so that a halt can be
+        proved.
         """
         snapshot = self.history.snapshot
         if snapshot is None:
@@ -380,12 +391,15 @@ class LiveJudge:
         if any(recovery.is_undecided(snapshot.t) for recovery in self._recoveries.values()):
             return True
         return any(
-            not exceeds_resolution(snapshot.t - t, self.history.memory.sample_s)
-            for t in self._halt_deadlines(snapshot)
+            not exceeds_resolution(snapshot.t - deadline, self.history.memory.sample_s)
+            for deadline in self._halt_deadlines(snapshot)
         )
 
     def _halt_deadlines(self, now: Snapshot) -> Iterator[float]:
-        """Yield the times from which a halt of each restarted node would violate an ``always``."""
+        """Yield a deadline for each restarted node that has made no progress up to the sample ``now``.
+
+        From that deadline on, the lack of progress violates an ``always`` expectation.
+        """
         view = view_of(self.history, now, phase="always", since=0.0, begun=0.0, units=self._units)
         if not self.history.memory.down:  # No node was ever down, so there is no restart to wait for.
             return
@@ -399,15 +413,16 @@ class LiveJudge:
     def awaits_start(self) -> bool:
         """Whether the run must continue because a result depends on whether a restarted node comes back.
 
-        A node that is still unresponsive when its start-up grace ends is observed for another resolution.
+        A restarted node has a start-up grace, during which it need not respond. If it is still unresponsive
+        afterwards, it is observed for one more resolution, so that a lasting failure can be proved.
         """
         snapshot, memory = self.history.snapshot, self.history.memory
         phases = {expectation.phase for expectation in self._scenario.expect}
         if snapshot is None:
             return False
-        # Without ``always``, only a ``during`` expectation waits, and only for an extended grace that is
-        # still in use.
         if "always" not in phases:
+            # Only a ``during`` expectation waits, and only while a node uses a grace that ``ready.within``
+            # extended. ``slow_starts`` has each node's (start, latest sample) of such graces.
             latest_graces = (spans[-1] for spans in memory.slow_starts.values())
             return "during" in phases and any(until >= snapshot.t for _, until in latest_graces)
         # Under ``always``, check each node that was ever down. ``spans`` holds its (start, end) downtimes.
@@ -442,9 +457,10 @@ class LiveJudge:
         """Return the time at which the fault occurrence actually ended, or None if it has not."""
         if occurrence.end is None:
             return None
-        if "activity" in occurrence.claims:
+        if "activity" in occurrence.claims:  # an activity is not healed; it ends when its result is journaled
             result = self.history.activities.get(occurrence.name)
             return None if result is None else float(result["t"])
+        # Find the network change that was scheduled for the fault's end. It was fully applied at ``done``.
         removal = self.history.model_timeline.near(occurrence.end)
         snapshot = self.history.snapshot
         if removal is not None:
@@ -497,6 +513,7 @@ class LiveJudge:
         self, expectation: Expectation, occurrence: Occurrence, now: float
     ) -> ExpectationStatus:
         """Return the status of a ``during`` window: waiting, closed, or open with its current result."""
+        # The window opens ``EDGE_S`` late, because a sample's data can be that old.
         opens = self._times(expectation, occurrence.start, occurrence.end).opens + EDGE_S
         name = expectation.name
         if now < opens:
@@ -509,9 +526,9 @@ class LiveJudge:
             )
         finding = self._evaluate(
             expectation.that,
-            "during",
-            opens,
-            occurrence.start,
+            phase="during",
+            since=opens,
+            fault_began_at=occurrence.start,
             onset=occurrence.start,
             occurrence=occurrence.name,
         )
@@ -523,7 +540,10 @@ class LiveJudge:
     def _after_status(
         self, expectation: Expectation, occurrence: str, opens: float, fault_began_at: float, now: float
     ) -> ExpectationStatus:
-        """Return the status of an ``after`` window: open, recovered or closed."""
+        """Return the status of an ``after`` window: open, held (recovered) or closed.
+
+        ``occurrence`` names the window's fault, which lasted from ``fault_began_at`` until ``opens``.
+        """
         recovery = self._recovery(expectation, occurrence, opens, fault_began_at)
         state: Literal["held", "closed", "open"] = "closed" if recovery.is_closed(now) else "open"
         if recovery.has_recovered:
@@ -532,5 +552,12 @@ class LiveJudge:
         held_s = 0.0 if met_since is None else now - met_since
         remaining_s = max(0.0, recovery.closes - now)
         return ExpectationStatus(
-            expectation.name, "after", occurrence, state, finding.answer, finding.reason, held_s, remaining_s
+            expectation.name,
+            "after",
+            occurrence,
+            state,
+            finding.answer,
+            finding.reason,
+            held_for_s=held_s,
+            left_s=remaining_s,
         )

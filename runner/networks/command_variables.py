@@ -165,6 +165,10 @@ class NodeLists(Mapping[str, str]):
         all_nodes: Mapping[str, Mapping[str, str]],
         choose: Callable[[Targets], Sequence[str]],
     ) -> None:
+        """Keep those of the group's lists that differ by node, to expand them for ``node``.
+
+        ``all_nodes`` maps every node to its variables, and ``choose`` resolves a selector to node names.
+        """
         self._lists = {
             name: node_list for name, node_list in group.lists.items() if differs_by_node(node_list)
         }

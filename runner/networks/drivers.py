@@ -82,10 +82,11 @@ def driver_of(network: Network, *, folder: str) -> Driver:
 
 
 def survey(network: Network, *, folder: str) -> Mapping[str, tuple[NodeInfo, ...]]:
-    """Discover the nodes of each group, in a stable order; see ``discovery``.
+    """Discover the nodes of each group, in a stable order, without changing anything.
 
-    This read-only step is for networks that are not ``surveyed``. A group without matches is empty. Raises
-    NetworkError if the platform is unreachable, and Missing if a node lacks its zone or stake.
+    This is for networks whose members are not known yet (``Network.surveyed`` is false). ``folder`` is the
+    scenario's folder. A group without matches is empty. Raises NetworkError if the platform is unreachable,
+    and Missing if a node lacks its zone or stake.
     """
     if network.deploy is not None:
         from runner.networks.deploy.backend import predict_nodes

@@ -124,7 +124,8 @@ class SshDriver(AttachDriver):
         """
 
         def with_nat_addresses(event: Mapping[str, Any]) -> None:
-            if event["event"] == "place" and event["addresses"]:  # peer lists may use any of the addresses
+            # A ``place`` event reports a node's location. Peer lists may use any of the node's addresses.
+            if event["event"] == "place" and event["addresses"]:
                 addresses = self.link.known_addresses().get(event["node"], ())
                 event = {**event, "addresses": list(dict.fromkeys([*event["addresses"], *addresses]))}
             on_event(event)
@@ -139,20 +140,25 @@ class SshDriver(AttachDriver):
                 hosts=self._used_hosts(),
             ).save()
         if self.link.several:  # more than one host
-            # Nodes without a declared or public address may have a public address that is not known.
-            self.link.unlisted = frozenset(
-                name
-                for name, addresses in self.link.known_addresses().items()
-                if not group_of(self.network, name).addresses and not any(map(_is_public, addresses))
-            )
-            hosts = {node.name: node.host for node in self.nodes}
-            ports = {
-                name: set(group.ports.values()) for group in self.network.groups for name in group.members
-            }
-            try:
-                self.link.probe_routes = survey_routes(self.link.request, hosts, ports)
-            except LinkError as error:
-                raise self._unreached(error) from None
+            self._find_probe_routes()
+
+    def _find_probe_routes(self) -> None:
+        """Find out how probes can pass the firewalls between the hosts. Raises NetworkError.
+
+        Also record the nodes without a declared or public address in ``link.unlisted``, because they may have
+        a public address that is not known.
+        """
+        self.link.unlisted = frozenset(
+            name
+            for name, addresses in self.link.known_addresses().items()
+            if not group_of(self.network, name).addresses and not any(map(_is_public, addresses))
+        )
+        hosts = {node.name: node.host for node in self.nodes}
+        ports = {name: set(group.ports.values()) for group in self.network.groups for name in group.members}
+        try:
+            self.link.probe_routes = survey_routes(self.link.request, hosts, ports)
+        except LinkError as error:
+            raise self._unreached(error) from None
 
     def close(self) -> list[str]:
         """Heal and disconnect. Keep the record of the hosts only if something is left on them."""
@@ -165,9 +171,11 @@ class SshDriver(AttachDriver):
     # -- FoundDriver hooks
 
     def _attach(self, nodes: Sequence[Mapping[str, Any]]) -> Mapping[str, Any]:
-        """Find the nodes, and the addresses that NAT gives them.
+        """Attach the agents to the nodes, and return each node's location as its agent reports it.
 
-        A cloud host appears under its public address, and a bridged container also under its host's own.
+        Also record the addresses under which each host's nodes may appear to their peers because of NAT.
+        These are the addresses at which SSH reaches the host and, for a bridged container, those of the
+        host's own interfaces.
         """
         reply = super()._attach(nodes)
         with ThreadPoolExecutor(MAX_CONCURRENT_REQUESTS) as pool:
@@ -194,7 +202,8 @@ class SshDriver(AttachDriver):
         # The directory name is a hash of the host's name and the ``find`` selectors of its nodes.
         selectors: dict[str, list[tuple[str, str]]] = {}
         for node in self.nodes:
-            selectors.setdefault(node.host, [("host", node.host)]).extend(self._find(node).items())
+            host_selectors = selectors.setdefault(node.host, [("host", node.host)])
+            host_selectors.extend(self._find(node).items())
         return [(self._hosts[host], state_directories.key_for(items)) for host, items in selectors.items()]
 
     def _transport(self, host: str, key: str) -> CommandTransport:

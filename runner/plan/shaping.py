@@ -36,22 +36,23 @@ def format_condition(suffered: LinkCondition) -> str:
 
 
 def describe_baseline_links(plan: Plan) -> Iterator[str]:
-    """Describe each item of the network's ``links`` in one line."""
+    """Describe each item of the network's ``links`` in one line.
+
+    An item either gives a condition ``between`` sets of nodes, or names a set of regions in ``use``.
+    """
     for item in plan.scenario.network.links:
         rules = baseline_rules([item], plan.nodes)
         if item.use is None:
             assert item.between is not None
             sides = " and ".join(describe(side) for side in item.between)
-            link_count = len(
-                {
-                    (a, target)
-                    for rule in rules
-                    for a in rule.sources
-                    for target in rule.targets
-                    if a != target
-                }
-            )
-            yield f"between {sides}: {format_condition(item.condition())} one way ({link_count} links)"
+            links = {
+                (source, target)
+                for rule in rules
+                for source in rule.sources
+                for target in rule.targets
+                if source != target
+            }
+            yield f"between {sides}: {format_condition(item.condition())} one way ({len(links)} links)"
             continue
         regions = region_sets()[item.use]
         zones = list(dict.fromkeys(node.zone for node in plan.nodes))
@@ -101,21 +102,28 @@ def shaping_warnings(plan: Plan, predicted: Sequence[PlannedPhase]) -> Iterator[
     """Warn about long delays, impairments too rare to measure, and very low memory limits."""
     yield from _long_delays(plan, predicted)
     for step in plan.scenario.timeline:
+        if "shaped" not in step.fault.claims():  # the fault does not degrade links
+            continue
         for field_name, text in IMPAIRMENTS.items():
-            rate = getattr(step.fault, field_name, None) if "shaped" in step.fault.claims() else None
+            rate = getattr(step.fault, field_name, None)
+            # ``base`` is the rate as a probability.
             if rate is not None and 0 < rate.base < MIN_MEASURABLE_RATE:
                 caveat = "a few hundred probe packets may not be enough to verify it"
                 yield f"{step.name}: a {text} rate of {rate} is very low: {caveat}"
     for occurrence in plan.occurrences:
-        if "starved" in occurrence.fault.claims():
-            min_memory = min(occurrence.chosen.draws.get("memory", {}).values(), default=SMALL_MEMORY)
+        if "starved" in occurrence.fault.claims():  # the fault limits resources
+            memory_by_target = occurrence.chosen.draws.get("memory", {})
+            min_memory = min(memory_by_target.values(), default=SMALL_MEMORY)
             if min_memory < SMALL_MEMORY:
                 text = f"{format_bytes(min_memory)} of memory is less than most programs need to start"
                 yield f"{occurrence.name}: {text}: expect an OOM kill"
 
 
 def _long_delays(plan: Plan, predicted: Sequence[PlannedPhase]) -> Iterator[str]:
-    """Warn about delays that extend the heartbeat timeout. Overlapping delays add up."""
+    """Warn about phases with a link delay so long that the heartbeat timeout has to be extended.
+
+    Overlapping delays add up. Each combination of responsible steps is reported once.
+    """
     if _max_delay_s(plan) < LONG_DELAY_S:
         return
     reported: set[str] = set()
@@ -124,6 +132,7 @@ def _long_delays(plan: Plan, predicted: Sequence[PlannedPhase]) -> Iterator[str]
         delays = [condition.delay_s + condition.jitter_s for condition in conditions.values()]
         if max(delays, default=0.0) < LONG_DELAY_S:
             continue
+        # Blame the active faults that degrade links or, if there are none, the network's ``links``.
         steps = [name for name in phase.active if "shaped" in plan.index.by_name(name)[0].fault.claims()]
         step_names = ", ".join(steps) or "links"
         if step_names not in reported:

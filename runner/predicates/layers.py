@@ -50,12 +50,13 @@ class Layers:
         self._nodes = nodes
         clients_of = Participants(nodes).clients
         self._declared = {node.name: (groups or {}).get(node.group, UNDECLARED) for node in nodes}
-        self._partners = {
-            node: partners
-            for node in self._declared
-            if (partners := tuple(client for client in clients_of(node) if client != node))
-        }
+        self._partners: dict[str, tuple[str, ...]] = {}
+        """Node → the other nodes (clients) of its participant, if there are any."""
+        for name in self._declared:
+            if partners := tuple(client for client in clients_of(name) if client != name):
+                self._partners[name] = partners
         self._exempt: dict[str, frozenset[str]] = {}
+        """The cached results of ``exempt``, by fact."""
 
     def of(self, node: str) -> Declaration:
         """Return what a node's queries declare."""
@@ -139,14 +140,16 @@ class Layers:
         return tuple(node for node, declaration in self._declared.items() if declaration.provides(fact))
 
     def responsible(self, nodes: Iterable[str], fact: str) -> tuple[str, ...]:
-        """Return the nodes that must report a fact on behalf of these nodes: they themselves, or partners.
+        """Return the nodes that must report a fact on behalf of ``nodes``, without duplicates.
 
-        Nodes of a layer that lacks the fact are left out, unless no layer has it.
+        A node that does not report the fact, but has partners (other nodes of its participant) that do, is
+        replaced by those partners. Any other node answers for itself. It is left out only if it belongs to a
+        layer that lacks the fact while another layer has it.
         """
         providing_layers = {self.of(node).layer for node in self.providers(fact)}
         no_layer = ""
         no_layer_has_fact = providing_layers <= {no_layer}
-        responsible: dict[str, None] = {}
+        responsible: dict[str, None] = {}  # an ordered set
         for node in nodes:
             if node in self.exempt(fact):
                 responsible |= dict.fromkeys(

@@ -95,6 +95,7 @@ def _evidence(load: WorkloadHistory, history: RegisterHistory, view: View) -> Ev
     succeeded = [operation for operation in history.operations if operation.outcome == OK]
     starts = [operation.start for operation in succeeded]
     readers = {operation.node for operation in succeeded if operation.kind == READ}
+    # Count the successful operations that began during each fault of the whole run. ``starts`` is sorted.
     counts_by_fault = {
         fault: bisect_right(starts, end) - bisect_left(starts, start)
         for fault, (start, end) in rules.faults_within(view, (-inf, inf)).items()
@@ -108,16 +109,10 @@ def _evidence(load: WorkloadHistory, history: RegisterHistory, view: View) -> Ev
     for operation in succeeded:
         if operation.kind == READ:
             read_times[operation.node].append(operation.start)
+    # A node is recovering from the end of its start-up grace after a fault until its next read.
     recovering = {node: recoveries(view.memory.loads, node, times) for node, times in read_times.items()}
     caveats += recovery_caveats(recovering)
-    if not history.has_cas:
-        caveats.append("the workload has no 'register.cas', so lost updates were not checked")
-    if history.clock_error_s:
-        # Two hosts can be off in opposite directions, so double the error, and convert it to ms.
-        caveats.append(
-            f"the hosts' clocks agree within {2000 * history.clock_error_s:.1f} ms, "
-            "so operations that were closer count as concurrent"
-        )
+    caveats += _history_caveats(history)
     return Evidence(
         summary=f"the history of {len(succeeded)} successful operations is linearizable",
         coverage=(
@@ -136,19 +131,31 @@ def _evidence(load: WorkloadHistory, history: RegisterHistory, view: View) -> Ev
     )
 
 
+def _history_caveats(history: RegisterHistory) -> Iterator[str]:
+    """Yield the limits of the check that come from a missing compare-and-set and from clock errors."""
+    if not history.has_cas:
+        yield "the workload has no 'register.cas', so lost updates were not checked"
+    if history.clock_error_s:
+        # Two hosts can be off in opposite directions, so double the error, and convert it to ms.
+        yield (
+            f"the hosts' clocks agree within {2000 * history.clock_error_s:.1f} ms, "
+            "so operations that were closer count as concurrent"
+        )
+
+
 def _describe(anomaly: Anomaly, view: View) -> str:
     """Describe an anomaly with its operations and their times, abbreviating a long list in the middle."""
 
     def interval(operation: Operation) -> str:
-        if operation.start == -inf:
+        if operation.start == -inf:  # the write was not recorded, so its time is unknown
             return ""
         start_s = operation.start - view.zero  # since the start of the timeline
         if operation.outcome == OK:
             return f" from {start_s:.3f} to {operation.end - view.zero:.3f} s"
-        return f" from {start_s:.3f} s on"
+        return f" from {start_s:.3f} s on"  # without a success, no end is known
 
     texts = [operation.describe() + interval(operation) for operation in anomaly.operations]
-    if len(texts) > LISTED:
+    if len(texts) > LISTED:  # keep ``LISTED`` operations, half from each end
         texts[LISTED // 2 : -LISTED // 2] = [f"{len(texts) - LISTED} more"]
     return f"key {anomaly.key} is not linearizable, {PROBLEMS[anomaly.kind]}: {'; '.join(texts)}"
 
@@ -206,14 +213,15 @@ def _silences(
     which a node was still recovering from a fault, and so did not have to serve.
     """
     loads = view.memory.loads
-    # Each fault is (start, end), and both times begin a grace period.
+    # Each fault is (start, end). No node has to serve for ``STARTUP_GRACE_S`` after either time.
     elections = [(t, t + STARTUP_GRACE_S) for fault in loads.faults.values() for t in fault]
     write_times = [operation.start for operation in succeeded if operation.kind != READ]
     # From the timeline's zero, or the end of the workload's warm-up if that is earlier, to the last request.
     span = min(view.zero, load.ready or view.zero), load.stopped
-    # A node's read interval is two of its request intervals (``load.every``).
+    # A node may fail ``READ_TURNS`` reads. It gets one read per two request intervals (``load.every``).
     allowed_s = RESOLUTION_S + 2 * READ_TURNS * load.every
     for node, times in read_times.items():
+        # ``loads.excused`` has the further periods in which this node need not serve.
         excused = sorted([*elections, *loads.excused.get(node, ()), *recovering[node]])
         for start, end in subtract(span, excused):
             reads = times[bisect_left(times, start) : bisect_right(times, end)]

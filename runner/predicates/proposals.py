@@ -123,23 +123,24 @@ class MissedSlots(SlotPredicate, name="missed_slots"):
             percent = float(limit[:-1])
             allowed = floor(slots * percent / 100 + 1e-9)  # a rounding error must not cost a slot
         now = view.now.t
-        # A window without a fault may use earlier slots: the sliding period and a small margin.
+        # Without a fault, look back over the sliding period and a margin of 3 slots. Otherwise, no slot
+        # before the start of the window's current span counts.
         start = now - (slots + 3) * slot_s if view.phase in ("before", "trigger") else view.span_start
         nodes: dict[str, NodeEvidence] = {}
         max_missed = 0
-        # A recovery excuses failures up to the time resolution, but a missed slot is no artefact of sampling.
-        # So in 'after', also check the periods that ended in the last few slots, to make a failure last
-        # longer than that.
+        # An ``after`` window ignores failures that are shorter than the resolution, but a missed slot is no
+        # artefact of sampling. To make such a failure last long enough, also check the periods that ended in
+        # the last few slots.
         slots_to_report = (
             ceil((resolution_s(view.sample_s) + 2 * view.sample_s) / slot_s) if view.phase == "after" else 1
         )
         for node, chains in _chains(view, self.judged(view)).items():
-            period = chains.period(node, start, now, slot_s, slots)
+            period = chains.period(node, start, now, slot_s, limit=slots)
             if period is None or view.fact(node, PARENT) is None:
                 nodes[node] = view.lacks(node, PARENT)
                 continue
             earlier = (
-                chains.period(node, start, now, slot_s, slots, slots_back)
+                chains.period(node, start, now, slot_s, limit=slots, back=slots_back)
                 for slots_back in range(1, slots_to_report)
             )
             failed = [
@@ -155,6 +156,7 @@ class MissedSlots(SlotPredicate, name="missed_slots"):
             remedy=POLL_REMEDY,
             distance=float(max(0, max_missed - allowed)),
             unit="slots",
+            # The period leaves out the present slot, and may begin part-way through another.
             measured_from=max(start, now - (slots + 2) * slot_s),
         )
 
@@ -209,11 +211,13 @@ class Proposed(SlotPredicate, name="proposed"):
         if not (slot_s := view.units.get(SLOT)):
             return Evidence(gaps=(NO_SLOT,))
         layers = view.memory.layers
+        # The beacon nodes are the nodes that must report the parents of blocks.
         beacons = layers.responsible(view.roster.members, PARENT)
-        ranges = self._ranges(view, beacons)
+        ranges = self._ranges(view, beacons)  # node → the indices of its participant's validators
         if isinstance(ranges, Gap):
             return Evidence(gaps=(ranges,))
-        start, unobserved = view.effect(first=True), observations.unobserved(view, self.needs().facts)
+        start = view.effect(first=True)  # the window's start or, in ``during``, the fault's first effect
+        unobserved = observations.unobserved(view, self.needs().facts)
         running_beacons = tuple(filter(view.is_running, beacons))
         periods = [
             None if node in unobserved else chains.period(node, start, view.now.t, slot_s)

@@ -45,10 +45,11 @@ _REPLACEMENT_KEYS = ("waits", "version", "versions")
 def read_discovered(
     raw: Any, loc: Loc, kind: type[DiscoveredGroup], network: Mapping[str, Any], context: Context
 ) -> ParsedGroup | None:
-    """Parse a group with the driver's model ``kind``. It has no members before discovery.
+    """Parse the ``raw`` YAML of a group of discovered nodes; return None if it cannot be parsed.
 
-    ``kind.refused`` has further keys that the driver rejects, and ``fields.wrong`` yields its own validation
-    problems.
+    ``kind`` is the driver's pydantic model of a group, and ``kind.refused`` has further keys that the driver
+    rejects. Problems are added to ``context.report`` at the group's location ``loc``. Before discovery, the
+    group has no members unless it lists ``names``.
     """
     driver = network["driver"]
     if not isinstance(raw, dict):
@@ -66,6 +67,7 @@ def read_discovered(
         text = f"'{key}' is not supported for existing nodes (driver: {driver}): {unsupported[key]}"
         context.report.add((*loc, key), text, key=True)
     accepted = {key: value for key, value in raw.items() if key not in {*unsupported, "observe"}}
+    # Take these values as they were written, not as the numbers or booleans that YAML may make of them.
     verbatim = restore_source_text(accepted, loc, ("find", "data", "log"), context)
     if isinstance(verbatim.get("ready"), dict):
         verbatim["ready"] = restore_source_text(verbatim["ready"], (*loc, "ready"), ("http", "log"), context)
@@ -76,7 +78,7 @@ def read_discovered(
     if fields is None:
         return None
     collect(fields, verbatim, loc, context)
-    # Settings that the deployment will generate count as present.
+    # ``wrong`` yields the driver's own problems. Settings that the deployment will generate count as present.
     for text, path in fields.wrong({**dict.fromkeys(generated_settings(network)), **network}):
         context.report.add((*loc, *path), text, key=True)
     _check_fields(fields, verbatim["find"], loc, context)
@@ -106,6 +108,7 @@ def _check_fields(fields: DiscoveredGroup, find: Any, loc: Loc, context: Context
         if "$" in expand(text, ""):
             problem = f"'{text}': 'find' selects the whole group, so it cannot use per-node '$' variables"
             context.report.add(text_loc, problem)
+        # A ``*`` is allowed only as the last character, and only under the key ``fields.starred``.
         elif "*" in text[:-1] or ("*" in text and keys[-1] != fields.starred):
             problem = f"'{text}': only names of containers and pods may end in a '*'"
             context.report.add(text_loc, problem)
@@ -116,9 +119,10 @@ def _check_fields(fields: DiscoveredGroup, find: Any, loc: Loc, context: Context
     for key, source in (("zone", fields.zone), ("stake", fields.stake)):
         if source is None:
             continue
-        if (source.label is None) == (source.annotation is None):
+        has_both_or_neither = (source.label is None) == (source.annotation is None)
+        if has_both_or_neither:
             context.report.add((*loc, key), f"'{key}' needs exactly one of label, annotation", key=True)
-        elif fields.names:
+        elif fields.names:  # the nodes are named in advance, and deployed later
             text = (
                 f"'{key}' cannot be read before the nodes in 'names' exist: remove it, and use several groups"
             )

@@ -61,7 +61,9 @@ def window_times(
     ``after`` window opens at ``ends`` and lasts ``within`` plus ``hold``. A ``before`` window is the hold
     period that ends at the steady state, passed as ``begins``. An ``always`` window is the whole interval.
 
-    The result's ``limit`` is the latest start of the hold period. ``learnt_s`` is the default for ``hold``.
+    ``hold`` is how long the condition must stay met, and defaults to ``learnt_s``. The result's ``limit`` is
+    the latest time at which that period may start. ``units`` has the length of units such as a slot, in
+    seconds.
     """
     within, hold = within_and_hold(expectation, units, learnt_s)
     if expectation.phase == "before":

@@ -32,12 +32,14 @@ class Connection:
     """An accepted line-based connection."""
 
     def __init__(self, loop: Loop, sock: socket.socket, line: Callable[[Connection, bytes], None]) -> None:
+        """Start reading from a socket. The callback ``line`` receives this connection and each line."""
         self._loop = loop
         self._sock = sock
         self._on_line = line
         # SO_PEERCRED gives the client's pid, uid and gid in 12 bytes. ``peer`` is the pid.
         self.peer = int(struct.unpack("=iII", sock.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 12))[0])
         self.ended: Callable[[], None] = lambda: None
+        """Called when the connection closes."""
         self._is_open = True
         self._writer = LineWriter(loop, sock.fileno(), self.close)
         LineReader(loop, sock.fileno(), self._handle_received, self.close)
@@ -81,6 +83,11 @@ class SocketChannel:
         describe: Callable[[], dict[str, Any]],
         greet: Callable[[Mapping[str, Any]], Mapping[str, Any]],
     ) -> None:
+        """Prepare to serve the run with the ID ``run`` on the socket ``listener``.
+
+        ``events`` buffers events for replay. ``describe`` returns the details of the run that has locked the
+        host. ``greet`` receives a client's ``hello`` request, and returns extra fields for the reply.
+        """
         self._loop = loop
         self._listener = listener
         self._run = run
@@ -111,7 +118,10 @@ class SocketChannel:
     # --- Channel interface
 
     def open(self, line: Callable[[bytes], None], end: Callable[[], None]) -> None:
-        """Start accepting connections. A disconnect never calls ``end``."""
+        """Start accepting connections, and pass each request to the callback ``line``.
+
+        The callback ``end`` is never called, because a daemon outlives its client's disconnect.
+        """
         self._on_line = line
         self._listener.listen(_BACKLOG)
         self._listener.setblocking(False)
@@ -183,14 +193,18 @@ class SocketChannel:
     def _adopt_client(
         self, connection: Connection, line: bytes, hello: Mapping[str, Any], last_seen_event: int
     ) -> None:
-        """Make a connection the current client, answer its ``hello``, and replay the events it missed."""
+        """Make a connection the current client, answer its ``hello``, and replay the events it missed.
+
+        ``line`` is the raw ``hello`` request and ``hello`` its parsed form. ``last_seen_event`` is the
+        sequence number of the last event that the client received.
+        """
         previous, self._client = self._client, connection
         if previous:
-            previous.ended = _ignore_close
+            previous.ended = _ignore_close  # being replaced must not count as a disconnect
             previous.close()
         connection.ended = self._client_ended
         self._connection_number += 1
-        # ``left`` records whether a client has ever connected.
+        # ``left`` records whether a client has ever connected, so ``again`` marks a reconnect.
         self._hello = {**hello, "again": self.left}
         self.left = True
         self._events.acknowledge(last_seen_event)
@@ -206,8 +220,12 @@ class SocketChannel:
         self.gone_at = now()
 
     def _forward_request(self, line: bytes) -> None:
-        """Pass a request to the agent, with the connection number in the high bits of its ID."""
-        if b'"ack"' in line and self._handle_ack(line):
+        """Pass a request to the agent, with the connection number in the high bits of its ID.
+
+        That number lets ``send`` discard replies to an earlier connection. An ``ack`` request is handled here
+        instead.
+        """
+        if b'"ack"' in line and self._handle_ack(line):  # the cheap search avoids parsing most lines
             return
         # ``_ID`` matches only a leading ``id`` key, so other requests are re-encoded. An ID that needs more
         # than ``_ID_BITS`` leaves no room for the connection number, and is passed on without it.

@@ -9,6 +9,7 @@ from __future__ import annotations
 import os
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
+from math import ceil
 from time import monotonic, process_time
 from typing import Any, NamedTuple
 
@@ -58,29 +59,13 @@ def lost_time(
     node_readings = [
         (before.nodes[name], latest) for name, latest in after.nodes.items() if name in before.nodes
     ]
-    # Leave out the nodes that their own cgroups throttled (``limited_s`` has grown).
-    waits = [
-        _waited_s(earlier, later, elapsed_s)
-        for earlier, later in node_readings
-        if later.limited_s <= earlier.limited_s
-    ]
-    waits = [wait_s for wait_s in waits if wait_s]  # a paused node does not wait
-    waited_s = sorted(waits)[len(waits) // 2] if waits else 0.0  # the median
+    waited_s = _median_wait_s(node_readings, elapsed_s)
     # Delays that the nodes cause themselves, by using the CPUs, are not the host's. So the host can have
     # withheld at most the time that is left after the CPU use of all nodes, extrapolated from the sample.
     sampled_used_s = sum(_used_s(earlier, later) for earlier, later in node_readings)
     used_s = sampled_used_s * node_count / max(1, len(node_readings))
     withheld_s = elapsed_s - used_s / capacity
-    delays = {"cpu": waited_s, "throttled": host_delays.throttled, "steal": host_delays.steal}
-    # Throttled tasks wait on the run queue, so considerable throttling is taken as the cause of that wait.
-    if host_delays.throttled >= waited_s / 4:
-        delays |= {"cpu": 0.0, "throttled": max(host_delays.throttled, waited_s)}
-    # I/O and memory pressure count only if they took nearly the whole period.
-    delays |= {
-        name: pressure_s
-        for name, pressure_s in (("io", host_delays.io), ("memory", host_delays.memory))
-        if pressure_s >= BLOCKED * elapsed_s
-    }
+    delays = _delays_by_cause(host_delays, waited_s, elapsed_s)
     cause = max(delays, key=delays.__getitem__)
     lost_s = min(max(delays[cause], late_s), withheld_s)
     # A stall must reach both a minimum duration and a minimum fraction of the period.
@@ -97,15 +82,46 @@ def _used_s(before: NodeDelays, after: NodeDelays) -> float:
     return sum(max(0.0, cpu_s - before.cpu_s.get(pid, cpu_s)) for pid, cpu_s in after.cpu_s.items())
 
 
-def _waited_s(before: NodeDelays, after: NodeDelays, elapsed_s: float) -> float:
-    """Return how long a node waited for a CPU: the longest run-queue delay of its threads.
+def _median_wait_s(node_readings: Sequence[tuple[NodeDelays, NodeDelays]], elapsed_s: float) -> float:
+    """Return the median time that the nodes waited for a CPU, from each node's (earlier, later) counters."""
+    # Leave out the nodes that their own cgroups throttled (``limited_s`` has grown).
+    waits = [
+        _waited_s(earlier, later, elapsed_s)
+        for earlier, later in node_readings
+        if later.limited_s <= earlier.limited_s
+    ]
+    waits = [wait_s for wait_s in waits if wait_s]  # a paused node does not wait
+    return sorted(waits)[len(waits) // 2] if waits else 0.0
 
-    A runtime's housekeeping thread wakes so often that it always waits on a busy host. So the longest delay
-    counts only if the threads that did the work waited too.
+
+def _delays_by_cause(host_delays: HostDelays, waited_s: float, elapsed_s: float) -> dict[str, float]:
+    """Return the seconds of delay that each possible cause of a stall explains in a period of ``elapsed_s``.
+
+    ``host_delays`` has the increase of the host's counters, and ``waited_s`` the nodes' median CPU wait.
+    """
+    delays = {"cpu": waited_s, "throttled": host_delays.throttled, "steal": host_delays.steal}
+    # Throttled tasks wait on the run queue, so considerable throttling is taken as the cause of that wait.
+    if host_delays.throttled >= waited_s / 4:
+        delays |= {"cpu": 0.0, "throttled": max(host_delays.throttled, waited_s)}
+    # I/O and memory pressure count only if they took nearly the whole period.
+    for cause, pressure_s in (("io", host_delays.io), ("memory", host_delays.memory)):
+        if pressure_s >= BLOCKED * elapsed_s:
+            delays[cause] = pressure_s
+    return delays
+
+
+def _waited_s(before: NodeDelays, after: NodeDelays, elapsed_s: float) -> float:
+    """Return how long a node waited for a CPU between two readings that are ``elapsed_s`` apart.
+
+    The result is the longest run-queue delay of any thread, provided that the threads that did the work
+    waited too: their mean delay, weighted by CPU time, must reach the fraction ``WORKERS_WAIT`` of the
+    period. Otherwise the result is that mean, because a runtime's housekeeping thread wakes so often that it
+    always waits on a busy host.
     """
     thread_readings = [
         (before.threads[name], latest) for name, latest in after.threads.items() if name in before.threads
     ]
+    # (CPU time, waiting time) of each thread that ran in the period.
     times = [
         (later.ran_s - earlier.ran_s, later.waited_s - earlier.waited_s)
         for earlier, later in thread_readings
@@ -140,7 +156,9 @@ class HostStallDetector:
         self._loop, self._nodes, self._emit = loop, nodes, emit
         self._kernel_delays = KernelDelays()
         self._capacity = self._kernel_delays.capacity()
+        """The number of usable cores."""
         self._sampled: Mapping[str, Sequence[int]] = {}
+        """The PIDs of each node whose kernel counters are read."""
         self._node_count = 0
         self._resample_at = 0.0
         self._reading: Reading | None = None
@@ -182,7 +200,9 @@ class HostStallDetector:
         """
         measure = partial(lost_time, after=after, node_count=self._node_count, capacity=self._capacity)
         start, stall = before.at, measure(before, late_s=0.0)
-        if frozen_since is not None and (stall is None or stall[0] < late_s):
+        counters_miss_lateness = stall is None or stall[0] < late_s
+        if frozen_since is not None and counters_miss_lateness:
+            # Measure again, as if the period had begun with the freeze.
             start, stall = frozen_since, measure(before._replace(at=frozen_since), late_s=late_s)
         if stall is not None:
             lost_s, cause = stall
@@ -192,14 +212,15 @@ class HostStallDetector:
     def _resample(self, now: float) -> None:
         """Choose at most ``SAMPLED_NODES`` evenly spaced running nodes, whose counters are read."""
         running = known_processes(self._nodes)
-        names = list(running)[:: max(1, -(-len(running) // SAMPLED_NODES))]  # the step is rounded up
+        step = max(1, ceil(len(running) / SAMPLED_NODES))
+        names = list(running)[::step]
         sampled = {name: _with_descendants(running[name]) for name in names}
         self._node_count = len(running)
         # A large network keeps its selection for a while. A small one is resampled every period.
         self._resample_at = now + (RESAMPLE_S if len(self._nodes) > 10 * SAMPLED_NODES else 0.0)
         if sampled != self._sampled:
             self._sampled = sampled
-            self._reading = self._read()
+            self._reading = self._read()  # the next period needs a starting value for the new selection
 
     def _read(self) -> Reading:
         """Read the counters of the host, the sampled nodes and this process."""

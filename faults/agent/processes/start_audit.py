@@ -69,28 +69,35 @@ class StartAudit:
         """Processes whose exit the agent has caused or reported."""
 
     def attached(self, node: Node) -> None:
-        """Read the initial value of a node's restart counter, if it has one."""
-        # Only a systemd unit or a container found by name has a counter, which ``spec.state`` prints.
+        """Begin to read a newly attached node's restart counter from its supervisor, if it has one.
+
+        The value becomes the baseline against which later restarts are counted.
+        """
         location = node.location
-        if (
-            isinstance(location, NodeLocation)
-            and node.spec.state
-            and (location.named or location.what.way == "unit")
-        ):
+        # ``spec.state`` is the host command that prints the supervisor's view of the node.
+        if not isinstance(location, NodeLocation) or not node.spec.state:
+            return
+        is_named_container = location.named
+        is_systemd_unit = location.what.way == "unit"
+        if is_named_container or is_systemd_unit:  # only these have a counter
             read_state(self._loop, node, partial(_rebase_restart_counter, node, node.pid))
 
     def stopping(self, node: Node) -> None:
         """Begin to watch for a node's restart. Call this before its processes are signalled."""
         is_attached = node.location.is_discovered
         # ``spec.state`` is the host command that prints the supervisor's view of the node.
+        # The runner itself checks the exits of externally supervised nodes, and of containers found by ID.
         is_audited_by_runner = node.spec.supervised or (node.spec.state and _is_container_id(node))
         if not is_attached or is_audited_by_runner or node.name in self._restarts:
             return
         # Without a supervisor's restart counter, failed starts are found through kernel process events.
         if node.restart_offset is None and self._events is None:
             self._subscribe()
+        # Remember how often the event queue has overflowed, to tell later whether events were lost.
         overflows = self._events.overflows if self._events else 0
-        restart = _Restart(node, _lineage(node.pid), command_line(node.pid or 0), overflows)
+        restart = _Restart(
+            node, lineage=_lineage(node.pid), command=command_line(node.pid or 0), overflows=overflows
+        )
         self._restarts[node.name] = restart
         self._poll(restart)
 
@@ -170,9 +177,11 @@ class StartAudit:
                 self._record(restart, event)
 
     def _record(self, restart: _Restart, event: ProcessEvent) -> None:
-        """Track the children of the node's ancestors, and forget those whose exit was not a failed start.
+        """Update ``restart.children``, the possible starts of a node, from one kernel process event.
 
-        ``event.value`` is the parent's pid for a fork, and the exit code for an exit.
+        A fork by an ancestor of the node's stopped process adds a child, an exec records the child's command
+        line, and an exit removes the child unless it may be a failed start. ``event.value`` is the parent's
+        pid for a fork, and the exit code for an exit.
         """
         child = restart.children.get(event.pid)
         if event.kind == FORK:
@@ -198,7 +207,8 @@ class StartAudit:
         error. A lineage is a process followed by its ancestors.
         """
         node, new_lineage = restart.node, _lineage(restart.node.pid)
-        # The node counts as supervised unless the agent restarted it, directly or by a host command.
+        # The node counts as supervised unless the agent restarted it: by the host command ``spec.back``, as
+        # its own descendant, or by any other start since it released the old processes.
         is_supervised = not (
             node.spec.back or os.getpid() in new_lineage or node.started_at > node.released_at
         )
@@ -211,9 +221,12 @@ class StartAudit:
         start_commands = {restart.command, *(launcher.commands if launcher else ())}
         suspect_codes: list[int | None] = []
         for pid, child in restart.children.items():
-            if child.code is None or pid in self._explained or (is_supervised and child.parent != supervisor):
+            if child.code is None or pid in self._explained:  # still running, or its exit is accounted for
                 continue
-            # Without a supervisor, the command may be another node's. A daemon's launcher exits with code 0.
+            if is_supervised and child.parent != supervisor:
+                continue
+            # Certainty needs a supervisor, because the command may otherwise be another node's. It also needs
+            # a nonzero code, because the launcher of a daemon exits with 0 after a successful start.
             if is_supervised and child.code and start_commands.intersection(child.commands):
                 self._report_crash(node, child.code, certain=True)
                 return

@@ -50,29 +50,38 @@ class Template:
     """An HTTP request with placeholders, given as a ``fetch`` entry. Raises Refused if invalid."""
 
     def __init__(self, node: str, described: Mapping[str, Any], key_length: int, words: RandomWords) -> None:
-        """Serialize the request in the settings ``described``, for keys of ``key_length`` bytes."""
+        """Serialize the request to ``node`` whose HTTP settings are ``described``.
+
+        ``key_length`` is the size of a ``$key`` in bytes, and ``words`` supplies the values of ``$word``. A
+        ``post`` setting becomes a JSON body.
+        """
         described = dict(described)
         if "post" in described:
+            text = json.dumps(_mark_numbers(described.pop("post")))
             # U+0001 (``_NUMBER``) marks a bare $number: unquote it, so that it is sent as a JSON number.
-            text = json.dumps(_mark_numbers(described.pop("post"))).replace('"\\u0001"', "$number")
+            text = text.replace('"\\u0001"', "$number")
             # U+0002 (``DOLLAR``) marks a literal "$": write it as a JSON escape, not as a placeholder.
             text = text.replace("\\u0002", "\\u0024")
             headers = described.get("headers") or {}
             if isinstance(headers, Mapping) and "content-type" not in map(str.lower, map(str, headers)):
                 described["headers"] = {**headers, "Content-Type": "application/json"}
             described["body"] = text
-        self.query: HttpQuery = read_request(node, described, most=None)
+        self.query: HttpQuery = read_request(node, described, most=None)  # default response size limit
         data = self.query.data
-        self._head_length = data.index(b"\r\n\r\n") + 4
+        self._head_length = data.index(b"\r\n\r\n") + 4  # the headers, including the blank line
         self._placeholders = tuple(_PLACEHOLDER.findall(data.decode()))
         self._key_length, self._words = key_length, words
-        self._next_power_of_ten = 0  # the first number with more digits
+        # ``_build_format`` sets these three attributes.
+        self._next_power_of_ten = 0
         self._format, self._key_only_count = b"", 0
         self._build_format(digits=1)
 
     def _build_format(self, digits: int) -> None:
-        """Build the request's format string, whose Content-Length fits a ``$number`` of ``digits``."""
-        base64_length = (self._key_length + 2) // 3 * 4
+        """Build ``_format``, the serialized request with ``%b`` in place of each placeholder.
+
+        Its Content-Length is that of the filled-in body, if ``$number`` has ``digits`` digits.
+        """
+        base64_length = (self._key_length + 2) // 3 * 4  # 4 characters per 3 bytes, rounded up
         value_lengths = {
             "key": self._key_length,
             "key_base64": base64_length,
@@ -85,6 +94,7 @@ class Template:
             value_lengths[name] for name in _PLACEHOLDER.findall(body)
         )
         head = _CONTENT_LENGTH.sub(rb"\g<1>%d" % body_length, data[: self._head_length], count=1)
+        # Escape literal percent signs for the ``%`` operator. ``DOLLAR`` is the marker for a literal "$".
         template = (head + body.encode()).replace(b"%", b"%%").decode()
         self._format = _PLACEHOLDER.sub("%b", template).replace(DOLLAR, "$").encode()
         # If $key is the only placeholder, ``request`` has a fast path.
@@ -99,8 +109,11 @@ class Template:
         return _CONTENT_LENGTH.sub(rb"\g<1>%d" % len(body), head, count=1) + body
 
     def request(self, key: bytes, stream: int, number: int) -> bytes:
-        """Return the serialized HTTP request for a key, with all placeholders filled in."""
-        # Fast paths for templates whose only placeholder is $key, which occurs this many times.
+        """Return the serialized HTTP request for a key, with all placeholders filled in.
+
+        ``stream`` is the index of the request's stream, and ``number`` its sequence number in that stream.
+        """
+        # Fast paths: if $key is the only placeholder, ``_key_only_count`` is how often it occurs, else 0.
         if self._key_only_count == 1:
             return self._format % key
         if self._key_only_count:

@@ -32,7 +32,11 @@ def power_loss_defaults(space: SearchSpace) -> set[int]:
 
 
 def twin_hazards(plan: Plan | None) -> tuple[str, ...]:
-    """Return a label if a plan has more twins than its quorum tolerates. A majority quorum tolerates none."""
+    """Return a label if a plan has more twins than its quorum tolerates, or else no label.
+
+    A twin is a second node with a validator's keys, and so acts as a Byzantine validator. Twins are tolerated
+    if the participants without one hold a quorum, and that quorum is more than a simple majority.
+    """
     if plan is None or not twin_originals(plan):
         return ()
     is_tolerated = honest_quorum(plan) and plan.scenario.network.quorum > 1 / 2
@@ -40,7 +44,10 @@ def twin_hazards(plan: Plan | None) -> tuple[str, ...]:
 
 
 def _hazard(step: Mapping[str, Any]) -> str:
-    """Return the label of a step that exceeds the usual fault model, or "" for any other step."""
+    """Return a label for a step that loses or corrupts stored data, or makes storage fail; else "".
+
+    Such steps exceed the usual fault model of crashes and network faults.
+    """
     kind = kind_of(step)
     fields = step[kind] if isinstance(step.get(kind), Mapping) else {}
     wipes_by_default = kind == "churn"

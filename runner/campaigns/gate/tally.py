@@ -47,7 +47,8 @@ class Tally:
 def tally(gate: Gate, series: Series, own: Sequence[Result], baseline: Baseline | None) -> Tally:
     """Count the outcomes of a series, whose results are ``own``, and compare them with the baseline.
 
-    A result ``counts`` if it is conclusive. An ``undisturbed`` trial is a control run without faults.
+    A result ``counts`` if it is conclusive. An ``undisturbed`` trial is a control run without faults. An
+    ``unhealthy`` trial found the network unhealthy. ``series.times`` is the required number of trials.
     """
     faulted = [result for result in own if not result.trial.undisturbed]
     controls = [result for result in own if result.trial.undisturbed]
@@ -55,7 +56,9 @@ def tally(gate: Gate, series: Series, own: Sequence[Result], baseline: Baseline 
     violated = sum(result.counts and not result.held for result in faulted)
     allowed_failures = gate.rules.allowed_failures(series.times)
     recoveries, identity = recoveries_of(faulted), identity_of(own)
+    # Recovery times are only as exact as the longest sampling interval.
     resolution_s = max((result.sampled_s for result in faulted if result.counts), default=0.0)
+    # ``slower`` is the tolerated slowdown of recovery, relative to the baseline.
     slower_limit = math.inf if gate.rules.slower is None else gate.rules.slower
     baseline_times: Mapping[str, Sequence[float]] = {}
     if baseline and not incomparable(baseline, series.name, identity):

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 
 def write_output(file: Path, text: str, mode: str) -> None:
-    """Write the converted file; exit if that fails."""
+    """Write the converted file; exit if that fails. ``mode`` is "w", or "x" to keep an existing file."""
     try:
         with file.open(mode, encoding="utf-8") as stream:
             stream.write(text)

@@ -34,15 +34,22 @@ class UdpEdges:
     def __init__(
         self, names: Sequence[str], settings: UdpPeering | None, helpers: Collection[str] = ()
     ) -> None:
+        """Begin without edges. ``settings`` is None unless the scenario declares UDP peering.
+
+        ``names`` lists all nodes in order, and ``helpers`` the helper nodes among them.
+        """
         self._order = {name: i for i, name in enumerate(names)}
         self._declared = settings is not None
         self._helpers = frozenset(helpers)
         idle_s = settings.idle.seconds() if settings and settings.idle else None
         self._idle_s = idle_s or DEFAULT_IDLE_S
+        """The silence after which a pair no longer counts as an edge."""
         self._forget_s = idle_s or MAX_KEEP_ALIVE_S
+        """The silence after which a pair is certainly disconnected."""
         self._traffic: dict[Pair, _Traffic] = {}
         self._receivers: set[str] = set()
         self._counted_since = self._tcp_since = inf
+        """When UDP counting began, and since when TCP connections have existed without a break."""
         self._read_at = self._resumed_at = -inf
         """The last complete reading, and the first one after a gap in the readings."""
         self._is_tcp_network = self._had_edge = False
@@ -77,7 +84,8 @@ class UdpEdges:
         problems += [
             f"the UDP counters of {node} were not read" for node in sorted(self._receivers - senders.keys())
         ]
-        # All counters were read. Remember if this reading is the first after a gap.
+        # ``_read_at`` is the last time at which all counters were read, and ``_resumed_at`` the first such
+        # time after a gap.
         if not problems:
             if t - self._read_at > SUSTAINED_S:
                 self._resumed_at = t
@@ -85,7 +93,7 @@ class UdpEdges:
         self._update_traffic(t, senders, usable)
         problems += self._find_edges(t)
         self._had_edge = self._had_edge or bool(self.edges)
-        # Until a first edge appears, the graph is unknown for a limited time.
+        # If UDP is declared or was seen, the graph is unknown until a first edge appears or time runs out.
         expects_edges = self._declared or bool(self._traffic)
         if expects_edges and not self._had_edge and t - self._counted_since < self._forget_s:
             problems.append("no two nodes have exchanged sustained UDP traffic yet")
@@ -135,14 +143,17 @@ class UdpEdges:
             # Skip one-way traffic, and examine each pair only once.
             if backward is None or self._order[a] > self._order[b]:
                 continue
-            if min(forward.last - forward.first, backward.last - backward.first) < SUSTAINED_S:
-                # Too short for an edge. The pair is uncertain if it may have begun in a recent reading gap.
+            exchanged_s = min(forward.last - forward.first, backward.last - backward.first)
+            silent_s = t - min(forward.last, backward.last)
+            if exchanged_s < SUSTAINED_S:
+                # Too short for an edge. But if the readings resumed only just now after a gap, traffic that
+                # was present at once may have begun during that gap.
                 both_began_at = max(forward.first, backward.first)
                 if both_began_at <= self._resumed_at and self._resumed_at > t - SUSTAINED_S:
                     return [f"the UDP traffic between {a} and {b} began while it was not observed"]
-            elif t - min(forward.last, backward.last) <= self._idle_s:
+            elif silent_s <= self._idle_s:
                 self.edges.add((a, b))
-            elif self._helpers.isdisjoint((a, b)):
+            elif self._helpers.isdisjoint((a, b)):  # silence is a problem only if neither node is a helper
                 silent.append((a, b))
         if not silent:
             return []

@@ -47,9 +47,12 @@ def reset_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval)
         for event in index.resets
         if event["event"] == "reset_check" and event.get("trial") == occurrence.name
     ]
+    # An occurrence can have several resets. Keep the checks whose second listing (``to``) is near this one.
     checks = [event for event in checks if abs(float(event["to"]) - interval.start) < WITHIN_S + TOLERANCE_S]
     if not resets:
-        return ClaimResult(None, None, why="the agent did not report resetting any connections")
+        return ClaimResult(
+            effective=None, healed=None, why="the agent did not report resetting any connections"
+        )
     reset_at = float(resets[-1]["t"])
     destroyed_count = sum(int(event.get("destroyed") or 0) for event in resets)
     remaining_count = sum(int(event.get("left") or 0) for event in resets)
@@ -72,19 +75,20 @@ def reset_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval)
         evidence.append(
             Evidence("connections before and after the reset", "none survives", text, reset_at, not survivors)
         )
+    unproved = partial(ClaimResult, healed=None, effective_at=reset_at, evidence=tuple(evidence))
     if remaining_count or survivors:
-        return ClaimResult(
-            False, None, reset_at, None, tuple(evidence), f"connections survived the reset: {summary}"
-        )
+        return unproved(effective=False, why=f"connections survived the reset: {summary}")
     if not destroyed_count:
-        return ClaimResult(None, None, reset_at, None, tuple(evidence), "there was no connection to reset")
+        return unproved(effective=None, why="there was no connection to reset")
     if not any(int(event.get("before") or 0) for event in checks):
         reason = (
             "no connection was observed before the reset" if checks else "the connections were not sampled"
         )
-        return ClaimResult(None, None, reset_at, None, tuple(evidence), reason)
+        return unproved(effective=None, why=reason)
     # A reset is instantaneous, so it is healed as soon as it takes effect.
-    return ClaimResult(True, True, effective_at=reset_at, healed_at=reset_at, evidence=tuple(evidence))
+    return ClaimResult(
+        effective=True, healed=True, effective_at=reset_at, healed_at=reset_at, evidence=tuple(evidence)
+    )
 
 
 def _concerns(pairs: object, occurrence: Occurrence) -> bool:
@@ -106,13 +110,19 @@ class ResetMeasurement(Measurement):
         self._scheduled = {(name, at) for name, at in self._scheduled if name not in occurrences}
 
     def foresee(self, occurrence: PlannedOccurrence) -> None:
-        """Schedule one measurement for each reset of the fault occurrence."""
-        # Other kinds of fault need no measurement. A span that was already scheduled is skipped.
-        for span in occurrence.spans if "reset" in occurrence.fault.claims() else ():
+        """Schedule a listing of the connections ``AHEAD_S`` before each reset of the fault occurrence.
+
+        Each span of the occurrence is one reset. Resets that are already scheduled are skipped.
+        """
+        if "reset" not in occurrence.fault.claims():
+            return
+        for span in occurrence.spans:
             event = event_of(occurrence, span)
             key = (occurrence.name, span.start_s)
             if key not in self._scheduled and event is not None and "pairs" in event:
                 self._scheduled.add(key)
+                # The reset names its node pairs as groups of nodes (``blocks``) and pairs of those groups.
+                # Convert them to the format of a partition, in which the listing request takes them.
                 cuts = {"blocks": event["pairs"]["blocks"], "cut": event["pairs"]["pairs"]}
                 measure = partial(self._list_before_reset, occurrence.name, cuts, span.start_s)
                 self._run.ahead(span.start_s - AHEAD_S, measure)
@@ -135,8 +145,9 @@ class ResetMeasurement(Measurement):
         ``reply`` is the first listing, ``cuts`` selects the node pairs, and ``at_s`` is the timeline time of
         the reset. ``eye`` addresses the agent's monitor process.
         """
-        before, since = _connections(reply), self._run.journalled(reply["at"])
-        callback = partial(self._journal_survivors, occurrence, before, since)
+        before = _connections(reply)
+        listed_at = self._run.journalled(reply["at"])  # on the run clock
+        callback = partial(self._journal_survivors, occurrence, before, listed_at)
         self._run.ahead(at_s + SETTLE_S, lambda: self._run.ask("streams", callback, eye=True, of=cuts))
 
     def _journal_survivors(

@@ -18,14 +18,15 @@ def wipe_evidence(index: JournalIndex, occurrence: Occurrence) -> tuple[Evidence
     Journals that predate this check have none.
     """
     # A disk may be observed a few seconds after the fault's end, when its node restarts.
-    end = inf if occurrence.end is None else occurrence.end + index.every() + 5.0
+    restart_allowance_s = 5.0  # in addition to one sampling interval, ``index.every()``
+    end = inf if occurrence.end is None else occurrence.end + index.every() + restart_allowance_s
     return tuple(
         Evidence(
-            f"disk of {event['node']}",
-            "wiped",
-            str(event.get("why") or ("wiped" if event.get("gone") else "not wiped")),
-            float(event["t"]),
-            event.get("gone"),
+            what=f"disk of {event['node']}",
+            expected="wiped",
+            seen=str(event.get("why") or ("wiped" if event.get("gone") else "not wiped")),
+            at_s=float(event["t"]),
+            agrees=event.get("gone"),  # whether all the node's data is gone
         )
         for event in index.wipes
         if _restarts(occurrence, event["node"])

@@ -124,9 +124,10 @@ class Match:
 def condition(state: Mapping[str, Any], a: str, b: str) -> LinkCondition:
     """Return the link condition from ``a`` to ``b`` in a state, ignoring partitions."""
     links = state.get("links") or {}
-    block = {node: i for i, members in enumerate(links.get("blocks", ())) for node in members}
-    for i, j, parameters in links.get("shaped", ()):
-        if block.get(a) == i and block.get(b) == j and a != b:
+    # The nodes are grouped into blocks, and ``shaped`` gives the condition from one block to another.
+    block_of = {node: i for i, members in enumerate(links.get("blocks", ())) for node in members}
+    for source_block, target_block, parameters in links.get("shaped", ()):
+        if block_of.get(a) == source_block and block_of.get(b) == target_block and a != b:
             return LinkCondition(**parameters)
     return LinkCondition()
 
@@ -209,7 +210,12 @@ def _affected_and_total(parameter: str, case: MeasuredPair) -> tuple[int, int]:
 
 
 def _expected_fraction_range(parameter: str, link: LinkCondition, case: MeasuredPair) -> tuple[float, float]:
-    """Return the expected range of the fraction of affected packets; link impairments can interact."""
+    """Return the lowest and highest fraction of packets that ``parameter`` should affect under ``link``.
+
+    ``parameter`` is "loss", "duplicate", "corrupt" or "reorder". The result is a range, because the link's
+    other impairments can hide or add to its effect. ``case`` supplies the baseline loss and the interval
+    between packets (``gap_s``).
+    """
     if parameter == "loss":
         # A corrupted header also loses the packet, and a duplicate can make up for a lost one.
         max_loss = 1 - (1 - link.loss) * (1 - HEADER_FRACTION * link.corrupt)
@@ -228,18 +234,25 @@ def _expected_fraction_range(parameter: str, link: LinkCondition, case: Measured
     if not link.reorder:
         return 0.0, (1.0 if jitter_reorders else 0.0)
     packets_in_flight = int(link.delay_s / case.stats.gap_s) if case.stats.gap_s else 1
-    # The probability that no earlier packet is queued, so that reordering is invisible.
-    invisible = (link.reorder + link.loss * (1 - link.reorder)) ** max(1, packets_in_flight)
+    # A reordered packet skips the delay, which shows only if it overtakes a delayed packet. There is none
+    # if each earlier packet that would be in flight was itself reordered or lost.
+    reordered_or_lost = link.reorder + link.loss * (1 - link.reorder)
+    invisible = reordered_or_lost ** max(1, packets_in_flight)
     return link.reorder * (1 - invisible), (1.0 if jitter_reorders else link.reorder)
 
 
 def _compare_probability(parameter: str, case: MeasuredPair, level: float) -> Match:
-    """Check whether the confidence interval of a measured probability overlaps its expected range."""
+    """Check whether the confidence interval of a measured probability overlaps its expected range.
+
+    ``parameter`` names the impairment, such as "loss", and ``level`` is the confidence level. The expected
+    range is widened by ``NOISE_FRACTION`` at both ends.
+    """
     count, total = _affected_and_total(parameter, case)
     if total < MIN_PACKETS:
         return Match(
             None, f"{total} packets arrived", f"only {total} packets arrived, too few for a measurement"
         )
+    # Reordered packets skip the delay, so it must span several packet intervals (``gap_s``) to show them.
     conditions = case.expected, case.alternative
     if parameter == "reorder" and max(link.delay_s for link in conditions) < 2 * case.stats.gap_s:
         return Match(None, f"{count} of {total}", "the delay is too short for packets to be reordered")
@@ -260,6 +273,7 @@ def quantile(c: LinkCondition, q: float) -> float:
     # Reordered packets skip the delay. The others are uniform within the jitter.
     if q < c.reorder:
         return 0.0
+    # Interpolate from the shortest delay over a span of twice the jitter, by the rank among delayed packets.
     return c.delay_s - c.jitter_s + 2 * c.jitter_s * (q - c.reorder) / (1 - c.reorder)
 
 
@@ -269,7 +283,8 @@ def _compare_delay_or_jitter(parameter: str, case: MeasuredPair) -> Match:
     The result is inconclusive unless the measurement is closer to the expected increase than to that of the
     alternative condition.
 
-    ``parameter`` is "delay_s" or "jitter_s".
+    ``parameter`` is "delay_s" or "jitter_s". The tolerance is a fraction of the expected increase, but at
+    least ``DELAY_S``.
     """
     stats, baseline = case.stats, case.base
     if stats.median is None or stats.p90 is None:
@@ -280,8 +295,9 @@ def _compare_delay_or_jitter(parameter: str, case: MeasuredPair) -> Match:
         measured = stats.median - baseline.median
         expected = quantile(case.expected, 0.5) - quantile(case.base_condition, 0.5)
         alternative = quantile(case.alternative, 0.5) - quantile(case.base_condition, 0.5)
-        # The second term allows for the sampling error of a median under jitter.
-        tolerance_s = max(DELAY_S, DELAY_SHARE * abs(expected)) + 3 * case.expected.jitter_s / stats.sent**0.5
+        # Under jitter, the median has a standard error of jitter / sqrt(packets). Allow three of those.
+        sampling_error_s = 3 * case.expected.jitter_s / stats.sent**0.5
+        tolerance_s = max(DELAY_S, DELAY_SHARE * abs(expected)) + sampling_error_s
     else:
         # Jitter is measured as the spread between the median and the 90th percentile.
         measured = stats.p90 - stats.median - (baseline.p90 - baseline.median)

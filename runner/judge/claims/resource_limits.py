@@ -60,13 +60,19 @@ SPEED_S = 1.3
 
 
 def limits_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -> ClaimResult:
-    """Verify the resource limits in one interval of a fault occurrence."""
+    """Verify the resource limits in one interval of a fault occurrence.
+
+    Each limit of each target is checked against the usage samples during the interval and, unless the fault
+    is permanent, after its heal.
+    """
     end = index.closed if interval.end is None else interval.end
+    # ``interval.units`` is set if the interval applies to only some of the targets.
     nodes = [target for target in occurrence.targets if interval.units is None or target in interval.units]
     evidence: list[Evidence] = []
     unverified_reasons: list[str] = []
     results: list[bool | None] = []
     heals: list[tuple[bool | None, str]] = []
+    # Samples count from when the injection was fully applied (``done``) until the removal began (``at``).
     injection, removal = index.model_timeline.near(interval.start), index.model_timeline.near(end)
     since = injection.done if injection else interval.start
     until = removal.at if removal else end + TOLERANCE_S
@@ -75,19 +81,14 @@ def limits_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval
         if not limits:
             unverified_reasons.append(f"{node}: the journal has no limit that lasted for the whole fault")
         for kind, limit in limits.items():
-            samples = _samples(index, node, since, until)
-            if kind in ("cpu", "memory"):  # a node that is down has no processes that could be limited
-                samples = [
-                    sample
-                    for sample in samples
-                    if index.model_timeline.status(float(sample["at"]), node) != "down"
-                ]
+            samples = _samples_while_limited(index, node, kind, since, until)
             if kind == "disk_bytes_s":
                 agrees, finding, reason = _disk_rate(samples, limit, _unthrottled_samples(index, node))
             else:
                 agrees, finding, reason = _ACTIVE_CHECKS[kind](samples, limit)
                 # Early samples alone are not enough, because the limit may have been removed since.
-                if agrees and float(samples[-1]["at"]) < (since + until) / 2:
+                midpoint = (since + until) / 2
+                if agrees and float(samples[-1]["at"]) < midpoint:
                     agrees = None
                     reason = f"{LABELS[kind]} usage was not sampled in the second half of the fault"
             results.append(agrees)
@@ -128,14 +129,28 @@ def _limits(
         for kind in modeled[0]
         if all(kind in limits for limits in modeled)
     }
+    # Keep only the kinds that this occurrence sets: the fields for which it has a value per target.
     own_kinds = {"disk_bytes_s" if field == "disk" else field for field in occurrence.drawn_fields}
-    # The journal lists only an occurrence's numeric limits, so ``disk: full`` is inferred from the model.
+    # The journal lists only an occurrence's numeric limits, so ``disk: full`` is inferred: it counts as
+    # this occurrence's, unless the disk is also full just before and just after it.
     full_before_and_after = all(
         _limit(index, t, node, "disk_full") for t in (start - 0.01, end + TOLERANCE_S)
     )
     if not own_kinds or not full_before_and_after:
         own_kinds.add("disk_full")
-    return {kind: limit for kind, limit in lasting.items() if kind in own_kinds} or lasting
+    own_limits = {kind: limit for kind, limit in lasting.items() if kind in own_kinds}
+    return own_limits or lasting  # if none can be attributed to this occurrence, check them all
+
+
+def _samples_while_limited(
+    index: JournalIndex, node: str, kind: str, start: float, end: float
+) -> list[UsageSample]:
+    """Return the node's usage samples in the time range that can show a limit on the resource ``kind``."""
+    samples = _samples(index, node, start, end)
+    if kind not in ("cpu", "memory"):
+        return samples
+    # A node that is down has no processes whose CPU or memory could be limited.
+    return [sample for sample in samples if index.model_timeline.status(float(sample["at"]), node) != "down"]
 
 
 def _samples(index: JournalIndex, node: str, start: float, end: float) -> list[UsageSample]:
@@ -156,7 +171,10 @@ def _describe_limit(kind: str, limit: Any) -> str:
 
 
 def _cpu(samples: Sequence[UsageSample], quota: float) -> CheckResult:
-    """Verify a CPU quota: usage stayed within it, and the node was throttled."""
+    """Verify a CPU quota: usage stayed within it, and the node was throttled.
+
+    Return (result, observation, reason). The result is None if inconclusive, and only then is there a reason.
+    """
     usage = list(_cpu_usage(samples))
     if not usage:
         return None, "not measured", "CPU usage was not measured"
@@ -198,7 +216,10 @@ def _cpu_usage(samples: Sequence[UsageSample]) -> Iterator[tuple[float, float]]:
 
 
 def _memory(samples: Sequence[UsageSample], limit: int) -> CheckResult:
-    """Verify a memory limit: usage stayed within it, and the cgroup reports or enforced it."""
+    """Verify a memory limit: usage stayed within it, and the cgroup reports or enforced it.
+
+    Return (result, observation, reason). The result is None if inconclusive, and only then is there a reason.
+    """
     if not samples:
         return None, "not measured", "memory usage was not measured"
     if problem := _unlimited(samples, "memory_limit"):
@@ -220,7 +241,11 @@ def _memory(samples: Sequence[UsageSample], limit: int) -> CheckResult:
 
 
 def _disk_full(samples: Sequence[UsageSample], limit: bool) -> CheckResult:
-    """Verify a full disk: every test write failed with ENOSPC."""
+    """Verify a full disk: every test write failed with ENOSPC.
+
+    Return (result, observation, reason). The result is None if inconclusive, and only then is there a reason.
+    ``limit`` is unused; the checks of all resources share this signature.
+    """
     attempts = [sample["disk"] for sample in samples if sample.get("disk")]
     if not attempts:
         return None, "not measured", "no test write to the data folder was attempted"
@@ -239,7 +264,10 @@ def _disk_full(samples: Sequence[UsageSample], limit: bool) -> CheckResult:
 
 
 def _disk_rate(samples: Sequence[UsageSample], limit: int, unthrottled: Sequence[UsageSample]) -> CheckResult:
-    """Verify a disk throughput limit: the disk kept to it, and is clearly faster without it."""
+    """Verify a disk throughput limit: the disk kept to it, and is clearly faster without it.
+
+    Return (result, observation, reason). The result is None if inconclusive, and only then is there a reason.
+    """
     # ``accepts_bytes_s`` is the rate until write() returns; ``most_bytes_s`` bounds it after a timeout.
     speeds, detail = _speeds(samples, "accepts_bytes_s")
     # An upper bound is informative only if it is within the limit.
@@ -266,10 +294,15 @@ def _disk_rate(samples: Sequence[UsageSample], limit: int, unthrottled: Sequence
 
 
 def _speeds(samples: Sequence[UsageSample], key: str) -> tuple[list[int], str]:
-    """Return the measured rates in bytes/s and a message suffix with the last error, if any."""
+    """Return the rates, in bytes/s, that the samples' disk test writes report in the field ``key``.
+
+    The second result is a message suffix with the last test write's error, or empty if none failed.
+    """
     disks = [sample.get("disk") or {} for sample in samples]
     errors = [str(disk["why"]) for disk in disks if disk.get("why")]
-    return [int(disk[key]) for disk in disks if disk.get(key)], f": {errors[-1]}" if errors else ""
+    speeds = [int(disk[key]) for disk in disks if disk.get(key)]
+    error_suffix = f": {errors[-1]}" if errors else ""
+    return speeds, error_suffix
 
 
 def _unthrottled_samples(index: JournalIndex, node: str) -> list[UsageSample]:
@@ -302,10 +335,11 @@ _ACTIVE_CHECKS: Mapping[str, Callable[[Sequence[UsageSample], Any], CheckResult]
 def _verify_heal(
     index: JournalIndex, node: str, kind: str, limit: Any, end: float, evidence: list[Evidence]
 ) -> tuple[bool | None, str]:
-    """Check that a limit was removed as far as the model requires. Return (result, problem).
+    """Check that a node's ``limit`` on the resource ``kind`` was removed when its fault ended, at ``end``.
 
-    ``kind`` names the limited resource, and ``end`` is the end of the fault. If the node was sampled
-    afterwards, append the deciding observation to ``evidence``.
+    Another fault may leave a looser limit in place. Return whether the limit is gone (None if unknown), and a
+    description of the problem unless it is. If the node was sampled afterwards, append the deciding
+    observation to ``evidence``.
     """
     if _limit(index, end + TOLERANCE_S, node, kind) == limit:
         return None, f"another fault applies the same limit to {node}'s {LABELS[kind]}"
@@ -318,7 +352,7 @@ def _verify_heal(
         if kind == "disk_bytes_s":
             # Require a smaller speedup while another fault still throttles the disk.
             speedup = MIN_SPEEDUP if remaining_limit is None else SLACK
-            agrees, finding = _disk_rate_restored(samples, limit, limit * speedup)
+            agrees, finding = _disk_rate_restored(samples, limit, minimum=limit * speedup)
         else:
             agrees, finding = _HEAL_CHECKS[kind](samples, limit)
         subject = f"{LABELS[kind]} of {node} after the heal"
@@ -356,6 +390,7 @@ def _limit_periods(
 
     A period ends shortly before the next change, because a sample takes some time.
     """
+    # The agents begin to apply a change at its ``at``, and have finished at its ``done``.
     first_change = index.model_timeline.near(since)
     changed_at, start = (first_change.at, first_change.done) if first_change else (since, since)
     limit = _limit(index, changed_at, node, kind)
@@ -368,10 +403,15 @@ def _limit_periods(
 
 
 def _cpu_restored(samples: Sequence[UsageSample], quota: float) -> tuple[bool | None, str]:
-    """Check that a CPU quota is gone: by the cgroup's setting if it is reported, else by the usage."""
+    """Check that a CPU quota is gone: by the cgroup's setting if it is reported, else by the usage.
+
+    ``quota`` is the former limit, in cores. Return (result, observation); the result is None if inconclusive.
+    """
     limits = [sample["cpu_limit"] for sample in samples if "cpu_limit" in sample]
     if limits:
-        return limits[-1] is None or limits[-1] > quota, f"limit {limits[-1]}" if limits[-1] else "no limit"
+        last_limit = limits[-1]
+        finding = f"limit {last_limit}" if last_limit else "no limit"
+        return last_limit is None or last_limit > quota, finding
     usage = list(_cpu_usage(samples))
     if any(cores > quota * SLACK for cores, _ in usage):
         return True, f"used {format_percent(round(max(cores for cores, _ in usage), 4))} of a core"
@@ -384,7 +424,10 @@ def _cpu_restored(samples: Sequence[UsageSample], quota: float) -> tuple[bool | 
 
 
 def _memory_restored(samples: Sequence[UsageSample], limit: int) -> tuple[bool | None, str]:
-    """Check that a memory limit is gone: by the cgroup's setting if it is reported, else by the usage."""
+    """Check that a memory limit is gone: by the cgroup's setting if it is reported, else by the usage.
+
+    ``limit`` is the former limit, in bytes. Return (result, observation); the result is None if inconclusive.
+    """
     limits = [sample["memory_limit"] for sample in samples if "memory_limit" in sample]
     if limits:
         last_limit = limits[-1]
@@ -398,14 +441,21 @@ def _memory_restored(samples: Sequence[UsageSample], limit: int) -> tuple[bool |
 
 
 def _disk_space_restored(samples: Sequence[UsageSample], limit: bool) -> tuple[bool | None, str]:
-    """Check that the disk is no longer full, by the last test write."""
+    """Check that the disk is no longer full, by the last test write.
+
+    Return (result, observation); the result is None if inconclusive. ``limit`` is unused; the checks of all
+    resources share this signature.
+    """
     attempts = [sample["disk"] for sample in samples if sample.get("disk")]
     if not attempts:
         return None, "no test write was attempted"
     last = attempts[-1]
     if last.get("written"):
         return True, "a test write succeeded"
-    return (False if ENOSPC_TEXT in str(last.get("why")).lower() else None), str(last.get("why"))
+    error = str(last.get("why"))
+    if ENOSPC_TEXT in error.lower():
+        return False, error
+    return None, error
 
 
 def _disk_rate_restored(
@@ -462,21 +512,25 @@ class UsageMeasurement(Measurement):
             self._sample(limits)
 
     def begun(self, phase: Phase) -> None:
-        """Schedule samples at the start and end of the phase, or two samples after a fault ends."""
+        """Schedule the usage samples of a new phase, which is a period with one set of active faults.
+
+        An active resource limit (claim ``starved``) is sampled at both ends of the phase. A limit that has
+        just ended is sampled twice, to verify its heal.
+        """
         for occurrence in phase.plan.occurrences:
             if "starved" not in occurrence.fault.claims():
                 continue
-            if phase.has(occurrence):
+            if phase.has(occurrence):  # the fault is active
                 self._limits_by_occurrence[occurrence.name] = own_effect(
                     occurrence, self._run.names, phase.change.at_s
                 ).on_nodes(ResourceLimits)
                 self._schedule_during(occurrence.name, phase)
-            elif occurrence.name in self._limits_by_occurrence:
+            elif occurrence.name in self._limits_by_occurrence:  # it was active, and its heal is unchecked
                 limits = self._limits_by_occurrence[occurrence.name]
                 if phase.length_s < 2 * SETTLE_S:  # the limit may return before the regular samples
                     self._run.at(phase.now_s, partial(self._sample, limits))
                 for at in (phase.now_s + SETTLE_S, phase.now_s + SETTLE_S + SECOND_SAMPLE_S):
-                    self._run.at(at, partial(self._sample, limits, occurrence.name))
+                    self._run.at(at, partial(self._sample, limits, ended=occurrence.name))
 
     def _schedule_during(self, occurrence: str, phase: Phase) -> None:
         """Schedule samples at both ends of a phase, with a disk speed test wherever one fits."""
@@ -498,7 +552,8 @@ class UsageMeasurement(Measurement):
     def _sample(self, limits: Mapping[str, ResourceLimits], ended: str = "", test_speed: bool = True) -> None:
         """Sample the usage of the nodes in ``limits`` and, if ``test_speed``, their disk throughput.
 
-        ``ended`` names the occurrence whose heal this verifies, if any.
+        ``ended`` names the occurrence whose heal this verifies, if any. That occurrence is then no longer
+        tracked, so later phases do not sample it again.
         """
         self._limits_by_occurrence.pop(ended, None)
         disk_limits = {

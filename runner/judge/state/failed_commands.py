@@ -33,8 +33,8 @@ def failed_commands(
     """Yield the stop and start commands that failed or were overdue, from the ``problem`` events.
 
     Each may explain liveness failures from the time at which its node should have run again: for the rest of
-    the run or, if the command was only slow, until the node has started and had its grace. It explains
-    nothing if the node also crashed by itself from then on.
+    the run or, if the command was only slow, until the node has started and had its start-up grace. It
+    explains nothing if the node also crashed by itself from then on.
 
     ``life`` holds the nodes' lifecycle events, and ``line`` the commanded network states.
     """
@@ -48,19 +48,27 @@ def failed_commands(
             for life_event in life
             if life_event.get("node") == node
         ]
-        stopped_at = max((at for kind, at in node_events if kind == "down" and at <= t), default=-inf)
-        if command == "start":  # a restart has no ``down`` event
-            stopped_at = max([stopped_at, *(at for kind, at in node_events if kind == "exited" and at <= t)])
+        stopped_at = _last_stop(node_events, command, t)
         since = _should_run_at(line, node, t if stopped_at == -inf else stopped_at)
         # The stop may still take effect late, which must not count as a crash.
         if command == "stop":
             processes.doubt_next_kill(node, since)
         until = inf
-        if is_pending:
+        if is_pending:  # the command was overdue, but had not failed
             until = min((at for kind, at in node_events if kind == "started" and at >= t), default=inf)
         if any(crash.node == node and crash.t >= since for crash in processes.crashes):
             since = inf  # an empty period, so the command explains no failure
         yield FailedCommand(event["text"], since, until + STARTUP_GRACE_S, is_pending)
+
+
+def _last_stop(node_events: Sequence[tuple[str, float]], command: str, t: float) -> float:
+    """Return when a node last stopped before the problem of its ``command`` at ``t``; -inf if it never did.
+
+    ``node_events`` has the node's lifecycle events as (kind, time).
+    """
+    # A restart has no ``down`` event, so for a start command an exit counts too.
+    stop_kinds = ("down", "exited") if command == "start" else ("down",)
+    return max((at for kind, at in node_events if kind in stop_kinds and at <= t), default=-inf)
 
 
 def _should_run_at(line: ModelTimeline, node: str, stopped: float) -> float:

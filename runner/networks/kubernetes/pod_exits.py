@@ -18,8 +18,12 @@ class PodExits:
         self, audit: ExitAudit, pods: Mapping[str, Pod], containers: Mapping[str, str | None]
     ) -> None:
         self._audit, self._containers = audit, containers
-        self._counted = {node: (pod.uid, self._exits(node, pod)[0]) for node, pod in pods.items()}
+        self._counted: dict[str, tuple[str, int]] = {}
         """Node → its pod's UID and the number of exits so far."""
+        # Exits that happened before now are counted, but not reported.
+        for node, pod in pods.items():
+            exit_count, _ = self._exits(node, pod)
+            self._counted[node] = pod.uid, exit_count
 
     @property
     def exited_nodes(self) -> list[str]:

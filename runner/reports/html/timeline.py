@@ -98,14 +98,18 @@ def _fault_row(fault: Mapping[str, Any], scale: Scale) -> dict[str, Any]:
             continue
         end = scale.end_s if end is None else end
         bars.append(
-            scale.bar(start, end, "fault", f"applied from {format_duration(start)} to {format_duration(end)}")
+            scale.bar(
+                start,
+                end,
+                kind="fault",
+                title=f"applied from {format_duration(start)} to {format_duration(end)}",
+            )
         )
         effective_s = interval.get("effective_s")
         if effective_s is not None:
             healed_s = interval.get("healed_s")
-            bars.append(
-                scale.bar(effective_s, end if healed_s is None else healed_s, "force", "verified active")
-            )
+            active_until = end if healed_s is None else healed_s
+            bars.append(scale.bar(effective_s, active_until, kind="force", title="verified active"))
         if number == 0:
             first_active = start if effective_s is None else effective_s
         last_end = end
@@ -116,10 +120,10 @@ def _fault_row(fault: Mapping[str, Any], scale: Scale) -> dict[str, Any]:
         warning = "not healed"
     return _row(
         fault_label(fault),
-        f"Show the network while {fault['name']} was active",
+        title=f"Show the network while {fault['name']} was active",
         # Selecting the row shows the network half a second into the fault.
-        first_active + 0.5 if bars else 0.0,
-        bars,
+        at=first_active + 0.5 if bars else 0.0,
+        bars=bars,
         tone="unknown" if warning else "",
         is_fault=True,
         **(_annotation(scale, last_end, warning) if warning else {}),
@@ -139,7 +143,10 @@ def _expectation_row(
     verdict, name = str(expectation["verdict"]), str(expectation["name"])
     bars = [
         scale.bar(
-            start, max(start, end), f"window {verdict}", f"{name}: {verdict}: {expectation.get('reason')}"
+            start,
+            max(start, end),
+            kind=f"window {verdict}",
+            title=f"{name}: {verdict}: {expectation.get('reason')}",
         )
     ]
     recovery = expectation.get("recovery_s")
@@ -147,7 +154,8 @@ def _expectation_row(
     if recovery is not None and expectation["phase"] == "after":
         label, marker_at = f"recovered after {format_duration(recovery)}", start + recovery
         # A marker is a bar that starts and ends at the same time.
-        bars.append(scale.bar(marker_at, marker_at, "mark", label))
+        bars.append(scale.bar(marker_at, marker_at, kind="mark", title=label))
+    # Selecting the row shows the network at the marker or, unless the expectation held, at its failure.
     shown_at = marker_at if verdict == "held" else failure_time(expectation, max(start, end))
     return _row(
         name,

@@ -76,12 +76,16 @@ class SwitchPartitions:
     def __init__(self) -> None:
         self._nft = nft.Nft()
         self._next_block = 1
+        """The next unused ID for a group of partitioned nodes."""
         self._installed = _NOTHING
+        """The last committed transaction."""
         self._rules: list[bytes] = []
         self._generation = -1
+        """The kernel's count of ruleset changes when the table was last known to be intact."""
         self._lease_expiry = 0.0
         self._damage: str | None = None
-        self._install(0.0)
+        """How another program has changed the table, if it has."""
+        self._install(now=0.0)
 
     @property
     def cutting(self) -> bool:
@@ -91,8 +95,12 @@ class SwitchPartitions:
     def _install(self, now: float) -> None:
         """Recreate the table, empty except for the remaining lease."""
         left_s = self._lease_expiry - now
+        # The lease is the only element of the set ``alive``. The rules drop packets until it times out.
+        alive_set_name, _ = _ALIVE
         lease = (
-            nft.elements(TABLE, _ALIVE[0], [_PROTOCOL], timeout_ms=int(left_s * 1000)) if left_s > 0 else []
+            nft.elements(TABLE, alive_set_name, [_PROTOCOL], timeout_ms=int(left_s * 1000))
+            if left_s > 0
+            else []
         )
         # Adding the table first lets the deletion succeed even if the table did not exist.
         self._nft.commit([nft.table(TABLE), nft.delete_table(TABLE), *_ruleset(), *lease])
@@ -114,10 +122,11 @@ class SwitchPartitions:
             self._next_block = 1
         contents = {**self._full_cut_elements(wanted, places), **self._port_cut_elements(wanted, places)}
         commands = [nft.flush(TABLE, name) for name in _REPLACED_SETS]
+        map_names = [name for name, _id in (_BLOCK, _PORT_BLOCK)]
         for name, elements in contents.items():
-            is_map = name in (_BLOCK[0], _PORT_BLOCK[0])
+            is_map = name in map_names  # a map takes keys and values, a set only the keys
             commands += nft.elements(TABLE, name, elements if is_map else sorted(elements))
-        return PreparedTransaction(nft.prepare(commands), contents, bool(wanted))
+        return PreparedTransaction(batch=nft.prepare(commands), held=contents, cuts=bool(wanted))
 
     def _allocate_marks(self, count: int) -> list[bytes]:
         """Allocate ``count`` new IDs for groups of partitioned nodes, encoded as packet marks."""
@@ -156,6 +165,7 @@ class SwitchPartitions:
         the blocked triples of mark, destination address, and destination or source port. Senders of one block
         share a mark only if they declare the same ports.
         """
+        # Split each sending block into groups of nodes with the same ports, and give each group a mark.
         port_groups: dict[int, list[tuple[Ports, list[LabLocation]]]] = {}
         for from_block in {from_block for from_block, _, _ in desired.port_cut}:
             port_groups[from_block] = _group_by_ports(
@@ -166,11 +176,13 @@ class SwitchPartitions:
             from_block: [(ports, nodes, next(marks)) for ports, nodes in groups]
             for from_block, groups in port_groups.items()
         }
+        # A set is a mapping with empty values. ``numbers`` resolves the cut's ports for one node.
         to_set: dict[bytes, bytes] = {}
         from_set: dict[bytes, bytes] = {}
         for from_block, to_block, cut_ports in desired.port_cut:
             for receiver in (locations[name] for name in desired.port_blocks[to_block]):
-                address, dst_ports = socket.inet_aton(receiver.address), numbers(receiver.ports, cut_ports)
+                address = socket.inet_aton(receiver.address)
+                dst_ports = numbers(receiver.ports, cut_ports)
                 for sender_ports, _, mark in senders[from_block]:
                     to_set |= {mark + address + _pack_port(port): b"" for port in dst_ports}
                     src_ports = numbers(sender_ports, cut_ports)
@@ -218,7 +230,8 @@ class SwitchPartitions:
     def check(self) -> str | None:
         """Describe how the table differs from what was installed, or return None.
 
-        Cheap unless another process has changed the ruleset.
+        The kernel increments its ruleset generation at every change. The table is read back only if the
+        generation differs from the one at which it was last known to be intact.
         """
         generation = self._nft.generation()
         if generation == self._generation:
@@ -281,8 +294,11 @@ def _ruleset() -> list[bytes]:
     """
     # A key is (type, size in bytes). A concatenated type has 6 bits for each component.
     mark_type = (nft.TYPE_MARK, 4)
+    address_type = (nft.TYPE_IPV4, 4)
+    cut_key_type = (nft.TYPE_MARK << 6 | nft.TYPE_IPV4, 8)
     port_key_type = (nft.TYPE_MARK << 12 | nft.TYPE_IPV4 << 6 | nft.TYPE_PORT, 12)
     register = nft.REG32_00
+    # Each set constant is a (name, ID). The only element of ``_ALIVE`` times out with the lease.
     lease_expired = (
         nft.load_protocol(register), nft.lookup(*_ALIVE, register, missing=True), nft.verdict(nft.ACCEPT)
     )  # fmt: skip
@@ -297,9 +313,9 @@ def _ruleset() -> list[bytes]:
     return [
         nft.table(TABLE),
         nft.new_set(TABLE, *_ALIVE, (nft.TYPE_NFPROTO, 1), flags=nft.SET_TIMEOUT),
-        nft.new_set(TABLE, *_BLOCK, (nft.TYPE_IPV4, 4), data=mark_type),
-        nft.new_set(TABLE, *_CUT, (nft.TYPE_MARK << 6 | nft.TYPE_IPV4, 8)),
-        nft.new_set(TABLE, *_PORT_BLOCK, (nft.TYPE_IPV4, 4), data=mark_type),
+        nft.new_set(TABLE, *_BLOCK, address_type, data=mark_type),
+        nft.new_set(TABLE, *_CUT, cut_key_type),
+        nft.new_set(TABLE, *_PORT_BLOCK, address_type, data=mark_type),
         nft.new_set(TABLE, *_TO, port_key_type),
         nft.new_set(TABLE, *_FROM, port_key_type),
         nft.forward_chain(TABLE, "forward"),
@@ -308,20 +324,25 @@ def _ruleset() -> list[bytes]:
 
 
 def _mark_expressions(block_map: tuple[str, int]) -> list[bytes]:
-    """Build nftables expressions that mark a packet with the ID of its sender's partition group."""
+    """Build nftables expressions that mark a packet with the ID of its sender's partition group.
+
+    ``block_map`` is the (name, ID) of the nftables map from IPv4 source addresses to group IDs.
+    """
     register = nft.REG32_00
     return [
-        nft.load_network(_SOURCE_OFFSET, 4, register),
+        nft.load_network(_SOURCE_OFFSET, 4, register),  # the 4-byte source address
         nft.lookup(*block_map, register, into=register),
         nft.set_mark(register),
     ]
 
 
 def _drop_expressions(cut: tuple[str, int], port_at: int | None = None) -> list[bytes]:
-    """Build expressions that drop a packet whose mark and destination are in the set ``cut``.
+    """Build nftables expressions that drop a packet whose mark and destination address are in a set.
 
-    With ``port_at``, the key also includes the port at that offset in the transport header.
+    ``cut`` is the set's (name, ID). With ``port_at``, the key also includes the 2-byte port at that offset in
+    the transport header, and ICMP packets, which have no ports, are never dropped.
     """
+    # The lookup reads its key from consecutive registers, beginning with the mark's.
     mark_register, address_register, port_register = nft.REG32_00, nft.REG32_01, nft.REG32_02
     load_port = [] if port_at is None else [nft.load_transport(port_at, 2, port_register)]
     skip_icmp = [] if port_at is None else nft.unless_icmp(mark_register, socket.IPPROTO_ICMP)

@@ -64,10 +64,12 @@ class Ballast:
     """A file that occupies all free space of a folder's file system. A child process writes it."""
 
     def __init__(self, loop: Loop, folder: str, owner: str) -> None:
+        """Choose the file's path in ``folder``, with the suffix ``owner``. Nothing is written yet."""
         self._loop = loop
         self._folder = folder
         self.path = os.path.join(folder, BALLAST + owner)
         self._child = 0
+        """The PID of the process that is writing the file, or 0."""
         self._pidfd = -1
         self._was_written = False
 

@@ -30,12 +30,19 @@ class ShapedNamespace:
     def __init__(
         self, namespace: int, spot: NetfilterHook, *, netem: bool, undo: UndoRecorder | None
     ) -> None:
+        """Prepare to shape traffic in the namespace, with rules at the netfilter hook ``spot``.
+
+        With ``netem``, qdiscs impair the packets; otherwise the userspace delay engine does. ``undo`` is the
+        log in which changes are recorded before they are made, if there is one.
+        """
         self.inode = os.fstat(namespace).st_ino
         self.layout = Layout({}, {})
         self.names: list[str] = []
+        """The nodes in this namespace."""
         self._hook = spot
         self._undo = undo
         self._links_by_record: dict[int, set[int]] = {}
+        """Undo record number → the indexes of the interfaces that it covers."""
         with in_namespace(namespace):
             self.rules = Rules(spot)
             self.trees = QdiscTrees() if netem else None
@@ -82,10 +89,10 @@ class ShapedNamespace:
             yield from self.trees.add(wanted)
 
     def commit(self, layout: Layout, classes: Mapping[int, Impairment], now: float) -> None:
-        """Switch the table to ``layout``, whose classes are given in ``classes``. Raises OSError.
+        """Install ``layout``, which assigns traffic to numbered classes, in the nftables table.
 
-        An empty layout keeps the table, because removing a namespace's last rule would make the kernel drop
-        all packets waiting in NFQUEUE.
+        ``classes`` has the impairment of each class. An empty layout keeps the table, because removing a
+        namespace's last rule would make the kernel drop all packets waiting in NFQUEUE. Raises OSError.
         """
         if not layout.classes and not self.rules.is_installed:
             self.layout = layout
@@ -100,7 +107,7 @@ class ShapedNamespace:
             self.rules.commit(layout, per_packet, now)
         self.layout = layout
         if self.trees is not None:
-            self.trees.snapshot()
+            self.trees.snapshot()  # ``check`` compares the qdiscs with this state
 
     def check(self, now: float) -> str | None:
         """Describe how the table or qdiscs differ from what was installed, or return None."""

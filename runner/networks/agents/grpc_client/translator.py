@@ -89,15 +89,16 @@ class GrpcTranslator:
         agent_entries: list[Mapping[str, Any]] = []
         for entry in entries:
             if "grpc" in entry:
-                key, schema = _query_key(entry), self._schema(entry)
+                key = _query_key(entry)
+                schema = self._schema(entry)  # from the query's descriptor set, if it names one
                 query = polled[key] = _Polled(dict(entry))
                 if schema is not None:
                     with suppress(InvalidQuery):  # reported with the first sample
-                        query.service = Service(entry["grpc"], schema, {}, None)
+                        query.service = Service(entry["grpc"], schema, files={}, fetch=None)
                 # Without a descriptor set, reuse the previous query's types until they are reloaded.
                 elif key in self._polled and self._polled[key].entry["grpc"] == entry["grpc"]:
                     query.service, query.is_stale = self._polled[key].service, True
-                # Keep the previous query's last response: a sample that is on its way does not repeat it.
+                # Keep the previous query's last response, because the agent omits unchanged responses.
                 query.received = self._polled.get(key, query).received
                 agent_entries.append({**entry, **self._request_fields(query)})
             else:
@@ -160,10 +161,11 @@ class GrpcTranslator:
         return {**sample, "answers": answers, "bodies": bodies}
 
     def _decode_response(self, key: str, polled: _Polled, bodies: dict[str, str]) -> bool | str:
-        """Store a query's latest response in ``bodies`` as JSON; return True, or the reason for failure.
+        """Store a query's latest response in ``bodies[key]`` as JSON; return True, or the reason for failure.
 
-        The query's ``service`` converts its ``received`` messages, unless it has done so already. Missing or
-        stale protobuf types are loaded in the background, for a later sample.
+        ``polled.received`` has the serialized response, and ``polled.service`` is the protobuf-to-JSON
+        converter. If that converter has already decoded the response (``decoded_by``), ``bodies`` is left
+        unchanged. Missing or stale protobuf types are loaded in the background, for a later sample.
         """
         service = polled.service
         if polled.is_stale or service is None:
@@ -172,7 +174,8 @@ class GrpcTranslator:
             return polled.error
         try:
             if polled.decoded_by is not service:
-                bodies[key], polled.decoded_by = service.body(polled.received), service
+                bodies[key] = service.body(polled.received)
+                polled.decoded_by = service
         except TypeMissing:
             self._load_types_in_background(key, polled, polled.received)
             return SCHEMA_PENDING
@@ -259,23 +262,25 @@ class GrpcTranslator:
             return {**replies, **{key: future.result() for key, future in futures.items()}}
 
     def _call(self, entry: Mapping[str, Any], timeout_s: float) -> dict[str, Any]:
-        """Make one gRPC call, and return the response with a JSON body, or an error response.
+        """Make the gRPC call that the query ``entry`` describes, and return the response with a JSON body.
 
-        It reuses the protobuf descriptors of a polled query of the same method, if they are current.
+        A LinkError is raised; any other failure is returned as an error response. The call reuses the
+        protobuf descriptors of a polled query with the same node, port and method, unless they may be stale.
         """
         matching_queries = (
             query
             for query in self._polled.values()
             if all(query.entry.get(field) == entry.get(field) for field in _TARGET)
         )
-        files = next(
+        descriptor_files = next(
             (query.service.files for query in matching_queries if query.service and not query.is_stale), {}
         )
         deadline = time.monotonic() + timeout_s
         try:
-            service = self._service(entry, files, lambda: deadline - time.monotonic())
+            service = self._service(entry, descriptor_files, time_left=lambda: deadline - time.monotonic())
             assert service.fetch is not None
-            response = service.fetch(service.request(entry.get("post")))
+            serialized_request = service.request(entry.get("post"))  # ``post`` has the JSON parameters
+            response = service.fetch(serialized_request)
             if response["status"] != 200:
                 raise CallFailed(response)
             return {**response, "body": service.body(response["body"])}
