@@ -55,7 +55,7 @@ class EarlyEnd:
             if status.answer is Answer.VIOLATED and (status.phase == "always" or status.state == "closed")
         ]
         # Without expectations, ``closes_at`` gives a time just after the last fault's end.
-        faults_end_s = closes_at(plan, expectations=())
+        faults_end_s = closes_at(plan, ())
         are_windows_finished = self._are_recovery_windows_finished(pending)
         # Only the mode ``decided`` may end a run that has no violation.
         are_faults_over = self._mode == "decided" and faults_end_s is not None and at > faults_end_s + AFTER_S
