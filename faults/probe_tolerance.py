@@ -55,6 +55,7 @@ def _check_mapping(value: dict[str, Any]) -> None:
         _check_provider(argument)
     elif not isinstance(argument, str):
         raise problem(key, "{v} is not text", v=format_value(argument))
+    # A pattern with a Chaos Toolkit variable, ``${name}``, is complete only at run time.
     elif kind == "regex" and "${" not in argument:
         try:
             re.compile(argument)

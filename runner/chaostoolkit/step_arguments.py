@@ -72,7 +72,7 @@ def escape_dollars(value: Any) -> Any:
 
 
 def _replaced(value: Any, old: str, new: str) -> Any:
-    """Replace ``old`` with ``new`` in all nested strings, except inside probes."""
+    """Replace ``old`` with ``new`` in all nested strings. A mapping under the key ``probe`` is kept as is."""
     if isinstance(value, Mapping):
         return {
             k: v if k == "probe" and isinstance(v, Mapping) else _replaced(v, old, new)

@@ -39,6 +39,7 @@ class Transactions(Peering):
         self.pool: dict[str, None] = {}
         """The pending transactions, as an ordered set."""
         self.line: dict[str, Block] = {}
+        """The canonical chain by block hash, in order from the finalized block to the head."""
         self.included: set[str] = set()
         """The transactions of the blocks in ``line``."""
 
@@ -60,9 +61,10 @@ class Transactions(Peering):
             self.hold([key])
 
     def on_transactions(self, link: PeerLink, keys: list[str]) -> None:
-        """Add a peer's gossiped transactions to the pool (``hold``); do not send them back (``spare``)."""
+        """Add the new transactions that a peer gossiped to the pool, unless it is full, and relay them."""
         if len(self.pool) < GOSSIP_POOL_LIMIT:
             self.hold(key for key in keys if self.is_new(key))
+        # The sender already has these transactions, so take them out of its gossip queue.
         self.spare(link, keys)
 
     def is_new(self, key: str) -> bool:

@@ -59,12 +59,16 @@ class Peering:
     def __init__(self, config: Config) -> None:
         self.config = config
         self.links: dict[int, PeerLink] = {}
+        """The open and pending connections, by link ID."""
         self.addresses: dict[str, str] = {}
         self.learned_peers: list[str] = []
         self.retry: dict[str, float] = {}
+        """Peer → the earliest monotonic time at which it may be dialed."""
         self.failures: dict[str, int] = {}
         self.refused: set[str] = set()
+        """The peers whose refusal has been logged."""
         self.out: list[Action] = []
+        """The I/O actions that the caller has yet to perform."""
         self._next_link = 0
         self._by_preference: list[str] = []
         self._rng = random.Random(config.name)
@@ -122,13 +126,13 @@ class Peering:
     def learn(self, peers: dict[str, str], *, first_hand: bool = False, store: bool = True) -> None:
         """Record addresses of this network's nodes.
 
-        A known address is replaced only if the node itself reports it (``first_hand``), because gossip may be
-        stale.
+        ``peers`` maps names to addresses. A known address is replaced only if the node itself reports it
+        (``first_hand``), because gossip may be stale. With ``store``, the changes are also persisted.
         """
         fresh = {
             name: address
             for name, address in peers.items()
-            if name in self.preferences
+            if name in self.preferences  # it is another node of this network
             and (name not in self.addresses or (first_hand and self.addresses[name] != address))
             and len(self.learned_peers) < LEARNT_MAX
         }
@@ -225,6 +229,7 @@ class Peering:
         established = [link for link in self.links.values() if link.greeted and link.name is not None]
         if len(established) < self.config.max_peers:
             return True
+        # ``preferences`` holds sort keys, so a higher value means a less preferred peer.
         worst = max(established, key=lambda link: self.preferences[link.name or ""])
         if self.preferences[worst.name or ""] <= self.preferences[name]:
             return False

@@ -104,7 +104,7 @@ class RunningWorkload:
             "counts": find is not None and (find.by_height or find.counts),
             "reads": self.load.read is not None,
             "about": self.load.about,
-            "audits": True,
+            "audits": True,  # old journals have no final re-read of the chain
             "values": [name for name, lookup in lookups.items() if lookup and lookup.value],
             "read_at": list(self.read_at),
             "fanout": self.fanout,
@@ -128,8 +128,8 @@ class WorkloadRequests:
     ) -> dict[str, Any]:
         """Return the fields of a ``load`` request for these nodes. Raises NetworkError.
 
-        ``of`` gives each stream's first request number. Blocks are read from height ``start`` even if another
-        host has read them, because detecting duplicates takes the whole chain.
+        ``of`` maps each sending node to its first request number. Blocks are read from height ``start`` even
+        if another host has read them, because detecting duplicates takes the whole chain.
 
         In the result, ``streams`` send the writes, ``walks`` search for them block by block, ``finds`` look
         them up by key, and ``reads`` read them while the workload runs.
@@ -164,6 +164,7 @@ class WorkloadRequests:
                 if load.read and name in nodes
             ],
             "fanout": sending.fanout,
+            # A write is normally read at other nodes. A sole reading node must read its own writes too.
             "own_writes": len(sending.read_at) == 1,
         }
 
@@ -184,23 +185,29 @@ class WorkloadRequests:
         return fields
 
     def read_back_request(self, load: Workload, node: str) -> dict[str, Any]:
-        """Return a node's read-back request. Raises NetworkError."""
+        """Return the request that reads a workload's writes back from a node. Raises NetworkError."""
         assert load.find is not None
         fields = {"node": node, **self.build(load.find, node)}
         if load.find.by_height:
+            # Blocks are scanned, with a confirmation depth and the encoding of the keys in them.
             fields |= {"behind": load.find.behind, "coded": load.find.coded}
         if load.find.hash is not None:
+            # The node serves blocks by hash, so the RPC method ``hash`` first resolves each height.
             fields["hash"] = {"jsonrpc": "2.0", "id": 1, "method": load.find.hash, "params": ["$height"]}
             # The agent uses one placeholder for both heights and hashes.
             fields["post"] = json.loads(json.dumps(fields["post"]).replace("$hash", "$height"))
         return fields
 
     def build(self, request: RequestTemplate, name: str) -> dict[str, Any]:
-        """Return a request to one node, with its placeholders left in. Raises NetworkError."""
+        """Return a request to the node ``name``. Raises NetworkError.
+
+        Placeholders such as ``$key`` are left for the agent to fill in.
+        """
         try:
             fields = self._transport_fields(request, self._nodes[name], self._substitutions[name])
         except (CredentialUnavailable, ValueError) as error:
             raise NetworkError(f"'workload': {error}") from None
+        # The JSON path (``place``) at which a lookup returns the value, and the text expected there.
         if request.value is not None:
             fields["value"] = {
                 "place": list(request.value.json_path),
@@ -217,7 +224,11 @@ class WorkloadRequests:
         query = request.ask  # the endpoint or command, in the form of an observer's query
 
         def substitute(text: str) -> str:
-            """Substitute the node's variables, keeping ``$$`` from starting a placeholder."""
+            """Substitute the node's variables.
+
+            The agent later fills in placeholders such as ``$key``, so a literal dollar sign (``$$``) is sent
+            as the marker ``DOLLAR``. A block query (``by_height``) does not use that marker.
+            """
             return substitute_variables(text if request.by_height else text.replace("$$", DOLLAR))
 
         if arguments := request.program or query.command:
@@ -233,6 +244,7 @@ class WorkloadRequests:
             return {key: argv, "env": env, "cwd": str(self._folder)}
         group = with_node_ports(group_of(self._driver.network, node.name), node.name)
         observer = queries.observer_of(query, group)
+        # In a URL path, a literal dollar sign is percent-encoded.
         fields = {"port": observer.port, "path": substitute_variables(observer.path.replace("$$", "%24"))}
         fields |= queries.map_strings(observer.request, substitute)
         if query.rpc is not None:
@@ -243,6 +255,7 @@ class WorkloadRequests:
             fields["method"] = request.method
         if query.at_address and node.address:
             fields["host"] = node.address
+        # The success condition: compare the value at a JSON path (``place``) of the response.
         if request.ok is not None:
             fields["ok"] = {
                 "place": list(request.ok.json_path),

@@ -186,7 +186,10 @@ def is_irreversible(that: That) -> bool:
 
 
 def counts_events(expression: That) -> bool:
-    """Return whether an expression forbids dated events, which count from the first instant of a fault."""
+    """Return whether an expression forbids events that have a time of their own, such as a reorg.
+
+    Such events count from the first instant of a fault, even before the window's first sample.
+    """
     return is_irreversible(expression) or (
         isinstance(expression, Is) and expression.bound.fact == "reorg_depth"
     )
@@ -197,6 +200,7 @@ def required_nodes(expression: That, view: View) -> set[str]:
     required: set[str] = set()
     for leaf in (leaf for leaf in leaves(expression) if not is_cumulative(leaf)):
         subject = _subject(leaf)
+        # With a ``share``, a fraction of the targets suffices, so no particular node is required.
         if isinstance(subject, Targets) and vars(subject).get("share", "all") == "all":
             required |= set(view.targets(subject)) - _exempt(leaf, view)
     return required
@@ -206,15 +210,17 @@ def _exempt(leaf: Is | Named, view: View) -> frozenset[str]:
     """Return the clients that need not meet a condition, because a partner client reports its facts."""
     if isinstance(leaf, Is):
         return layer_split.exempt_nodes(view, needs_of(leaf.bound, leaf.graph))
-    is_split = _is_per_layer(leaf.predicate) or leaf.predicate.exempts_layers
-    return layer_split.exempt_nodes(view, leaf.predicate.needs()) if is_split else frozenset()
+    # A predicate has exemptions if it is checked separately in each layer of clients, or asks for them.
+    has_exemptions = _is_per_layer(leaf.predicate) or leaf.predicate.exempts_layers
+    return layer_split.exempt_nodes(view, leaf.predicate.needs()) if has_exemptions else frozenset()
 
 
 def progress_limits(expression: That, view: View, tolerate_s: float) -> tuple[ProgressLimit, ...]:
     """Return the longest halt that each required ``progress`` would let pass in the view's window.
 
-    The halt is extended by the sampling resolution in ``after``, and otherwise by ``tolerate_s``. A
-    ``before`` window has no limits.
+    That is the pause which the predicate allows, plus the time for which the window ignores a failure: the
+    sampling resolution in an ``after`` window, and otherwise ``tolerate_s``. A ``before`` window has no
+    limits. Equal limits are listed once.
     """
     allowance_s = resolution_s(view.sample_s) if view.phase == "after" else tolerate_s
     checks = () if view.phase == "before" else _progress_checks(expression, view)
@@ -257,14 +263,17 @@ def has_where(that: That) -> bool:
 def is_clean(that: That, view: View) -> bool:
     """Return whether a cheap check shows that an expression is not violated.
 
-    False proves nothing. Only single predicates have such a check.
+    False proves nothing. Only single predicates have such a check, and not those written for the earlier
+    ``judge`` interface.
     """
     if not isinstance(that, Named) or earlier_predicates.uses_judge(type(that.predicate)):
         return False
     check = that.predicate
+    # In a plain network, the layers of clients (such as consensus and execution) can be ignored.
     if view.memory.layers.is_plain or not _is_per_layer(check):
         return check.is_clean(view)
-    # Check each layer, with the fact both as declared and as numbered like ``head``.
+    # Check each layer, with the fact both as declared and in the unit of ``head``, such as slots. Targets
+    # that are selected by their facts (``where``) need the full evaluation.
     views = (part.view for part in _parts(view, check, check.needs()))
     return not has_where(that) and all(
         check.is_clean(layer_view) and _in_head_units(layer_view, check).is_clean(layer_view)
@@ -325,7 +334,11 @@ def required_facts(scenario: Scenario) -> frozenset[str]:
 
 
 def facts_needing_interval(scenario: Scenario) -> tuple[str, ...]:
-    """Return the facts whose interval must be learned before their progress can be judged."""
+    """Return the facts whose usual interval between increases must be measured before the first fault.
+
+    Each predicate names at most one such fact (``fact_to_pace``). Its choice may depend on whether it is
+    checked throughout the run, in an ``always`` expectation.
+    """
     checked_throughout = [
         expectation.that for expectation in scenario.expect if expectation.phase == "always"
     ]

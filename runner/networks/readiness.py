@@ -95,7 +95,8 @@ def _http_failures(driver: Driver, ready: Ready, names: list[str], folder: Path)
         try:
             if url.scheme == "https":
                 # Certificate paths may use ``$data``, but not every driver has data directories.
-                data = getattr(driver, "data_of", lambda _: None)(name)
+                data_folder_of = getattr(driver, "data_of", lambda _: None)
+                data = data_folder_of(name)
                 variables = node_variables(nodes[name], run="", data=str(data or ""), ports={}, saved={})
                 substitution = NodeSubstitution(driver, partial(substitute, values=variables, others={}))
                 query["tls"] = resolve_tls(ready.tls or TlsFields(), folder, substitution)
@@ -107,7 +108,7 @@ def _http_failures(driver: Driver, ready: Ready, names: list[str], folder: Path)
     for name, response in responses.items():
         if not 200 <= response["status"] < 400:
             failures[name] = response["why"] if response.get("why", "").startswith("TLS: ") else ""
-    return {name: failures[name] for name in names if name in failures}
+    return {name: failures[name] for name in names if name in failures}  # in the order of ``names``
 
 
 def _url(driver: Driver, ready: Ready, name: str) -> SplitResult:

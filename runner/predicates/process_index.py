@@ -66,10 +66,15 @@ class ProcessIndex:
         """Node → the time from which its wrapper ran without the program."""
         self._hosts: dict[str, str] = {}
         self._confirmed_watched: set[str] = set()
+        """The nodes that their agents watched for crashes up to the end of the run."""
         self._link_lost_at: dict[str, float] = {}
+        """Host → when the connection to its agent last broke."""
         self._events_lost_since: dict[str, float] = {}
+        """Host → the time from which some of its events are missing."""
         self._stopped: dict[str, list[tuple[float, float]]] = {}
+        """Node → the (start, end) of each period without a main process."""
         self._not_restarted: dict[str, float] = {}
+        """Node → when a fault stopped it, if no later process has been seen."""
         self._last_crash: dict[str, Crash] = {}
         self._run_ended = False
 
@@ -79,6 +84,7 @@ class ProcessIndex:
         if event["event"] == "exited" or event["event"] == "crashed":
             self._exit(event, t)
         elif event["event"] == "started" or (event["event"] == "place" and event.get("pids")):
+            # The node was started, or was discovered (``place``) with running processes.
             self._not_restarted.pop(event["node"], None)
             # The node runs again, so close its open period of being stopped.
             if spans := self._stopped.get(event["node"]):
@@ -88,11 +94,14 @@ class ProcessIndex:
             if "host" in event:
                 self._hosts[event["node"]] = event["host"]
         elif event["event"] == "watched":
+            # These nodes were watched for crashes up to the end of the run.
             self._confirmed_watched.update(event["nodes"])
             self.missing_since = {node: t - float(age) for node, age in event["missing"].items()}
         elif event["event"] == "ambiguous":
+            # It is unknown which of a pod's containers is the node.
             self.ambiguous[event["node"]] = ", ".join(event["containers"])
         elif event["event"] == "link":
+            # The connection to a host's agent broke at the time ``lost``.
             self._link_lost_at[event["host"]] = float(event["lost"])
         elif event["event"] == "lost":
             # The host's events are missing from when the link to it was last lost.

@@ -55,22 +55,26 @@ def about_targets(evidence: Evidence, judged: tuple[str, ...]) -> Evidence:
     target_outcome, _ = target_evidence
     if target_outcome is Observed.MATCH and Observed.MATCH not in counterpart_outcomes:
         undecided = counterpart_outcomes - {Observed.MISMATCH}
-        undecided_outcome = Observed.PENDING if undecided == {Observed.PENDING} else Observed.GAP
+        revised_outcome: Observed
+        if not undecided:
+            revised_outcome = Observed.MISMATCH
+        elif undecided == {Observed.PENDING}:
+            revised_outcome = Observed.PENDING
+        else:
+            revised_outcome = Observed.GAP
         reasons = grouped({node: text for node, (_, text) in counterpart_evidence.items()})
-        target_evidence = (
-            (undecided_outcome if undecided else Observed.MISMATCH),
-            f"matches no other node: {reasons}",
-        )
+        target_evidence = revised_outcome, f"matches no other node: {reasons}"
     return replace(evidence, nodes={target: target_evidence}, distance=None, unit="")
 
 
 def without_majority(
     nodes: Mapping[str, NodeEvidence], rivals: Collection[str], text: str
 ) -> dict[str, NodeEvidence]:
-    """Return a mismatch for each matching node if they do not outnumber the other sides of a split.
+    """Turn the matches of a split network into mismatches, unless the matching side has a majority.
 
-    Otherwise the order of the nodes would decide which half of a network counts as correct. ``rivals`` are
-    the nodes on the other sides, and ``text`` is the description of each mismatch.
+    ``nodes`` has the evidence of all nodes, and ``rivals`` are those on the other sides of the split. If the
+    rivals are at least half of the nodes, return a mismatch described by ``text`` for each matching node.
+    Otherwise return nothing. This keeps the order of the nodes from deciding which half counts as correct.
     """
     if 2 * len(rivals) < len(nodes):
         return {}

@@ -105,9 +105,11 @@ def within_coverage(
 ) -> Evidence:
     """Mark node results as unknown if a missing peer list could change them.
 
-    ``local``: an outcome depends only on the node's own edges. ``stable``: the outcome that more edges cannot
-    change.
+    ``evidence`` was derived for the ``targets`` from the peer lists that make up ``graph``. Set ``local`` if
+    a node's outcome depends only on its own edges. ``stable`` is an outcome that more edges cannot change, so
+    it stands whatever is missing.
     """
+    # A graph that Seatrial observes itself does not depend on peer lists.
     missing = {} if graph in OBSERVED_GRAPHS or not targets else missing_lists(view, graph)
     if not missing:
         return evidence
@@ -120,8 +122,12 @@ def within_coverage(
         if known_edges_suffice and missing.keys().isdisjoint(targets):
             return evidence
         return Evidence(nodes={node: missing.get(node, gap) for node in targets}, remedy=REMEDY)
-    nodes = {
-        node: missing.get(node) or ((outcome, text) if known_edges_suffice or outcome is stable else gap)
-        for node, (outcome, text) in evidence.nodes.items()
-    }
+    nodes: dict[str, NodeEvidence] = {}
+    for node, (outcome, text) in evidence.nodes.items():
+        if node in missing:
+            nodes[node] = missing[node]
+        elif known_edges_suffice or outcome is stable:
+            nodes[node] = outcome, text
+        else:
+            nodes[node] = gap
     return replace(evidence, nodes=nodes, remedy=REMEDY, distance=None, mismatch="")

@@ -88,10 +88,11 @@ def _timeline(scene: RunState, now: float, width: int, paint: Paint) -> list[str
         [now, *(event["end"] if event.get("end") is not None else event["start"] + 5 for event in steps)]
     )
     until = max(last_end + 1, scene.until or 0.0)
+    # A lane is labelled with the name of its fault occurrence (``trial``). The margins take 4 columns.
     label_width = min(max(len(str(event["trial"])) for event in steps), 16)
     columns = width - label_width - 4
     columns_per_s = columns / max(until - zero, 1e-9)
-    marker = min(int((now - zero) * columns_per_s), columns - 1)
+    now_column = min(int((now - zero) * columns_per_s), columns - 1)
     # If there are too many faults for the lanes, those that have ended are dropped first.
     shown = sorted(
         steps, key=lambda event: (event.get("end") is not None and event["end"] < now, event["start"])
@@ -100,9 +101,10 @@ def _timeline(scene: RunState, now: float, width: int, paint: Paint) -> list[str
     for step in sorted(shown, key=lambda event: event["start"]):
         start = int((step["start"] - zero) * columns_per_s)
         end = columns if step.get("end") is None else int((step["end"] - zero) * columns_per_s)
+        # The fault's bar is at least one column wide.
         cells = ["━" if start <= i < max(end, start + 1) else "·" for i in range(columns)]
-        if 0 <= marker < columns:
-            cells[marker] = "▼" if start <= marker < end else "│"
+        if 0 <= now_column < columns:
+            cells[now_column] = "▼" if start <= now_column < end else "│"
         is_active = step["start"] <= now and (step.get("end") is None or now < step["end"])
         style = ("yellow",) if is_active else ("dim",)
         lines.append(

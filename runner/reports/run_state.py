@@ -179,11 +179,13 @@ class RunState:
             running, edges, participants = self.running(), self.overlay, self.participants
             if participants.declared:
                 # Keep the running clients of each participant that has a running client that carries votes.
-                linked = set(participants.whole(filter(participants.carries_votes, running)))
-                running = [node for node in running if node in linked]
+                voters = filter(participants.carries_votes, running)
+                voters_with_partners = set(participants.whole(voters))
+                running = [node for node in running if node in voters_with_partners]
                 # Connect each participant's clients to its first one.
                 internal = ((clients[0], node) for clients in participants.split(running) for node in clients)
-                edges = (*internal, *(edge for edge in edges if all(map(participants.carries_votes, edge))))
+                between_voters = (edge for edge in edges if all(map(participants.carries_votes, edge)))
+                edges = (*internal, *between_voters)
             self._components = connected(running, edges)
         return self._components
 

@@ -71,7 +71,11 @@ class _TimeResolver:
         return other if other is not parsed else None
 
     def _report_cycle(self, names: list[str], first: ParsedStep, last: ParsedStep) -> None:
-        """Report a cycle of ``at`` references, and mark the times of its steps as unknown."""
+        """Report a cycle of ``at`` references, and mark the times of its steps as unknown.
+
+        ``names`` is a chain of steps, each of which refers to the next. Its ``last`` step refers back to the
+        step ``first``, where the cycle begins.
+        """
         steps_in_cycle = names[names.index(first.name) :]
         cycle = " → ".join([*steps_in_cycle, first.name])
         self.context.report.add((*last.loc, "at"), f"steps wait for each other in a cycle: {cycle}")
@@ -79,6 +83,7 @@ class _TimeResolver:
 
     def _compute_times(self, parsed: ParsedStep, step: Step) -> Times | None:
         """Compute a step's times once its anchor's are known; report a start before the steady state."""
+        # A step without ``at`` starts at the steady state, unless it waits for a ``when`` condition.
         resolved = self.moment(step.at, parsed) if step.at is not None else (0.0, step.when is None)
         if resolved is None:
             return None
@@ -116,7 +121,8 @@ class _TimeResolver:
     def moment(self, moment: Moment, parsed: ParsedStep) -> tuple[float, bool] | None:
         """Return the earliest value of a scheduled time in seconds, and whether it is exact.
 
-        ``moment`` is the ``at`` of the step ``parsed``: an anchor and a signed offset. Return None if the
+        ``moment`` is the ``at`` of the step ``parsed``: a signed offset from an anchor. The anchor is the
+        steady state, the boundary of a protocol unit, or the start or end of another step. Return None if the
         offset's unit or the anchor step's times are unknown.
         """
         offset_s = self.seconds(moment.plus)
@@ -129,13 +135,13 @@ class _TimeResolver:
             # The boundary of a protocol unit, as in "next epoch", is known only at run time.
             return max(0.0, offset_s), False
         name, occurrence = split_occurrence(moment.name)
-        other = self.names.steps.get(name)
-        if other is None or other is parsed:
+        anchor_step = self.names.steps.get(name)
+        if anchor_step is None or anchor_step is parsed:
             return None
-        times = self.known.get(name)
-        if times is None:
+        anchor_times = self.known.get(name)
+        if anchor_times is None:
             return None
-        return self._relative_to_step(moment, occurrence, other, times, offset_s, parsed)
+        return self._relative_to_step(moment, occurrence, anchor_step, anchor_times, offset_s, parsed)
 
     def _relative_to_step(
         self,
@@ -146,11 +152,12 @@ class _TimeResolver:
         plus_s: float,
         parsed: ParsedStep,
     ) -> tuple[float, bool] | None:
-        """Resolve a time relative to the start or end of the step ``other``, which has these ``times``.
+        """Resolve ``time_spec``, the ``at`` of the step ``parsed``, which refers to another step.
+
+        ``other`` is that step, and ``times`` are its start and end. ``occurrence`` selects one of its
+        repetitions, counted from 1. ``plus_s`` is the signed offset from the start or end.
 
         Return the time and whether it is exact, or None after reporting that it cannot be scheduled.
-
-        The end of a fault that runs outside the agents (``beside``) is not known in advance.
         """
         # The time from the step's first occurrence to the one that is referred to.
         occurrence_offset_s = 0.0
@@ -159,6 +166,7 @@ class _TimeResolver:
             occurrence_offset_s = (occurrence - 1) * (self.seconds(step.repeat.every) or 0.0)
         if time_spec.anchor == "start":
             return times.start + occurrence_offset_s + plus_s, times.exact_start
+        # An activity (``beside``) has no planned end, so no step can be scheduled before that end.
         if step is not None and step.fault.beside and time_spec.sign < 0:
             text = (
                 f"'{time_spec}': the end of '{time_spec.name}' ({other.kind}) is not known in advance: use a "
@@ -300,6 +308,7 @@ def _check_during_window(
     """Report a ``during`` expectation whose ``within`` is as long as its fault, or longer."""
     assert expectation.validated is not None
     duration_s = resolver.seconds(step.lasting) if isinstance(step.lasting, Duration) else None
+    # A rolling fault (``roll``) hits one batch of targets after another, so ``for`` is not its whole length.
     if duration_s is None or step.roll is not None:
         return
     within_s = resolver.seconds(expectation.validated.within) or 0.0

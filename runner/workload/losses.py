@@ -22,7 +22,12 @@ def missing(load: WorkloadHistory) -> MissingWrites:
 
 
 def _classify_missing(load: WorkloadHistory) -> MissingWrites:
-    """Compare each running reader's read-back with the acknowledged writes, and classify what it lacks."""
+    """Compare each running reader's read-back with the acknowledged writes, and classify what it lacks.
+
+    A missing write is lost, or pending if a block may still include it. Writes that came back with a wrong
+    value are lost, and are also listed separately. These results map reader → stream → request numbers.
+    ``unread`` has the reason for each reader whose read-back is incomplete.
+    """
     lost: dict[str, dict[int, Bitset]] = {}
     pending: dict[str, dict[int, Bitset]] = {}
     wrong_values: dict[str, dict[int, Bitset]] = {}
@@ -65,22 +70,32 @@ def _pending_writes(
         return pending
     # A write that was in this node's chain before the audit has disappeared, so it is not pending.
     pending -= read_back.before_audit.get(stream.number, Bitset())
-    # A block that was confirmed elsewhere when the read-back began had all of 'find.within' to arrive.
+    pending = _without_overdue(pending, load, read_back, stream)
+    # Writes in blocks that have not reached the confirmation depth are pending too.
+    unconfirmed = missing & read_back.unconfirmed.get(stream.number, Bitset())
+    return pending | unconfirmed
+
+
+def _without_overdue(
+    pending: Bitset, load: WorkloadHistory, read_back: NodeReadBack, stream: Stream
+) -> Bitset:
+    """Return a node's pending writes, except those whose blocks it should have received from other nodes.
+
+    A write is overdue if, when the final read-back began, another node had it in a block and was already
+    above the height that this node (``read_back``) ended at. That block had all of ``find.within`` to arrive.
+    """
     audit_start = load.until - load.within
     # When each write's block was first seen, in ms after the workload's start; 0 if never.
     found_ms = load.block_seen_ms.get(stream.number, ())
-    # So a write is not pending if, by then, another node had it and was above this node's final height.
     for other in load.node_read_backs.values():
         if pending and other.heights and other.height(audit_start) > (read_back.audited_height or 0):
             found_elsewhere = pending & other.found.get(stream.number, Bitset())
             pending -= Bitset(
-                (number, number)
+                (number, number)  # a range of one write
                 for number in found_elsewhere
                 if number < len(found_ms) and 0 < found_ms[number] < 1000 * (audit_start - load.started_at)
             )
-    # Writes in blocks that have not reached the confirmation depth are pending too.
-    unconfirmed = missing & read_back.unconfirmed.get(stream.number, Bitset())
-    return pending | unconfirmed
+    return pending
 
 
 def _inclusion_blocks(load: WorkloadHistory) -> int:

@@ -254,7 +254,10 @@ class Nodes:
             finish_wait(node, pid)
 
     def leave(self, node: Node) -> None:
-        """Resume and stop watching the processes of an attached node that was replaced or has moved."""
+        """Let go of the old processes of an attached node that was replaced or has moved.
+
+        Processes that the agent paused are resumed, and the main process is no longer watched.
+        """
         node.released_at = now()  # the exits of its current processes are not crashes
         self._paused_processes.resume(node.name)
         if node.pidfd is not None:
@@ -352,16 +355,19 @@ class Nodes:
                 self.storage.perform(node)
             stays_down = new_state.status == old_state.status == DOWN
             is_wipe_added = new_state.wipe and not old_state.wipe
+            # A wipe runs at the end of a ``down`` task, so start one unless a task is still in progress.
             if stays_down and is_wipe_added and node.task is None:
-                self._begin_task(node, self._down_task(node, since))  # a pending task would do the wipe
+                self._begin_task(node, self._down_task(node, since))
                 continue
             if (new_state.status, new_state.version) == (old_state.status, old_state.version):
                 continue
             changed_count += 1
             if new_state.status != old_state.status:
                 self._change_status(node, old_state.status, since)
+            # A node whose container the runner replaces (``replaceable``) may already run the desired
+            # version, if it was upgraded before it moved to this host.
             if node.spec.replaceable and (new_state.version or node.spec.version) == node.version:
-                continue  # the node was upgraded before it moved to this host
+                continue
             # Restart a started node for its new version. One that is or was down gets it at its next start.
             if (
                 new_state.version != old_state.version
@@ -369,11 +375,14 @@ class Nodes:
                 and node.start_requested
                 and not node.must_stop
             ):
-                on_stopped = partial(self._restart_after_stop, "upgrade", node, False)
-                self._begin_task(
-                    node, TerminateTask(since, on_stopped, signal.SIGTERM, force_at=now() + _ESCALATE_S)
-                )
+                self._restart_for_upgrade(node, since)
         return changed_count
+
+    def _restart_for_upgrade(self, node: Node, since: float) -> None:
+        """Stop a node gracefully and start its desired version. The upgrade was due at ``since``."""
+        wipes = False
+        on_stopped = partial(self._restart_after_stop, "upgrade", node, wipes)
+        self._begin_task(node, TerminateTask(since, on_stopped, signal.SIGTERM, force_at=now() + _ESCALATE_S))
 
     def suspend(self, node: Node) -> None:
         """Pause a node outside the schedule. SIGSTOP reaches all its processes before this returns."""
@@ -431,7 +440,10 @@ class Nodes:
             run_stop_command(self._loop, node, lambda text: emit_problem(text=text))
 
     def _bring_up(self, node: Node, reason: str) -> None:
-        """Restart a node that the agent terminated, or wait for its supervisor to do so."""
+        """Restart a node that the agent terminated, or wait for its supervisor to do so.
+
+        ``reason`` is what events report as the cause of the start, such as ``first`` or ``heal``.
+        """
         is_attached = node.location.is_discovered
         # An attached node that the agent has no command to start can only be restarted externally.
         needs_supervisor = is_attached and not node.startable
@@ -443,7 +455,8 @@ class Nodes:
         if request_replacement(self._emit, node, partial(self._bring_up, node, reason)):
             return
         # A supervisor is declared, is the only option, or has been seen to restart the node before.
-        expects_supervisor = node.spec.supervised or needs_supervisor or node.supervisor_s is not None
+        has_seen_supervisor = node.supervisor_s is not None
+        expects_supervisor = node.spec.supervised or needs_supervisor or has_seen_supervisor
         reported_reason = "supervisor" if expects_supervisor and reason != "first" else reason
         on_appeared = partial(self._on_start_result, reported_reason, _ignore_start, node)
         if is_attached and node.pid is not None and is_alive(node.pid) and not is_stopping(node):
@@ -454,6 +467,7 @@ class Nodes:
         elif needs_supervisor:
             node.on_external_start = on_appeared
         elif expects_supervisor:
+            # If the supervisor does not restart the node in time, the agent starts it.
             await_supervisor(self._loop, node, on_appeared, partial(self.start, node.name, reason))
         else:
             self.start(node.name, reason)
@@ -528,15 +542,17 @@ class Nodes:
                 # Unless the agent forks the node itself, processes that start from now on belong to a
                 # supervisor's restart, and are spared.
                 spare_after = None if node.forked else _boot_ticks()
-                self._begin_task(
-                    node, TerminateTask(since, on_stopped, signum, now() + _ESCALATE_S, spare_after)
-                )
+                force_at = now() + _ESCALATE_S  # when to escalate to SIGKILL
+                self._begin_task(node, TerminateTask(since, on_stopped, signum, force_at, latest=spare_after))
             elif node.start_requested and wipes:
                 reason = "not wiped, because an earlier step was still stopping the node"
                 self._emit("wiped", node=name, gone=None, why=reason)
 
     def _restart_after_stop(self, reason: str, node: Node, wipes: bool, task: Task) -> None:
-        """Run a terminated node's disk operations and its wipe, if any, then start it again."""
+        """Run a terminated node's queued disk operations, erase its data if ``wipes``, and start it again.
+
+        ``task`` is the termination that has finished, and ``reason`` is reported as the cause of the start.
+        """
         self.storage.perform(node)
         if wipes:
             self.storage.when_idle(node.name, partial(self.disks.wipe, node))
@@ -631,7 +647,8 @@ class Nodes:
             if awaits_main_exit and (node.pid is not None or node.starting):
                 continue  # the process is dead, but its exit has not been handled yet
             node.task = None
-            node.settled_at = scanned_at
+            node.settled_at = scanned_at  # when the node reached its desired state
+            # After a termination or a resume, no process of the node may remain paused.
             if not isinstance(task, PauseTask):
                 self._paused_processes.resume(node.name)
             self.audit.explain(*task.pids)  # so that their exits are not reported as failed starts

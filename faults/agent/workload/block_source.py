@@ -90,7 +90,10 @@ class BlockSource:
         classifier: ResponseClassifier,
         done: Callable[[Reply], None],
     ) -> None:
-        """Send the query for a height or hash, and pass the classified reply to ``done`` on a later tick."""
+        """Send the query template ``entry``, filled in with a height or hash.
+
+        ``done`` receives the classified reply from the event loop, never before this method returns.
+        """
         query, sent_at = entry.of(height_or_hash), monotonic()
         if isinstance(query, HttpQuery):
             query = replace(query, max_response_bytes=_MAX_BLOCK_BYTES)
@@ -102,7 +105,7 @@ class BlockSource:
             self._timer = self._loop.at(0.0, lambda: done(_to_reply(result, classifier, sent_at)))
 
         exchange = self._router.ask(query, self._timeout, on_response)
-        if exchange.done is not None:  # still in flight
+        if exchange.done is not None:  # the callback is still set, so the request is in flight
             self._exchange = exchange
             self._timer = self._loop.at(monotonic() + self._timeout, exchange.expire)
 

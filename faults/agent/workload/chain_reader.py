@@ -88,9 +88,10 @@ class ChainReader:
         described: Mapping[str, Any],
         timeout: float,
     ) -> None:
-        """Set up a reader from the settings ``described``: the block query, ``from`` and ``behind``.
+        """Set up a reader of one node's blocks. Call ``step`` to start it.
 
-        ``asker`` sends the queries, and ``finder`` extracts keys from blocks. Call ``step`` to start.
+        ``described`` has the block query, the first height (``from``) and the confirmation depth
+        (``behind``). ``asker`` sends the queries, and ``finder`` extracts keys from blocks.
         """
         self._loop, self._finder = loop, finder
         self._source = BlockSource(loop, asker, described, timeout)
@@ -100,14 +101,19 @@ class ChainReader:
             _integer_field(described, "behind", 0),
         )
         self._tip = self._confirmed = self._first_height - 1
+        """The highest block read, and the highest height that has reached the confirmation depth."""
         self._found_keys = FoundKeys(self.node)
         self._sightings: dict[int, _Sighting] = {}
+        """Height → when the current version of that block appeared and was last seen."""
         self._absent_at: dict[int, float] = {}
+        """Height → when a request last found no block there."""
         self._probe_distances = cycle(_PROBE_DISTANCES)
         self._future_block_error: str | None = None
         """The signature of the node's error for a future height; None until it has been probed."""
         self._failure = ""
+        """The node's reason for the latest missing block."""
         self._expected_keys: Mapping[int, Sequence[range]] | None = None
+        """The keys that the final re-read of the chain (the audit) must find; None until it is requested."""
         self._deadline = self._give_up_at = self._retry_at = inf
         self._audit_attempts = 0
         self._audit: _Audit | None = None
@@ -129,7 +135,8 @@ class ChainReader:
     def audit(self, wanted: Mapping[int, Sequence[range]], within: float) -> None:
         """Request the final re-read of the chain, waiting up to ``within`` seconds for the written keys.
 
-        ``wanted`` maps each stream to the numbers of its written keys.
+        ``wanted`` maps each stream to the numbers of its written keys. The chain is read in repeated passes,
+        until one finds all these keys or the wait is over. This method only sets the schedule.
         """
         self._expected_keys, self._deadline = wanted, monotonic() + within
         # The last pass starts at the deadline, and needs time of its own.
@@ -179,7 +186,10 @@ class ChainReader:
             self._timer.cancel()
 
     def _run(self) -> Steps[None]:
-        """Poll the chain for new blocks and, once the audit is requested, try it until there is a result."""
+        """Poll the chain for new blocks and, once it is requested, attempt the final re-read (the audit).
+
+        An unreadable chain is retried until the audit's deadline. After that, its error becomes the result.
+        """
         while self._result is None:
             expected_keys = self._expected_keys  # None until the audit is requested
             expired = monotonic() >= self._deadline  # the audit's wait for missing keys is over
@@ -197,7 +207,11 @@ class ChainReader:
             yield _Pause(max(0.0, min(_POLL_S, self._deadline - monotonic())))
 
     def _probe_future_block(self) -> Steps[None]:
-        """Request a far-future block once, to learn how the node reports a block that does not exist."""
+        """Request a far-future block, to learn how the node reports a block that does not exist.
+
+        Store the error's signature, or an empty string if the reply is not an unexplained error. Once either
+        is stored, do nothing. Raises _Unreadable if the node returns a block.
+        """
         if self._future_block_error is None:
             reply = yield self._first_height + _FAR_FUTURE
             if reply.state == PRESENT:
@@ -223,18 +237,20 @@ class ChainReader:
             if block is None:
                 break
             crossed_empty_slots = block.height != self._tip + 1
-            if crossed_empty_slots:
+            if crossed_empty_slots:  # the search succeeded, so go back to one probing distance at a time
                 thorough = False
             self._tip = block.height
+            # Record the keys of each height that the new tip confirms.
             while self._confirmed < self._tip - self._confirmation_depth:
                 height = self._confirmed + 1
-                if height == block.height:
+                if height == block.height:  # without a confirmation depth, the new block counts at once
                     _record_keys(self._found_keys, block)
                 elif self._confirmation_depth:
                     # Fetch the newly confirmed block again, because a reorg may have replaced it.
                     reply = yield from self._fetch(height)
                     if reply.state == PRESENT:
-                        _record_keys(self._found_keys, (yield from self._parse(height, reply)))
+                        confirmed_block = yield from self._parse(height, reply)
+                        _record_keys(self._found_keys, confirmed_block)
                 self._found_keys.height = self._confirmed = height
         if not self._sightings:
             problem = (
@@ -243,12 +259,16 @@ class ChainReader:
             raise _Unreadable(problem + (f": {self._failure}" if self._failure else ""))
 
     def _try_audit(self, expected_keys: Mapping[int, Sequence[range]], *, last: bool) -> Steps[None]:
-        """Read the chain again. Keep the result if it has every key, or if this is the ``last`` attempt."""
+        """Make one pass of the final re-read of the chain (the audit). Raises _Unreadable.
+
+        The pass becomes the result if it finds all ``expected_keys``, or if it is the ``last`` attempt.
+        """
         started_at = monotonic()
         self._audit_attempts += 1
         self._retry_at = started_at + _POLL_S
         audit = yield from self._read_again()
-        if audit.finds.has_duplicates:  # a reorg during the pass may have moved a key ahead of it
+        # A reorg during the pass can move a key to a later block, where it is seen again. Rule that out.
+        if audit.finds.has_duplicates:
             audit = yield from self._read_again()
         complete = audit.finds.has(expected_keys)
         if not complete:
@@ -257,8 +277,8 @@ class ChainReader:
             # If the lowest block served is above one seen earlier, or far above the first height, the missing
             # keys may be in pruned blocks.
             if audit.lowest is not None:
-                seen_heights = self._sightings.keys()
-                if audit.lowest > min(*seen_heights, self._first_height + _PRUNED_THRESHOLD):
+                must_serve_from = min(*self._sightings.keys(), self._first_height + _PRUNED_THRESHOLD)
+                if audit.lowest > must_serve_from:
                     raise _Unreadable(f"the blocks below height {audit.lowest} are not served (pruned?)")
         if complete or last:
             self._audit, self._result = audit, True
@@ -331,7 +351,11 @@ class ChainReader:
         raise _Unreadable(reply.why)
 
     def _parse(self, height: int, reply: Reply) -> Steps[_Block]:
-        """Extract a block's keys, and record when this version of the block appeared."""
+        """Extract a block's keys, and record when this version of the block appeared.
+
+        The exact time is unknown, so the record (a sighting) has an interval: the block appeared after it was
+        last known to be absent, and by the time it was first read.
+        """
         block = _Block(height, keys=[], wrong=[])
         appeared_by = monotonic()
         pause_at = appeared_by + _SLICE_S

@@ -18,9 +18,13 @@ class FoundKeys:
     def __init__(self, node: str) -> None:
         self.node = node
         self._pages: dict[tuple[int, int], bytearray] = {}
+        """(Stream, page index) → one byte for each request number, which is 1 once its key is found."""
         self._new: dict[int, array[int]] = {}
+        """Stream → the request numbers found since the last report."""
         self._notes: dict[str, list[Key]] = {}
+        """The unreported keys by problem: ``twice``, ``wrong`` or ``missing``."""
         self._mismatch: dict[str, Any] | None = None
+        """The details of the first wrong value since the last report."""
         self.height: int | None = None
         """The highest height read, if keys are read back from blocks."""
         self._reported_height: int | None = None

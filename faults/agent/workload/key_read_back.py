@@ -44,6 +44,9 @@ class KeyReadBack:
     ) -> None:
         """Prepare a read-back that records into ``finds`` and retries missing keys until ``until``.
 
+        ``of`` maps each stream to the numbers of its keys, which begin with ``prefix``. ``timeout`` limits
+        one lookup. ``done`` receives True once all keys have a result, or else the reason for giving up.
+
         The caller sets ``transport``, and then calls ``advance``.
         """
         self._loop, self._found_keys, self._deadline, self._timeout = loop, finds, until, timeout
@@ -110,7 +113,8 @@ class KeyReadBack:
         self._failure = reason if lookup_failed else ""
         if not self._failure:
             self._last_response_at = max(self._last_response_at, at)
-        # ACKED and TWICE mean found, and REFUSED not found. A key counts as missing only in the final round.
+        # ACKED means found, TWICE found more than once, REFUSED not found, and WRONG found with another
+        # value. A key counts as missing only in the final round, which begins at the deadline.
         if kind in (ACKED, TWICE):
             self._found_keys.record_found(key, twice=kind == TWICE)
         elif kind in (REFUSED, WRONG) and self._is_final_round:

@@ -117,19 +117,23 @@ class KeyFinder:
             key = int(match[1]), int(match[2])
             payload = self._payload(key) if self._payload else match[0]
             end = match.start() + len(payload)
-            # A payload that ends in a digit is not intact if another digit follows it.
+            # A payload that has a value after the key, and ends in a digit, is not intact if another digit
+            # follows: "KEY=1" must not match "KEY=12".
             number_continues = end > match.end() and text[end - 1 : end + 1].isdigit() and end < len(text)
             yield key, text.startswith(payload, match.start()) and not number_continues
 
     def _count_copies(self, block: bytes) -> dict[Key, int]:
         """Count, for each key, the elements of the transaction list that mention it.
 
-        That list is the one with a usual name; otherwise the least nested one, with the fewest mentions.
+        A block's JSON may mention a key in several lists, such as transactions and events. The transaction
+        list is recognised by a usual name, such as ``txs``. Failing that, it is the least nested list, with
+        the fewest mentions.
         """
         # key → path of a list → the indexes of the elements that mention the key
         elements_by_key: dict[Key, dict[tuple[str, ...], set[tuple[int, ...]]]] = {}
         try:
             for text, path, indexes in _strings(json.loads(block), path=(), list_path=(), indexes=()):
+                # Quote the string again, because base64 is recognised only between quotes.
                 for key, _ in self._mentions(b'"%b"' % text.encode(errors="replace")):
                     elements_by_key.setdefault(key, {}).setdefault(path, set()).add(indexes)
         except (ValueError, RecursionError):  # not JSON: nothing tells transactions apart

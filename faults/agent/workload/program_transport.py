@@ -61,7 +61,12 @@ class ProgramTransport:
         done: Callable[[Key, float, Outcome], None],
         compare: Callable[[Key, bytes], Outcome] | None,
     ) -> None:
-        """Schedule the start of the program in the settings ``described``. ``done`` gets each outcome."""
+        """Schedule the start of the program in the settings ``described``.
+
+        ``done`` receives each request with its end time and outcome. With ``compare``, which checks a value
+        that was found, the program looks keys up. Without it, the program sends writes that carry random
+        values from ``words``.
+        """
         node = str(described["node"])
         command = read_command(node, {**described, "command": described["program"]})
         env = {"PYTHONUNBUFFERED": "1", **command.env}  # or Python would buffer the responses
@@ -80,6 +85,7 @@ class ProgramTransport:
         self._outstanding: dict[bytes, Key | None] = {}
         """Outstanding requests by key, in the order sent; None marks a request that timed out."""
         self._deadlines: deque[tuple[float, bytes]] = deque()
+        """The (deadline, wire key) of each request written to stdin. A wire key is the key as text."""
         self._unsent: deque[tuple[Key, bytes, bytes, float]] = deque()
         """Requests not yet written to stdin: (request key, wire key, line, deadline)."""
         self._failure = ClientFailure("the program was not ready")
@@ -200,7 +206,11 @@ class ProgramTransport:
         self._done(request_key, now, self._outcome(request_key, response))
 
     def _outcome(self, key: Key, reply: bytes) -> Outcome:
-        """Classify a reply by its first word. An unrecognised word gives an unknown outcome."""
+        """Return the outcome (kind, reason) of the request ``key``, from the first word of its reply.
+
+        The rest of the reply is a lookup's value, or the reason for a failure. An unrecognised first word
+        gives an unknown outcome, whose reason quotes the whole reply.
+        """
         status, _, detail = reply.strip().partition(b" ")
         if status == self._success_reply:
             return self._compare(key, detail) if self._compare else DONE
@@ -243,12 +253,14 @@ class ProgramTransport:
 
     def look(self, now: float) -> None:
         """Fail requests whose deadline has passed."""
+        # A request that was never written to the program definitely had no effect.
         while self._unsent:
             unsent_key, _, _, deadline = self._unsent[0]
             if deadline > now:
                 break
             self._unsent.popleft()
             self._done(unsent_key, now, (UNSENT, self._failure))
+        # A request that was written but got no response has an unknown outcome.
         while self._deadlines:
             deadline, wire_key = self._deadlines[0]
             if deadline > now:

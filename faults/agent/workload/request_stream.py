@@ -45,6 +45,7 @@ class Stream:
         """Create the stream with the index ``place``. The caller then sets its ``transport``.
 
         Request i is due at ``first + i * every``. ``number`` is the first request that this host sends.
+        ``prefix`` begins every key of the workload.
         """
         self.node, self._node_index, self._key_prefix = node, place, stream_prefix(prefix, place)
         self.first, self._interval_s, self._timeout = first, every, timeout
@@ -53,7 +54,9 @@ class Stream:
         self.end: float = inf
         """The first request number that belongs to another host."""
         self._acked: list[tuple[int, float]] = []
+        """The (number, time) of each acknowledgement that has not been reported yet."""
         self._failures: dict[str, dict[str, list[int]]] = {}
+        """Kind of failure → reason → request numbers."""
         self._causes: dict[str, list[int]] = {}
         self.transport: Transport
 
@@ -63,7 +66,7 @@ class Stream:
         return self._settled == self.sent
 
     def send(self, now: float) -> float:
-        """Send the requests that are due, and return the scheduled time of the next one."""
+        """Send the requests that are due, and return the scheduled time of the next one; inf if none."""
         # Request n is due at ``first + n * interval``. Numbers from ``end`` on belong to another host.
         node_index, key_prefix, send_request = self._node_index, self._key_prefix, self.transport.ask
         number = self.sent
@@ -72,6 +75,7 @@ class Stream:
         batch_end = min(number + _MAX_PER_TICK, self.end)
         while due <= now and number < batch_end:
             self.sent = number + 1
+            # A request is identified by (stream, number), and its key ends in that number as nine digits.
             send_request((node_index, number), key_prefix + b"%09d" % number, deadline)
             number += 1
             due = self.first + number * self._interval_s
@@ -95,7 +99,11 @@ class Stream:
         reasons.setdefault(reason, []).append(number)
 
     def report(self) -> dict[str, Any] | None:
-        """Return this stream's entry for a ``load`` event, or None if nothing is new."""
+        """Return the outcomes since the last call as an entry of a ``load`` event; None if nothing is new.
+
+        The entry lists request numbers as ranges: the acknowledged ones, and the failed ones by kind (refused
+        or unknown) and reason. ``causes`` groups client failures and error responses by their cause.
+        """
         if self.sent == self._reported and not self._acked and not self._failures:
             return None
         acked, failures = sorted(self._acked), self._failures

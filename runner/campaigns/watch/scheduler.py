@@ -97,20 +97,20 @@ class WatchScheduler:
             while not (processes.stopped or self.ended_by):
                 self._apply_retention()
                 now, past = self._now(), self._history.past_trials
-                self.spent = next(filter(None, (budget.spent(past, now) for budget in self._budgets)), "")
+                # Each error budget gives the reason why it is exhausted, or an empty string.
+                exhaustion_reasons = (budget.spent(past, now) for budget in self._budgets)
+                self.spent = next(filter(None, exhaustion_reasons), "")
                 if self.spent:
                     return
                 trial = next_trial(list(self._series.values()), past)
+                # The next period in which the trial may run, given the pace and the quiet hours.
                 window = self._pace.next(past, trial.series, now)
                 if window is None:
                     self.ended_by = f"{trial.series} takes too long to fit between quiet hours"
                 elif window.begins > now:
                     reason = self._pace.wait_reason(past, window.begins, now)
-                    self._on_wait(
-                        window.begins,
-                        reason,
-                        _first_reason(past[-1].result) if reason == UNHEALTHY_NETWORK else "",
-                    )
+                    detail = _first_reason(past[-1].result) if reason == UNHEALTHY_NETWORK else ""
+                    self._on_wait(window.begins, reason, detail)
                     self._wait(window.begins, processes)
                 elif pool.has_room(self._series[trial.series].network_key):
                     self._run_trial(trial, window, pool)
@@ -181,6 +181,7 @@ class WatchScheduler:
         self._refuse_full_disk()
         began = self._now()
         series = self._series[trial.series]
+        # Reserve time for healing before the quiet hours begin.
         available_s = window.left_s(began) - HEAL_S
         is_shortened = available_s < self._limits.get(trial.series, float("inf"))
         options = replace(self._options, timeout_s=available_s if is_shortened else None)
@@ -198,15 +199,15 @@ class WatchScheduler:
         if self.left_fault:
             self.ended_by = f"{trial} left a fault behind; run 'seatrial heal' to remove it"
         elif pool.processes.stopped and not result.counts:
-            return  # cancelled: the trial runs again on resume
+            return  # a signal cancelled the trial before it was conclusive, so it runs again on resume
         # A trial that quiet hours cut short says nothing about the network's health.
         if is_shortened and result.outcome == "inconclusive" and result.took_s >= available_s:
             result = replace(result, unhealthy=False)
             self._note(f"{trial} was stopped because quiet hours are about to begin")
         elif trial_exit.code == BAD_INPUT or (trial_exit.code > 0 and not result.run):
             self._refuse_full_disk()
-            # The files were valid at the start, so the set of nodes has changed. The second-last line has
-            # details.
+            # The trial rejected its input or could not start. The files were valid when the watch began, so
+            # the set of nodes has changed: count the network as unhealthy. Stderr ends with the details.
             last_lines = trial_exit.err.strip().splitlines()[-2:]
             result = replace(
                 result, unhealthy=True, reasons=("; ".join(last_lines),) if last_lines else result.reasons

@@ -131,7 +131,11 @@ class _Target:
 
 
 def _in_child(work: Callable[[], None]) -> None:
-    """Run ``work`` in a separate process, like the clock tracer. Raises OSError or ValueError."""
+    """Run ``work`` in a forked process, because the clock tracer is a separate process too.
+
+    An OSError is raised again here. Any other failure is taken for a failed vDSO patch, and raises
+    ValueError.
+    """
     pid = os.fork()
     if pid == 0:
         # The child reports through its exit code: an errno, or 255 for any other failure.

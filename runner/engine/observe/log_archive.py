@@ -53,6 +53,7 @@ class LogArchive:
                 steps.clear()
             if size > (steps[-1].size if steps else 0):
                 steps.append(Growth(size, previous_poll, self.now()))
+            # Each log may use an equal part of ``MAX_STEPS``. Merging in pairs needs an even number of steps.
             if len(steps) % 2 == 0 and len(steps) * len(self._paths) > MAX_STEPS:
                 steps[:] = [
                     later._replace(start=earlier.start)

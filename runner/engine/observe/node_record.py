@@ -41,12 +41,16 @@ class NodeRecord:
         self.hashes: dict[str, dict[int, str]] = {}
         """Fact → height → the hash last written in ``points``."""
         self._tips: dict[str, int] = {}
+        """Fact → the height of its latest journalled block."""
         self.restarted_at = math.inf
         """When the node restarted, until the first sample after that."""
         self._status: tuple[bool | None, str] | None = None
+        """Whether the node responds, and why its facts are incomplete."""
         self._fact_errors: dict[str, str] | None = None
         self._observed: dict[str, float] = {}
+        """Fact → its observation time, for facts that are older than the sample."""
         self._repeat_facts = False
+        """Whether the next entry must list all facts, because the node has restarted."""
 
     @property
     def why(self) -> str:
@@ -62,13 +66,15 @@ class NodeRecord:
         """
         polled = self._polled
         restarted_at = self._reset_after_restart() if self.restarted_at <= t else None
+        # Each query takes its response from the sample. Responses from before a restart are then dropped.
         changes = [query.update(sample, t, wall_of) for query in polled]
         if restarted_at is not None:
             for query in polled:
                 query.discard(before=restarted_at)
         # Queries that are not polled (log and derived facts) can change without a response. Without such
         # queries, an unchanged node reports only its re-read blocks.
-        if len(polled) < len(self.queries):
+        has_unpolled_queries = len(polled) < len(self.queries)
+        if has_unpolled_queries:
             process_start_times = sample.get("born") or {}
             self._expire_logs(alive, process_start_times.get(self._name))
         elif polled and not (key or restarted_at is not None or any(changes)):
@@ -88,7 +94,8 @@ class NodeRecord:
     def _changed_fields(self, status: tuple[bool | None, str], t: float, is_key_frame: bool) -> NodeEntry:
         """Return the parts of the node's status, facts and blocks that differ from the journalled ones.
 
-        ``status`` is whether the node responds (None if unknown), and why its facts are incomplete.
+        ``status`` is whether the node responds (None if unknown), and why its facts are incomplete. A key
+        frame also repeats what is unchanged. The new state is remembered for the next sample.
         """
         is_responsive, reason = status
         facts = merge_facts(self.queries)
@@ -103,6 +110,7 @@ class NodeRecord:
             entry["answers"] = is_responsive
             if reason:
                 entry["why"] = reason
+            # The first polled query decides liveness. Record the kind of response that it got, if any.
             if is_responsive is False and self._polled and self._polled[0].response != "none":
                 entry["response"] = self._polled[0].response
             if errors is not None:

@@ -40,7 +40,11 @@ def three_valued(*, disproved: bool, unverified: bool) -> bool | None:
 
 
 def all_healed(lefts: Sequence[tuple[bool | None, str]]) -> tuple[bool | None, str]:
-    """Combine (healed, reason) pairs by three-valued conjunction, keeping the first deciding reason."""
+    """Combine the (healed, reason) results in ``lefts`` into one such pair.
+
+    The result is False if any check found the fault still active. Otherwise it is None if a check is
+    undecided or there are no checks, and else True. The reason is that of the first check with this result.
+    """
     results = [is_healed for is_healed, _ in lefts]
     healed = three_valued(disproved=False in results, unverified=not results or None in results)
     return healed, next((reason for is_healed, reason in lefts if is_healed is healed), "")

@@ -64,14 +64,18 @@ def replay(events: Events, nodes: Collection[str]) -> Iterator[tuple[float, Reco
 
 
 def rewrite(events: Events, nodes: Collection[str], edit: Edit) -> list[Event]:
-    """Return the events with ``edit`` applied to these nodes in every sample in which they respond."""
+    """Return the events with ``edit`` applied to these nodes in every sample in which they respond.
+
+    ``edit`` takes the sample's time and the node's recorded state. It returns the facts to replace, and the
+    entry into which they are merged. The original events are not modified.
+    """
     # Each node's recorded state, with the facts that the previous sample replaced.
     states = [(RecordedNode(name), dict[str, Any]()) for name in nodes]
     result = list(events)
     for index, event in enumerate(events):
         if event["event"] != "sample":
             continue
-        entries = {}
+        changed_entries = {}
         for state, replaced in states:
             state.update(event)
             if state.answers:
@@ -83,9 +87,9 @@ def rewrite(events: Events, nodes: Collection[str], edit: Edit) -> list[Event]:
                 replaced.clear()
                 replaced.update(facts)
             if entry is not state.entry and entry != state.entry:
-                entries[state.name] = entry
-        if entries:
-            result[index] = {**event, "nodes": {**(event.get("nodes") or {}), **entries}}
+                changed_entries[state.name] = entry
+        if changed_entries:
+            result[index] = {**event, "nodes": {**(event.get("nodes") or {}), **changed_entries}}
     return result
 
 
@@ -99,7 +103,8 @@ def _with_facts(
 ) -> Entry:
     """Return the sample entry that changes the planted facts from ``old_facts`` to ``new_facts``.
 
-    A fact that is no longer planted gets its recorded value back. A keyframe lists all facts.
+    A planted fact is a made-up value that replaces the recorded one in ``state``. A fact that is no longer
+    planted gets its recorded value back. A keyframe lists all facts.
     """
     if is_keyframe and "facts" in entry:
         return {**entry, "facts": {**state.facts, **new_facts}}

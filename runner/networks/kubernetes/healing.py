@@ -25,10 +25,11 @@ def heal(network: Network, within: Path | None = None) -> Iterator[tuple[str, st
     With ``within``, do nothing unless the namespace is locked by a run in that folder. Raises NetworkError.
     """
     if network.deploy and "namespace" not in network.place:
-        return  # undo records identify deployed namespaces
+        return  # a namespace that Seatrial deployed is removed through its undo record instead
     cluster = Cluster(str(network.place.get("context", "")))
     namespace = str(network.place["namespace"])
     location = f"namespace {namespace}"
+    # A run locks the namespace with a Kubernetes Lease, whose holder identifies the run.
     lease = cluster.find(LEASES, NAME, namespace)
     spec = (lease or {}).get("spec") or {}
     if within and not is_owned_within(spec.get("holderIdentity"), str(within)):
@@ -45,6 +46,7 @@ def heal(network: Network, within: Path | None = None) -> Iterator[tuple[str, st
     is_unfinished = False
     for host in agents.take_over():
         healed = _heal_host(agents, host)
+        # A host is not done if a run still holds it, or if some of its faults are left.
         is_unfinished = is_unfinished or healed.holder is not None or bool(healed.left)
         yield host, healed
     # While a host may still have faults, keep the agents and the namespace's lock (the Lease).

@@ -85,7 +85,10 @@ class ObjectWatch:
             self._gap(f"the watch on {self._kind.plural} failed: {error!r}")
 
     def _follow(self, generation: int) -> None:
-        """Deliver the changes of one watch request. If the resource version has expired, list again."""
+        """Deliver the changes of one watch request, while this thread's ``generation`` is the current one.
+
+        After an error, pause before the caller retries. If the resource version has expired, list again.
+        """
         try:
             for change in self._cluster.watch(self._kind, self._namespace, "", self._version, WATCH_S):
                 with self._lock:
@@ -114,7 +117,7 @@ class ObjectWatch:
         """Deliver all existing objects, and return the resource version to watch from."""
         items, version = self._cluster.list(self._kind, self._namespace)
         for item in items:
-            self._changed(item, False)
+            self._changed(item, False)  # not deleted
         return version
 
     def _deliver(self, change: Json) -> None:

@@ -83,6 +83,7 @@ def _missing_backups(plan: Plan) -> Iterator[str]:
 def _no_op_faults(plan: Plan) -> Iterator[str]:
     """Warn about faults that have no effect."""
     times = change_times(plan)
+    # Link conditions, such as latency and blocked ports, are compared only if the plan has any.
     compares_shaping = bool(plan.baseline_links) or any(
         {"shaped", "port_cut"} & occurrence.fault.claims() for occurrence in plan.occurrences
     )
@@ -90,8 +91,10 @@ def _no_op_faults(plan: Plan) -> Iterator[str]:
         # ``beside`` marks an activity, whose effect is not modeled.
         if occurrence.fault.beside:
             continue
+        # In a fault with its own schedule (``timed``), such as churn, a span of zero length is a node that
+        # joins. That always has an effect.
         if occurrence.fault.timed and any(span.start_s == span.end_s for span in occurrence.spans):
-            continue  # a node joins, which always has an effect
+            continue
         reason = (
             _no_op_event(plan, occurrence)
             if occurrence.fault.momentary
@@ -109,15 +112,16 @@ def _no_op_event(plan: Plan, occurrence: PlannedOccurrence) -> str:
         # The network just before the event.
         before = model_at(plan, span.start_s - 1e-6)
         down = {node for node in before.nodes if before.status_of(node).status is Status.DOWN}
-        waiting = waiting_nodes(plan.scenario) - set(before.nodes)
+        not_started = waiting_nodes(plan.scenario) - set(before.nodes)
+        # ``units`` limits a span to some of the targets; None means all.
         targets = {
             target for target in occurrence.chosen.targets if span.units is None or target in span.units
         }
         # A ``start`` step needs a target that has not been started yet; any other fault needs a running one.
         if "started" in occurrence.fault.claims():
-            if targets & waiting:
+            if targets & not_started:
                 return ""
-        elif targets - down - waiting:
+        elif targets - down - not_started:
             return ""
     starts = "started" in occurrence.fault.claims()
     return (
@@ -160,6 +164,8 @@ def _no_op_effect(plan: Plan, occurrence: PlannedOccurrence, times: Sequence[flo
     """
     if reason := _no_op_skew(occurrence):
         return reason
+    # Two possible explanations, each of which must be true at every time: the fault would not change even a
+    # healthy network, or it shapes only links that other faults cut.
     is_no_op_alone = True
     is_masked_by_cuts = "shaped" in occurrence.fault.claims()
     outlasts_step = any(span.end_s is None for span in occurrence.spans)
@@ -172,6 +178,7 @@ def _no_op_effect(plan: Plan, occurrence: PlannedOccurrence, times: Sequence[flo
         is_no_op_alone = is_no_op_alone and _equivalent(
             model_at(plan, at, among=[occurrence]), healthy_model(plan, at), shaped
         )
+        # A time at which the fault applies to no target does not contradict the second explanation.
         is_masked_by_cuts = is_masked_by_cuts and (
             not active_units(occurrence.spans, at) or shaping.all_cut(plan, occurrence, at)
         )
@@ -222,6 +229,7 @@ def _too_short(plan: Plan) -> Iterator[str]:
         if occurrence.fault.momentary:
             continue
         step = plan.steps[occurrence.step]
+        # Some claims take longer to verify. A flapping fault only has to meet the general minimum.
         minimums_s = [MIN_DURATION_BY_CLAIM.get(claim, MIN_DURATION_S) for claim in occurrence.fault.claims()]
         min_s = MIN_DURATION_S if step.flap is not None else max(minimums_s, default=MIN_DURATION_S)
         active_durations = [
@@ -229,6 +237,7 @@ def _too_short(plan: Plan) -> Iterator[str]:
             for span in occurrence.spans
             if span.end_s is not None and span.end_s > span.start_s
         ]
+        # 1e-9 allows for rounding errors in the scheduled times.
         if active_durations and min(active_durations) < min_s - 1e-9:
             explanation = f"too short to verify that it took effect (minimum: {min_s:g}s)"
             yield f"{occurrence.name}: the fault lasts {min(active_durations):g}s, {explanation}"
@@ -294,6 +303,7 @@ def _quorum_killed(plan: Plan, predicted: Sequence[PlannedPhase]) -> Iterator[st
             if node_status.status is Status.DOWN
         }
         surviving, total = surviving_stake(plan, phase.model, phase.start_s)
+        # The active faults that take nodes down. All occurrences with one name have the same fault.
         kills = [name for name in phase.active if "down" in plan.index.by_name(name)[0].fault.claims()]
         if down and kills and not holds_quorum(surviving, total, plan):
             yield (
@@ -309,7 +319,8 @@ def _undecided_quorums(plan: Plan, predicted: Sequence[PlannedPhase]) -> Iterato
         return
     for phase in predicted:
         running = [node for node in phase.model.nodes if any(node in part for part in phase.components)]
-        # The prediction is in doubt if a lenient reading of the cut gives fewer components.
+        # With ``lenient``, one uncut layer suffices to link two participants. The prediction is in doubt if
+        # that gives fewer components.
         if len(voting.components(participants, phase.model, running, lenient=True)) < len(phase.components):
             yield (
                 f"{', '.join(phase.active)}: only some layers are cut, so the predicted quorum may be wrong: "
@@ -337,6 +348,7 @@ def _phases_in(window: PlannedWindow, predicted: Sequence[PlannedPhase]) -> Sequ
     """Return the predicted network phases that overlap an expectation's evaluation window."""
     if window.empty:
         return ()
+    # From the phase in which the window opens, up to the last phase that starts before it closes.
     first = max(0, bisect_right(predicted, window.opens_s, key=_START) - 1)
     last = None if window.closes_s is None else bisect_left(predicted, window.closes_s, key=_START)
     return predicted[first:last]
@@ -426,11 +438,11 @@ def _running_targets(
     running = set(phase.model.running())
     if not isinstance(predicate, Targets):
         return tuple(node for node in phase.model.nodes if node in running)
+    # A selector may name a step. It then selects that step's targets as of the start of the fault
+    # ``occurrence`` that the expectation is about, or else of the phase.
     at = occurrence.start_s if occurrence else phase.start_s
-    # ``hits`` resolves a step name in a selector to the targets of that step.
-    pool = Pool(
-        plan.nodes, Random(0), plan.scenario.network.quorum, hits=StepTargets(plan.steps, plan.index, "", at)
-    )
+    step_targets = StepTargets(plan.steps, plan.index, asking="", at_s=at)
+    pool = Pool(plan.nodes, rng=Random(0), quorum=plan.scenario.network.quorum, hits=step_targets)
     try:
         chosen = select(predicate, pool, avoid_busy=False)
     except (ChoiceError, Undecided, times.TimeError):

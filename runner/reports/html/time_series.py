@@ -66,18 +66,23 @@ class Recording:
             for fact, height in self.conflicts.items()
         }
         self._graphs: dict[str, graph_algorithms.Edges] = {}
+        """The latest edges of each kind of graph."""
         self._cuts: object = None
+        """The latest partition, to skip snapshots in which it is unchanged."""
         self._chains = defaultdict[str, ForkTracker](ForkTracker)
+        """The forks of each layer of clients."""
         self._last_bucket = -1
         self._skews: dict[str, Any] = {}
 
     def add_snapshot(self, at: int, snapshot: Snapshot, history: History) -> None:
         """Add a snapshot to the time bucket ``at``."""
+        # The time series (tracks) of the requested facts that are known so far.
         requested = {fact: track for fact, track in self._fact_tracks.items() if fact in history.memory.known}
         self._record_nodes(at, snapshot.nodes, requested)
         self._record_crashes(at, snapshot, history)
         self._record_derived(at, snapshot, history)
-        # Assign forks separately in each layer of clients. A network without layers counts as one.
+        # Record which fork each node follows. Each layer of clients, such as consensus or execution, has its
+        # own chain. A network without layers counts as one layer.
         for layer, memory in (history.memory.by_layer or {"": history.memory}).items():
             members = history.memory.layers.members.get(layer)
             nodes = (

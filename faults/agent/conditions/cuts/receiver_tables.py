@@ -27,6 +27,11 @@ class ReceiverTable(LeasedTable):
     """The partition table in one network namespace. ``contents`` records what its sets contain."""
 
     def __init__(self, run: str, undo: UndoLog, place: NodeLocation, spare: tuple[str, int] | None) -> None:
+        """Prepare the table of the run ``run`` for the namespace of the node at ``place``.
+
+        ``spare`` is the (client address, server port) of the runner's SSH connection. In a shared namespace,
+        that connection is never blocked.
+        """
         super().__init__(
             TABLE, owner_comment(run), place, place.name, rules="for partitions", kept="the partitions"
         )
@@ -93,10 +98,12 @@ class ReceiverPartitions:
     """
 
     def __init__(self, run: str, undo: UndoLog, spare: tuple[str, int] | None = None) -> None:
+        """Start without tables. ``spare`` is the (client address, server port) that is never blocked."""
         self._run = run
         self._undo = undo
         self._control_connection = spare
         self._tables: dict[int, ReceiverTable] = {}
+        """The tables by the inode of their network namespace."""
         self._locations: Mapping[str, NodeLocation] = {}
         self._installed = PreparedSets(DesiredPartitions(), 0, {})
         self._locations_version = 0
@@ -172,12 +179,16 @@ class ReceiverPartitions:
             raise OSError("; ".join(problems))
 
     def _replace(self, table: ReceiverTable, transaction: bytes, sets: Sets, now: float) -> None:
-        """Replace a table's sets. A damaged or missing table is reinstalled, unless the sets are empty."""
+        """Replace a table's contents with ``sets``, by committing their prepared nftables ``transaction``.
+
+        A table that another program has changed (``damaged``) or deleted is reinstalled first, unless the
+        sets are empty.
+        """
         if not table.damaged:
             try:
                 table.fill(transaction, sets)
                 return
-            except FileNotFoundError:
+            except FileNotFoundError:  # the table was deleted
                 pass
         if sets:
             table.install(self._lease_expiry - now)

@@ -90,13 +90,18 @@ class Usage:
     def _probe_disk(
         self, node: Node, speed: int | None, done: Callable[[dict[str, Any] | None], None]
     ) -> None:
-        """Start a test write to the node's data folder. ``done`` receives None if it has no such folder."""
+        """Start a test write to the node's data folder, and pass its result to ``done``.
+
+        ``speed`` is the disk speed limit to verify in bytes/s, if any. The result is None if the node has no
+        data folder.
+        """
         folder = node.spec.data
         if folder is None:
             done(None)
             return
         limits = self._limits.node_limits(node.name)
-        WriteProbe(self._loop, folder, limits.group(IO) if limits else None, speed, done)
+        io_cgroup = limits.group(IO) if limits else None
+        WriteProbe(self._loop, folder, io_cgroup, speed, done)  # the constructor starts the write
 
 
 def _cpu_usage(group: Cgroup | None, cpuacct: Cgroup | None, pids: list[int]) -> dict[str, Any]:

@@ -43,10 +43,12 @@ class Volume:
         self.size = size
         self.on = "ext4" if slow else "tmpfs"
         os.makedirs(folder, exist_ok=True)
+        # The mount will hide the original folder, which stays reachable through this descriptor.
         self._hidden_folder_fd = os.open(folder, os.O_PATH | os.O_DIRECTORY | os.O_CLOEXEC)
         self.device = _loop_device(name, folder, size) if slow else None
         """The descriptor of the loop device. While it is open, the device cannot be reassigned."""
         if slow:
+            # The node sees only a subdirectory, so the canary in the root is not among its data.
             self.mount_root()
             os.mkdir(os.path.join(folder, _DATA))
             with open(os.path.join(folder, SYNCED_CANARY), "wb", buffering=0) as canary:
@@ -171,19 +173,33 @@ def _format(image_fd: int) -> None:
         raise OSError(errno.EIO, f"mkfs.ext4: {result.stderr.strip()}")
 
 
+def _loop_config(image_fd: int, name: str) -> bytes:
+    """Pack the kernel's ``struct loop_config``. Only the backing file, the flags and a label are set."""
+    label = f"seatrial {name}".encode()[:63]  # the field has 64 bytes, with the NUL
+    return _LOOP_CONFIG.pack(
+        image_fd,
+        0,  # block_size
+        *(0,) * 8,  # lo_device to lo_encrypt_key_size
+        _AUTOCLEAR,  # lo_flags
+        label,  # lo_file_name
+        b"",  # lo_crypt_name
+        b"",  # lo_encrypt_key
+        *(0,) * 10,  # lo_init and the reserved fields
+    )
+
+
 def _attach(image_fd: int, name: str) -> int:
-    """Attach the image to a free loop device, which detaches when neither open nor mounted."""
+    """Attach the image to a free loop device labelled with the node's ``name``, and return its descriptor.
+
+    The device detaches itself once it is neither open nor mounted. Raises OSError.
+    """
     control_fd = os.open("/dev/loop-control", os.O_RDWR | os.O_CLOEXEC)
     try:
         for _ in range(_TRIES):
             device_number = fcntl.ioctl(control_fd, _LOOP_GET_FREE)
             device_fd = os.open(f"/dev/loop{device_number}", os.O_RDWR | os.O_CLOEXEC)
             try:
-                label = f"seatrial {name}".encode()[:63]  # the file name field has 64 bytes, with the NUL
-                # struct loop_config: only the backing file, the flags and the file name are set.
-                loop_info = (0, 0, 0, 0, 0, 0, 0, 0, _AUTOCLEAR)
-                config = _LOOP_CONFIG.pack(image_fd, 0, *loop_info, label, b"", b"", 0, 0, *(0,) * 8)
-                fcntl.ioctl(device_fd, _LOOP_CONFIGURE, config)
+                fcntl.ioctl(device_fd, _LOOP_CONFIGURE, _loop_config(image_fd, name))
                 return device_fd
             except OSError as problem:
                 os.close(device_fd)

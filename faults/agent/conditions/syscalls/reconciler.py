@@ -41,9 +41,11 @@ class SyscallReconciler:
         self._match_counts: dict[str, dict[_Rule, int]] = {}
         """Each node's active rules, crash points first, with the number of calls that matched."""
         self._held_calls: dict[Call, tuple[str, _Rule]] = {}
+        """The delayed or stalled calls, each with its node and the rule that holds it back."""
         self._crashed_listeners: set[int] = set()
         """Listeners whose processes are being killed. None of their calls may complete."""
         self._bypasses: dict[tuple[str, _Rule], BypassWatch] = {}
+        """For each node and fsync fault, a watch for synchronous writes that the fault cannot affect."""
         self._logs = LogWatch(host.loop, self._on_lines)
         host.nodes.interceptor.on_call = self._on_call
         host.nodes.interceptor.on_close = self._on_close
@@ -66,6 +68,7 @@ class SyscallReconciler:
             if not is_valid:
                 raise ValueError(f"a log rule needs 'text', a crash, and a local node with a log: {raw!r}")
         else:
+            # Calls are intercepted only on request, for a node with a data folder that no fork server starts.
             is_intercepted = is_local and node.spec.intercept and node.spec.data and not node.spec.spawner
             if not is_intercepted:
                 raise ValueError(f"{name} was not started with system call interception")
@@ -93,6 +96,7 @@ class SyscallReconciler:
         """Replace the active crash points and fsync faults with the rules in ``prepared`` (by node).
 
         System calls that an ended rule was holding back are released. ``done`` receives any errors.
+        ``wanted`` and ``since`` belong to the interface of all reconcilers, and are not needed here.
         """
         previous = self._match_counts
         # Rules that stay active keep their counts. Crash points sort before fsync faults (``_EFFECTS``).
@@ -120,7 +124,11 @@ class SyscallReconciler:
         done(self._follow_logs())
 
     def _watch_bypasses(self) -> None:
-        """Start watching for writes that bypass new fsync faults, and report those of ended faults."""
+        """Start watching for writes that bypass new fsync faults, and report those of ended faults.
+
+        A file opened with O_SYNC or O_DSYNC needs no sync call, so a fault in those calls does not affect it.
+        """
+        # The (node, rule) of each active fsync fault.
         active = {
             (name, active_rule)
             for name, rules in self._match_counts.items()

@@ -11,7 +11,8 @@ from faults.agent.monitor.connections.socket_table import Table
 def unidentified_connections(table: Table, blocked: Container[int] | None) -> list[list[Any]]:
     """List the TCP connections whose remote address matches no node, for a ``streams`` reply.
 
-    ``blocked`` restricts the server ports. On a single host, ``nat_matching`` sees both ends instead.
+    If ``blocked`` is given, only connections to those server ports are listed. The list is empty if all nodes
+    are on this host, because the module ``nat_matching`` can then match both ends of a connection.
 
     A row is ``[node, "in" or "out", server port, client port, remote address in hex, bytes acknowledged,
     bytes received]``.
@@ -26,7 +27,8 @@ def unidentified_connections(table: Table, blocked: Container[int] | None) -> li
             continue  # the node is connected to itself
         name = table.nodes[end.node].name
         local_port, remote_port = int.from_bytes(end.port, "big"), int.from_bytes(end.peer_port, "big")
-        # A listening port may also be the source port of outgoing connections, as in libp2p.
+        # The direction is unknown. Any connection may be outgoing, even from a listening port (as in libp2p).
+        # One on a listening port may also be incoming.
         roles = [("out", remote_port, local_port)]
         if local_port in table.listening[name]:
             roles.append(("in", local_port, remote_port))
