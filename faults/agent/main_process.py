@@ -33,6 +33,7 @@ def serve(rootless: bool, folder: str | None = None) -> int:
     monitor_fd, monitor_error = start_monitor()
     raise_limits()
     scheduling_priority.set_realtime()
+    # These modules are imported only now, so that the child processes forked above do not inherit them.
     from faults.agent.event_loop import Loop
     from faults.agent.host.channel import StdioChannel
     from faults.agent.server import Server

@@ -283,7 +283,10 @@ class Network:
             raise self._ended_error()
 
     def _request(self, action: str, **fields: Any) -> Mapping[str, Any]:
-        """Send a control request to the run. Raises InputError if it is refused, otherwise RunError."""
+        """Send a control request to the run, and return the reply.
+
+        Raises InputError if the run refuses the request, and RunError for any other failure.
+        """
         __tracebackhide__ = True
         try:
             return self._process.ask(action, **fields)
@@ -292,7 +295,8 @@ class Network:
             # If the final heal has begun or the process has exited, the real cause is that the run is over.
             if index.heals or self._process.wait(0):
                 raise self._ended_error() from None
-            raise (InputError if error.refused else RunError)(str(error)) from None
+            error_class = InputError if error.refused else RunError
+            raise error_class(str(error)) from None
 
     def _ended_error(self) -> RunError:
         """Wait for the run's process to exit, and return the error that explains why the run is over."""

@@ -90,7 +90,8 @@ def explore(
     if reset and not is_shared:
         output.note("--reset is ignored, because each trial starts its own network")
     jobs = 1 if is_shared else session.jobs or 1
-    # This instance runs no trial. It handles the signals that arrive between two batches of trials.
+    # Each batch of trials gets its own set of processes. The ``outer`` set runs no trial: it handles the
+    # signals that arrive between two batches.
     outer = session.processes(jobs)
 
     def batch_processes() -> Any:
@@ -98,7 +99,8 @@ def explore(
         processes.outer = outer
         return processes
 
-    # A network runs only one schedule by default if it is shared, or if the scenario limits its duration.
+    # ``per_network`` is the number of fault schedules that run on one network. The default is a single one
+    # if the network is shared, or if the scenario limits its duration.
     search = Search(
         loaded,
         space,
@@ -112,6 +114,7 @@ def explore(
         per_network=per_network or (1 if is_shared or loaded.limits.time else PER_NETWORK),
         keep_going=keep_going,
     )
+    # Without a ``faults`` file, list the default faults that this search cannot use.
     if not faults and (reason := why_no_disk_faults(loaded.network)):
         search.coverage.skipped.append(f"disk faults except wipes: {reason}")
     if not (faults or session.allow_exec) and (commands := needing_exec(loaded)):

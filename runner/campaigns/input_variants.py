@@ -17,9 +17,11 @@ class Variant:
     _cells: dict[Hashable, Identity] = field(default_factory=dict)
 
     def admit(self, cell: Hashable, identity: Identity) -> list[str]:
-        """Add a run to this group of runs with equal inputs and return [], or return how its inputs differ.
+        """Add a run to this variant if its inputs match, and return []. Otherwise return the differences.
 
-        Runs of one parameter combination (``cell``) must agree in every input.
+        ``identity`` describes the run's inputs, and ``cell`` its combination of parameter values. Runs of one
+        cell must agree in every input except the seed. Runs of different cells need agree only in the
+        programs, files and variables that both use.
         """
         identity = replace(identity, settings={k: v for k, v in identity.settings.items() if k != "seed"})
         cell_identity = self._cells.get(cell, identity)
@@ -28,7 +30,8 @@ class Variant:
         reference = reference or next(iter(self._cells.values()), identity)
         if changes := differences(cell_identity, identity) or conflicts(reference, identity):
             return changes
-        # A run that recorded less is compatible with anything, so it must not stand for the cell.
+        # Inputs that were not recorded match anything. Fill those in from this run, so that later runs of
+        # the cell are compared with them.
         files = identity.files if cell_identity.files is None else cell_identity.files
         variables = identity.variables if cell_identity.variables is None else cell_identity.variables
         programs = cell_identity.programs or identity.programs

@@ -71,9 +71,10 @@ class TrialPool:
     def recover(self, listed: Sequence[Result] = ()) -> None:
         """Read the trials of earlier sessions, and block each network that a killed trial may still hold.
 
-        ``listed`` replaces the trial records that folders of earlier versions lack.
+        ``listed`` has the results from a campaign folder of an earlier version, which has no trial records.
         """
         assert self.folder is not None
+        # ``never`` names the predicates that no trial may violate.
         self.history = read_history(self.folder, never=self.never, listed=listed)
         self._started = [entry.attempt for entry in self.history.entries.values()]
         self._used = {attempt.network for attempt in self._started}
@@ -96,7 +97,9 @@ class TrialPool:
     def offer(self, trial: GateTrial, request: TrialRequest, network: str = "") -> bool:
         """Start a trial if it can start now, and return whether it did. Raises DirectoryError.
 
-        If its network needs a reset, start that instead; the trial must be offered again.
+        ``network`` identifies the existing network on which the trial runs, if any. If that network needs a
+        reset, start the reset instead; the trial must be offered again. If the campaign's input files
+        (``sources``) have changed, set ``failure``, which stops the pool.
         """
         if not self.has_room(network):
             return False
@@ -148,14 +151,19 @@ class TrialPool:
             raise DirectoryError(f"{trial} cannot be started: {error}") from None
 
     def _record(self, trial: GateTrial, name: str, network: str) -> Attempt:
-        """Record a trial that is about to start, under a folder name that no other trial has."""
+        """Record a trial that is about to start, under a folder name that no other trial has.
+
+        The record is written only if the pool has a ``folder``. It includes the hashes of the campaign's
+        input files (``sources``). The network then counts as used, and no longer as freshly reset.
+        """
         attempt = Attempt(len(self._started) + 1, trial, name)
         if self.folder:
             taken = {earlier.run for earlier in self._started}
             names = (name if number == 1 else f"{name}-{number}" for number in itertools.count(1))
             attempt = replace(attempt, run=next(candidate for candidate in names if candidate not in taken))
             attempt = replace(attempt, sources=self.sources.hashes() if self.sources else {})
-            # Naming the network lets the next trial's unhealthy start count against this one.
+            # With ``blames``, this trial is held responsible if the next one finds the network unhealthy.
+            # That requires the network's name in the record.
             if self.blames:
                 attempt = replace(attempt, network=network, after_reset=network in self._fresh)
             trial_records.write(self.folder / trial_records.FOLDER, attempt)
@@ -188,21 +196,27 @@ class TrialPool:
         killed_by_signal = code < 0
         if self.folder:
             result = read_result(attempt.trial, self.folder / TRIALS / attempt.run, never=self.never)
-            code = result.exit_code if killed_by_signal else code
+            if killed_by_signal:
+                code = result.exit_code  # use the code that its run directory implies
+            # The campaign's input files that have changed since the trial started.
             edited = tuple(self.sources.changed(attempt.sources)) if self.sources else ()
             earlier_runs = (
-                r for r in self.history.results if r.run and r.trial.series == attempt.trial.series
+                earlier
+                for earlier in self.history.results
+                if earlier.run and earlier.trial.series == attempt.trial.series
             )
+            # If a scenario that ran before is rejected after a reset, although no file was edited, the reset
+            # must have left nodes missing.
+            nodes_missing = code == BAD_INPUT and attempt.after_reset and not edited and any(earlier_runs)
             is_conclusive = result.counts
             ending = TrialExit(
                 exit_code=code,
                 outcome="violated" if ended.is_violated else result.outcome,
                 message="" if is_conclusive else ended.error_message,
                 cancelled=cancelled,
-                broken=result.broken,
+                broken=result.broken,  # the violated predicates of ``never``
                 edited=edited,
-                # The unchanged scenario ran before the reset, so only the nodes can have made it invalid.
-                nodes_missing=code == BAD_INPUT and attempt.after_reset and not edited and any(earlier_runs),
+                nodes_missing=nodes_missing,
             )
             self._close(attempt, ending)
         if killed_by_signal and not cancelled:  # the trial could not release its lease

@@ -213,11 +213,12 @@ class Consensus(Transactions):
     def vote(self) -> None:
         """Cast a binding vote for blocks with a quorum of acks, storing it before it is sent.
 
+        A vote links the latest justified block (the source) to such a block (the target), as in Casper FFG.
         Raising ``version`` makes the core gossip the new tally.
         """
         source = self.ledger.justified
         for target in self.candidates():
-            # A node that lacks its vote history (``remembers``) could contradict an earlier vote.
+            # A node that does not remember its earlier votes could contradict one of them.
             if not self.remembers(target) or not self.may_vote(target, source):
                 continue
             if target.hash == source.hash or not self.ledger.descends(target, source):
@@ -233,9 +234,9 @@ class Consensus(Transactions):
     def remembers(self, target: Block) -> bool:
         """Return whether the node knows enough of its vote history to vote, recovering it if possible.
 
-        A node is ``blank`` after its first start or a lost disk. It may vote once it has seen fresh votes
-        from a third of the stake (the bitmap ``recalled``), or if a quorum is blank too. It then stores lower
-        bounds for its next vote's layer and source.
+        A node has no history (it is ``blank``) after its first start or a lost disk. It may vote again once
+        nodes with a third of the stake (the bitmap ``recalled``) have voted in layers after ``recall_after``,
+        or once a quorum of blank nodes has acked ``target``.
         """
         if not self.blank:
             return True
@@ -244,6 +245,8 @@ class Consensus(Transactions):
         if has_too_few_fresh_votes and not self.has_quorum(blank_node_bits):
             return False
         self.blank = False
+        # Replace the lost history with lower bounds for the layer and the source of the next vote, and write
+        # them to disk as a recovery ("r") record.
         self.voted = max(self.voted, self.recall_after or 0)
         self.voted_source = max(self.voted_source, self.recalled_source)
         self.out.append(Store(["r", self.voted, self.voted_source]))
@@ -252,8 +255,10 @@ class Consensus(Transactions):
     def merge_ack(self, ack: Ack, link: PeerLink, now: Now) -> None:
         """Merge a peer's acks into the tally.
 
-        Acks are bitmaps of nodes, and ``blank`` marks the nodes without a vote history. Acks of old or future
-        layers are ignored, as are further targets beyond ``SETS_A_LAYER``.
+        An ack is a non-binding vote for a block, its target. ``ack.bits`` is the bitmap of the nodes that
+        acked, and ``ack.blank`` that of those among them that have no vote history. ``link`` is the
+        connection to the peer. Acks of old or future layers are ignored, as are new targets once the layer
+        has ``SETS_A_LAYER`` of them.
         """
         if ack.layer < self.layer - KEEP_LAYERS or self.is_future(ack.layer, now):
             return
@@ -265,14 +270,18 @@ class Consensus(Transactions):
         received_blank = ack.blank & received
         if (bits | received, blank | received_blank) != (bits, blank):
             acks[ack.target] = (bits | received, blank | received_blank)
-            self.version += 1
+            self.version += 1  # there is something new to gossip
         # Remember what the peer knows, so that it is not gossiped back.
-        key = ("a", ack.layer, ack.target)
+        key = ("a", ack.layer, ack.target)  # "a" stands for acks
         peer_bits, peer_blank = link.known.get(key, (0, 0))
         link.known[key] = (peer_bits | received, peer_blank | received_blank)
 
     def merge_vote(self, vote: Vote, link: PeerLink, now: Now) -> None:
-        """Merge a peer's votes into the tally. For old layers, accept only a complete quorum."""
+        """Merge a peer's votes into the tally. For old layers, accept only a complete quorum.
+
+        ``vote.bits`` is the bitmap of the nodes that cast this vote, and ``link`` the connection to the peer.
+        A layer's tally takes at most ``SETS_A_LAYER`` different votes.
+        """
         if self.is_future(vote.layer, now):
             return
         received = vote.bits & self.all_bits
@@ -285,16 +294,18 @@ class Consensus(Transactions):
         if key not in votes and len(votes) >= SETS_A_LAYER:
             return
         previous = votes.get(key, 0)
-        if previous | received != previous:
+        has_new_voters = previous | received != previous
+        if has_new_voters:
             votes[key] = previous | received
             self.version += 1
-            # Count fresh votes of other nodes, which a node that lost its vote history needs before voting.
+            # A node that lost its vote history may vote again only once enough other nodes (``recalled``)
+            # have voted in layers after ``recall_after``.
             if self.recall_after is not None and vote.layer > self.recall_after:
                 self.recalled |= votes[key] & ~self.own_bit
                 self.recalled_source = max(self.recalled_source, vote.source_layer)
             self.certify(Vote(vote.layer, *key, votes[key]))
         # Remember what the peer knows, so that it is not gossiped back.
-        gossip_key = ("v", vote.layer, *key)
+        gossip_key = ("v", vote.layer, *key)  # "v" stands for votes
         peer_bits, _ = link.known.get(gossip_key, (0, 0))
         link.known[gossip_key] = (peer_bits | received, 0)
 
@@ -314,9 +325,11 @@ class Consensus(Transactions):
             if link.layer > ledger.justified.layer and has_room:
                 self.pending[link.target] = link
             return
+        # Ignore votes that misstate the blocks' layers, or whose target does not come after the source.
         if target.layer != link.layer or source.layer != link.source_layer or target.layer <= source.layer:
             return
         newly_justified = ledger.justify(target)
+        # As in Casper FFG, a link between consecutive layers finalizes its source.
         finalizes = target.layer == source.layer + 1 and source.height > ledger.finalized.height
         if not newly_justified and not finalizes:
             return
@@ -385,5 +398,5 @@ class Consensus(Transactions):
         for link in self.links.values():
             # A key of ``known`` is (kind, layer, ...).
             link.known = {key: bits for key, bits in link.known.items() if key[1] in self.tallies}
-            if len(link.has) > 512:
+            if len(link.has) > 512:  # an arbitrary bound on memory
                 link.has.clear()

@@ -88,18 +88,28 @@ class Simulation:
         stakes: Sequence[float] | None = None,
         peers: Callable[[str], Iterable[str]] | None = None,
     ) -> None:
+        """Create ``count`` stopped nodes, whose layers (time slots) last ``layer_s`` seconds.
+
+        ``bugs`` names the planted bugs, for all nodes or by node. ``peers`` returns the bootstrap peers for a
+        node's name; by default they are all other nodes.
+        """
         self.rng = random.Random(seed)
         self.t = 0.0
         self.delay_s = (0.001, 0.02)
+        """The range of the random network delay."""
         self.names = [f"v{position + 1}" for position in range(count)]
         self.cuts: set[tuple[str, str]] = set()
         self.wires: list[Wire] = []
         self.final: dict[int, dict[str, set[str]]] = {}
+        """Height → block hash → the nodes that reported that block as finalized."""
         self.conflicts: list[str] = []
         self.backs: list[str] = []
+        """A description of each time that a node's finalized height went back."""
         self.accepted: dict[str, None] = {}
+        """The acknowledged transactions, as an ordered set."""
         self._finalized_heights: dict[str, int] = {}
         self._heap: list[tuple[float, int, Callable[[], None]]] = []
+        """The scheduled actions, as (time, sequence number from ``_order``, action)."""
         self._order = itertools.count()
         addresses = {name: f"10.0.0.{position + 1}" for position, name in enumerate(self.names)}
         stake_by_name = dict(zip(self.names, stakes or [1.0] * count, strict=True))

@@ -60,7 +60,7 @@ def _partition_problems(plan: Plan, effect: NetworkModel, routes: ProbeRoutes) -
     ``effect`` is the network model with only this fault applied. ``routes`` has the node pairs that no probe
     reaches (``unreachable``), and those that are probed only through the nodes' own ports (``routed``).
     """
-    blocks = effect.blocks()
+    blocks = effect.blocks()  # the groups of nodes that the fault treats alike
     for sources, targets in product(blocks, repeat=2):
         pairs = [(source, target) for source in sources for target in targets if source != target]
         # All pairs between two groups have the same conditions, so the first stands for them all.
@@ -71,6 +71,7 @@ def _partition_problems(plan: Plan, effect: NetworkModel, routes: ProbeRoutes) -
         if not reachable:
             yield f"{describe_unreachable(pairs)}; {OPEN_PORTS}"
         elif port_cut and all(pair in routes.routed for pair in reachable):
+            # A cut of some ports is verified by probing those ports and an open control port.
             declared_ports = ports_of(plan)
             if not any(
                 _has_control_port(

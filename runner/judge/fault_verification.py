@@ -63,30 +63,33 @@ class Proof:
         def relative(t: float | None) -> float | None:
             return None if t is None else t - zero
 
+        intervals = tuple(
+            records.Interval(
+                started_s=relative(interval.start),
+                effective_s=relative(interval.effective),
+                ended_s=relative(interval.end),
+                healed_s=relative(interval.healed),
+                leaked_s=interval.leaked_s,
+            )
+            for interval in self.intervals
+        )
+        evidence = tuple(
+            records.Evidence(item.what, item.expected, item.seen, relative(item.at_s), item.agrees)
+            for item in self.evidence
+        )
+        is_unverified = self.effective is None
         return records.FaultVerdict(
-            self.occurrence.name,
-            self.occurrence.kind,
-            self.occurrence.targets,
-            tuple(
-                records.Interval(
-                    relative(interval.start),
-                    relative(interval.effective),
-                    relative(interval.end),
-                    relative(interval.healed),
-                    interval.leaked_s,
-                )
-                for interval in self.intervals
-            ),
-            self.ended_by,
-            self.effective,
-            self.healed,
-            tuple(
-                records.Evidence(item.what, item.expected, item.seen, relative(item.at_s), item.agrees)
-                for item in self.evidence
-            ),
-            self.occurrence.has_lasting_effect,
-            self.reason,
-            (self.remedy or self._remedy()) if self.effective is None else "",
+            name=self.occurrence.name,
+            kind=self.occurrence.kind,
+            targets=self.occurrence.targets,
+            intervals=intervals,
+            ended_by=self.ended_by,
+            effective=self.effective,
+            healed=self.healed,
+            evidence=evidence,
+            permanent=self.occurrence.has_lasting_effect,
+            reason=self.reason,
+            remedy=(self.remedy or self._remedy()) if is_unverified else "",
         )
 
 
@@ -109,11 +112,23 @@ def prove(index: JournalIndex) -> dict[str, Proof]:
 
 
 def _prove(index: JournalIndex, occurrence: Occurrence) -> Proof:
-    """Verify one occurrence: its claims in each interval, its continuity, its effect and its heal."""
+    """Verify that one fault occurrence took effect, stayed in place and was healed.
+
+    In the result, ``effective`` and ``healed`` are True if confirmed, False if disproved, and None if
+    unverified.
+    """
     ended_by = _ended_by(index, occurrence)
     intervals = [_clip(index, interval) for interval in occurrence.intervals if interval.start < index.closed]
     if not intervals:
-        return Proof(occurrence, (), None, None, "the run ended before the fault began", ended_by)
+        return Proof(
+            occurrence,
+            intervals=(),
+            effective=None,
+            healed=None,
+            reason="the run ended before the fault began",
+            ended_by=ended_by,
+        )
+    # Leave out the targets that could no longer be observed, for example because their host was lost.
     reachable_part = _reachable_part(index, occurrence)
     if occurrence.targets and not reachable_part.targets:
         return _until_lost(index, occurrence, intervals, ended_by)
@@ -169,10 +184,18 @@ def _until_lost(
         replace(_verify_interval(index, occurrence, interval), healed=None) for interval in observed
     )
     if verified and not missing_effect(index, occurrence, observed):
-        effective, _ = _overall(occurrence, verified, ())
+        effective, _ = _overall(occurrence, verified, lapses=())
         if effective:
-            return Proof(occurrence, verified, True, None, reason, ended_by, _claim_evidence(verified))
-    return Proof(occurrence, (), None, None, reason, ended_by, ())
+            return Proof(
+                occurrence,
+                verified,
+                effective=True,
+                healed=None,
+                reason=reason,
+                ended_by=ended_by,
+                evidence=_claim_evidence(verified),
+            )
+    return Proof(occurrence, intervals=(), effective=None, healed=None, reason=reason, ended_by=ended_by)
 
 
 def _claim_evidence(verified: tuple[VerifiedInterval, ...]) -> tuple[records.Evidence, ...]:
@@ -225,18 +248,19 @@ def _verify_interval(index: JournalIndex, occurrence: Occurrence, interval: Inte
     all_healed = all(result.healed is True for _, result in measured)
     effective_at = max(effect_times) if all_effective and effect_times else None
     healed_at = max(heal_times) if all_healed and heal_times else None
-    # The times without the fault's effect: each escape of a node, and the delay until it took effect.
+    # Collect the injection lags: each period in which a node evaded the fault until the agent found it again,
+    # and the delay until the fault took effect.
     leak_durations_s = [until - since for _, since, until in escaped(index, occurrence, interval)]
     if effective_at is not None:
         leak_durations_s.append(max(0.0, effective_at - interval.start))
     return VerifiedInterval(
-        interval.start,
-        change.done if change else None,
-        effective_at,
-        interval.end,
-        healed_at,
-        max(leak_durations_s, default=None),
-        measured,
+        start=interval.start,
+        commanded=change.done if change else None,
+        effective=effective_at,
+        end=interval.end,
+        healed=healed_at,
+        leaked_s=max(leak_durations_s, default=None),
+        measured=measured,
     )
 
 
@@ -254,12 +278,12 @@ def _claims(occurrence: Occurrence, interval: Interval | VerifiedInterval) -> li
 
     If a fault has both instantaneous and lasting claims, each applies only to its own kind of interval.
     """
-    is_instant = interval.start == interval.end
-    matching = [
-        claim for claim in sorted(occurrence.claims) if (claim in instantaneous_claims()) == is_instant
-    ]
-    has_both_kinds = occurrence.claims & instantaneous_claims() and occurrence.claims - instantaneous_claims()
-    return matching if has_both_kinds else sorted(occurrence.claims)
+    instant_claims = occurrence.claims & instantaneous_claims()
+    lasting_claims = occurrence.claims - instant_claims
+    if instant_claims and lasting_claims:
+        is_instant = interval.start == interval.end
+        return sorted(instant_claims if is_instant else lasting_claims)
+    return sorted(occurrence.claims)
 
 
 def _overall(
@@ -297,8 +321,9 @@ def _overall(
 def _healed(
     index: JournalIndex, occurrence: Occurrence, verified: tuple[VerifiedInterval, ...]
 ) -> tuple[bool | None, str]:
-    """Return whether the fault was healed, and the reason if the heal failed or is unverified."""
+    """Return whether the fault was healed (None if unknown), and the reason if that is not confirmed."""
     leftovers = index.left_behind
+    # There is one result per claim and interval. Its ``why_left`` explains a failed or unverified heal.
     results = [result for interval in verified for _, result in interval.measured]
     if failed := [result for result in results if result.healed is False]:
         return False, failed[0].why_left
@@ -308,8 +333,9 @@ def _healed(
     if results and all(result.healed is True for result in results):
         return True, ""
     reason = next((result.why_left for result in results if result.healed is None and result.why_left), "")
-    # A fault that lasts to the end of the run has no heal to verify, so it needs no reason.
-    return None, "" if occurrence.has_lasting_effect else (reason or "the fault's removal was not measured")
+    if occurrence.has_lasting_effect:
+        return None, ""  # a fault that lasts to the end of the run has no heal to verify
+    return None, reason or "the fault's removal was not measured"
 
 
 def _lapses(
@@ -317,7 +343,8 @@ def _lapses(
 ) -> tuple[records.Evidence, ...]:
     """Return evidence that the fault was removed externally while it should have been active."""
     evidence: dict[tuple[str, str, float], records.Evidence] = {}
-    # The names under which the agents' ``lapsed`` events report the mechanisms of this fault.
+    # An agent's ``lapsed`` event reports that a kernel mechanism (``what``) was missing. Only the mechanisms
+    # on which this fault's claims rely are of interest.
     mechanisms = {kind for claim in occurrence.claims if claim in claims() for kind in claims()[claim].lapses}
     for event in index.lapses:
         node = event.get("node")
@@ -336,7 +363,11 @@ def _lapses(
             finding = f"missing{node_text} from {start - index.start:.2f} s {until_text}{detail}"
             # The report of a lapse's end replaces the report of its start.
             evidence[str(event.get("what")), str(node), start] = records.Evidence(
-                f"{event['what']} in the kernel", "present throughout the fault", finding, start, False
+                what=f"{event['what']} in the kernel",
+                expected="present throughout the fault",
+                seen=finding,
+                at_s=start,
+                agrees=False,
             )
     return tuple(evidence.values())
 

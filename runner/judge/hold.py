@@ -45,8 +45,13 @@ class Hold:
     _measuring_since: float | None = None
 
     def feed(self, t: float, found: Finding) -> None:
-        """Process the condition's result (``found``) at the next sample, taken at ``t``."""
-        # A neutral result neither starts nor breaks a hold. ``early`` means that it is too soon for a result.
+        """Process the condition's result (``found``) at the next sample, taken at ``t``.
+
+        A hold is an unbroken period in which the condition is met. The result may start, break or complete
+        the hold.
+        """
+        # A neutral result neither starts nor breaks a hold: no target is running, or it is too ``early`` for
+        # a result. The time of the first early result is kept, so that ``met_from`` can backdate the hold.
         if found.neutral:
             if found.early and self._measuring_since is None:
                 self._measuring_since = t
@@ -60,20 +65,25 @@ class Hold:
             return
         # ``confirmed`` is set only by conditions that require progress.
         self._needs_rise = found.confirmed is not None
-        # A hold can only start by the deadline (``limit``). It is complete once it is long enough and
-        # confirmed.
-        if self.start is None and (start := met_from(t, found, measuring_since)) <= self.limit + EPSILON:
-            self.start = start
+        if self.start is None:
+            start = met_from(t, found, measuring_since)
+            if start <= self.limit + EPSILON:  # a hold must start by the deadline
+                self.start = start
         if self.start is not None:
-            self.complete = t - self.start >= self.length_s - EPSILON and is_confirmed(found, self.start)
+            is_long_enough = t - self.start >= self.length_s - EPSILON
+            self.complete = is_long_enough and is_confirmed(found, self.start)
 
     def _interrupt(self, t: float, finding: Finding) -> None:
-        """Process a result that is not held. A complete hold is lost only by a long, unexcused failure."""
+        """Process a sample at ``t`` in which the condition is violated or unknown.
+
+        An incomplete hold must start again. A complete hold is lost only by a relapse: a violation that lasts
+        longer than the time resolution.
+        """
         if not self.complete or self.start is None:
             self.start = None
         elif finding.answer is Answer.VIOLATED:
             failure_start = t if self.failing_since is None else self.failing_since
-            # Only the part of a failure before ``excused_from`` counts towards a relapse.
+            # From ``excused_from`` on, another fault explains the failure, so only the earlier part counts.
             self.failing_since = failure_start if t < self.excused_from else None
             if exceeds_resolution(min(t, self.excused_from) - failure_start, self.sample_s):
                 self.relapse = Relapse(self.start, failure_start)
@@ -92,11 +102,13 @@ class Hold:
     def outlasts(self, closes: float, t: float) -> bool:
         """Return whether a window that closes at ``closes`` must still be watched at ``t``.
 
-        It must while the recovery awaits progress, or a failure inside the window may become a relapse.
+        A failure that began inside the window is followed past its end, because it may become a relapse: a
+        failure longer than the time resolution. Without such a failure, the window is watched only while the
+        recovery awaits progress.
         """
         if self.failing_since is not None and self.failing_since <= closes:
             failing_s = t - self.failing_since
-            # Halve the duration to follow a failure for twice as long as it takes to become a relapse.
+            # Watch until even half of the failure's duration exceeds the resolution.
             return not exceeds_resolution(failing_s / 2, self.sample_s)
         return self.awaits_progress
 
@@ -114,10 +126,11 @@ def met_from(t: float, finding: Finding, measuring_since: float | None) -> float
 
 
 def is_confirmed(found: Finding, start: float) -> bool:
-    """Return whether the required progress, if any, occurred while the condition was being met.
+    """Return whether the nodes made the required progress during a hold that began at ``start``.
 
-    ``found.confirmed`` is the latest start of a hold that the observed progress confirms; None if the
-    condition needs no progress.
+    A hold is an unbroken period in which a condition is met. If the condition requires progress, such as a
+    rising height, the progress in the result ``found`` confirms any hold that began by ``found.confirmed``.
+    That time is None if the condition requires no progress.
     """
     return found.confirmed is None or found.confirmed >= start - EPSILON
 

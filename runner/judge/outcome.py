@@ -130,7 +130,10 @@ def gaps(
     conditions: Sequence[str],
     containers: Sequence[ContainerFailure] = (),
 ) -> tuple[str, ...]:
-    """Return the kinds of gap that make a run inconclusive. ``conditions`` describes unknown ones."""
+    """Return the kinds of gap that make a run inconclusive.
+
+    ``conditions`` has, for each stop condition, the reason why it could not be evaluated, or an empty string.
+    """
     applies = {
         "heal": index.left_behind or any(fault.healed is False for fault in faults),
         "early_end": abnormal_end(index),
@@ -156,7 +159,8 @@ def remedies(
     ``unverified`` has, for each stop condition, the reason why it could not be evaluated, or an empty string.
     """
     unhealed = index.left_behind or any(fault.healed is False for fault in faults)
-    # Instruction → a value that is true if it applies. ``index.zero`` is set once the timeline has begun.
+    # Each instruction maps to a value that is true if it applies. ``index.zero`` is set once the timeline has
+    # begun, and ``index.closed`` is the end of observation.
     applies = {
         "run 'seatrial heal' on the run's folder": unhealed,
         **{REMEDIES[failure.cause]: True for failure in containers},
@@ -165,8 +169,10 @@ def remedies(
             outage.since < index.closed for outage in index.outages
         ),
         failed_commands.REMEDY: index.command_failures,
+        # This is the general advice for an unverified fault that has no remedy of its own.
         UNVERIFIED: not abnormal_end(index)
         and any(_is_unverified(fault) and not fault.remedy for fault in faults),
+        # A fault's or an expectation's own remedy applies unless it is empty.
         **{fault.remedy: fault.remedy for fault in faults},
         **{result.remedy: result.remedy for result in expectations},
         "make the nodes report the facts that 'abort' and 'until' use": any(unverified),

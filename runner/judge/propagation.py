@@ -62,7 +62,11 @@ def _phase_at(t: float, faults: list[tuple[float, float]]) -> str:
 
 
 def _spread(pattern: str, latency_s: float, index: JournalIndex, history: History) -> Spread:
-    """Collect a pattern's messages, each with its phase and the nodes that were running to receive it."""
+    """Collect a pattern's messages, each with its phase and the nodes that were running to receive it.
+
+    ``pattern`` matches the log lines that report a message's arrival. ``latency_s`` is the time that a
+    message has to reach the nodes. The phase is before, during or after the faults.
+    """
     logs, members = history.memory.logs, history.roster.members
     lossy = {
         node
@@ -92,7 +96,7 @@ def _spread(pattern: str, latency_s: float, index: JournalIndex, history: Histor
         ]
         if running:
             messages.append((message, _phase_at(t, faults), running))
-    return Spread(messages, end, sorted(set(members) - set(nodes)))
+    return Spread(messages, end, incomplete_logs=sorted(set(members) - set(nodes)))
 
 
 def _stats(spread: Spread) -> Propagation:
@@ -133,7 +137,8 @@ def _phase(messages: Sequence[Sequence[float]]) -> PhasePropagation:
 
     expected_count = sum(map(len, messages))
     arrival_delays = sorted(delay for delays in messages for delay in delays if delay < inf)
-    # The curve has the delivered fraction by delay, at evenly spaced numbers of deliveries.
+    # The curve is a cumulative distribution: each point is (delay, fraction delivered within that delay).
+    # Its points lie at evenly spaced numbers of deliveries.
     counts = sorted({ceil(len(arrival_delays) * i / CURVE_POINTS) for i in range(CURVE_POINTS + 1)} - {0})
     return {
         "messages": len(messages),

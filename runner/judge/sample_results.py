@@ -81,8 +81,9 @@ def without_excused_gaps(
 ) -> list[SampleResult]:
     """Drop tolerated observation gaps from the sample results.
 
-    Gaps shorter than the time resolution are always dropped; longer ones if the expectation's ``missing``
-    allowance covers them.
+    Only samples within ``spans``, the (start, end) periods of the window, are returned. Gaps shorter than the
+    time resolution are always dropped. Longer gaps are dropped if together they take at most the fraction
+    ``missing`` of the window. ``sample_s`` is the sampling interval.
     """
     counted: list[SampleResult] = []
     gaps_s = 0.0
@@ -97,12 +98,14 @@ def without_excused_gaps(
                 continue
             t = sample.t if sample else closes
             if exceeds_resolution(t - last_known_at, sample_s):
-                gaps_s += t - last_known_at - sample_s
+                gaps_s += t - last_known_at - sample_s  # one sampling interval between results is normal
+                # A gap in which no sample was taken at all gets a stand-in result.
                 counted += gap_samples or [_unsampled(last_known_at, t)]
-            counted += [sample] if sample else []
+            if sample:
+                counted.append(sample)
             last_known_at, gap_samples = t, []
-    # ``missing`` is a fraction of the total time in the spans.
-    if gaps_s <= missing * sum(closes - opens for opens, closes in spans) + EPSILON:
+    window_s = sum(closes - opens for opens, closes in spans)
+    if gaps_s <= missing * window_s + EPSILON:
         return [sample for sample in counted if not sample.is_gap]
     return counted
 

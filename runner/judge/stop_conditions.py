@@ -33,13 +33,15 @@ class WatchedCondition:
     def feed(self, view: View) -> None:
         """Evaluate the stop condition on one sample, and count the result as known or unknown.
 
-        A sample without any running target (neutral, but not ``early``) is not counted.
+        A sample in which no target is running is not counted. The latest unknown result is kept in ``last``.
         """
         finding = evaluate(self.that, view)
         self.held = finding.answer is Answer.HELD
+        # A result is ``neutral`` if no target is running, or if it is too ``early`` for a result.
+        has_no_running_target = finding.neutral and not finding.early
         if finding.answer is not Answer.UNKNOWN:
             self.known += 1
-        elif not finding.neutral or finding.early:
+        elif not has_no_running_target:
             self.unknown += 1
             self.last = finding
 

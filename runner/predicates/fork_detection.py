@@ -87,10 +87,15 @@ def _all_pairs_forked(branches: list[Branch]) -> bool:
 
 
 def _merge_at_height(height: int, branches: list[Branch], nodes: Mapping[str, ReportedChain]) -> list[Branch]:
-    """Merge branches whose nodes reported the same hash at a height."""
+    """Record each branch's hash at a height, and return the branches with those that share it merged.
+
+    Branches stay separate if they have a known fork, or if the height is too far below their tips to show
+    that they are still on one chain.
+    """
     result: list[Branch] = []
     by_hash: dict[str, list[Branch]] = {}
     for branch in branches:
+        # The branch's hash is that of its first node that reported this height.
         digest = next(
             (reported for node in branch.nodes if (reported := nodes[node].at(height)) is not None), None
         )
@@ -99,7 +104,7 @@ def _merge_at_height(height: int, branches: list[Branch], nodes: Mapping[str, Re
             continue
         branch.chain[height] = digest
         same_hash = by_hash.setdefault(digest, [])
-        # A shared empty slot does not show that two branches are the same chain.
+        # ``EMPTY`` stands for a slot without a block. Sharing one does not show that the chains are equal.
         joinable = (
             other
             for other in same_hash
@@ -118,15 +123,19 @@ def _merge_at_height(height: int, branches: list[Branch], nodes: Mapping[str, Re
 def _is_recent_enough(height: int, nodes: Mapping[str, ReportedChain], a: Branch, b: Branch) -> bool:
     """Check whether a common block at ``height`` is recent enough to merge two branches.
 
-    It must be within ``lag`` of some reporter's tip. Alternatively, each branch must have a reporter whose
-    height at the previous sample (``before``) was not above it.
+    Only the nodes that reported this height count. The block is recent if it is at most ``lag`` blocks below
+    the tip of any of them. For chains that grow by many blocks between samples, it is also recent if each
+    branch has a node that had not passed this height at the previous sample (``before``).
     """
     # For each branch, the chains of the nodes that reported this height.
     chains_by_branch = [
-        [chain for n in branch.nodes if (chain := nodes[n]).at(height) is not None] for branch in (a, b)
+        [nodes[name] for name in branch.nodes if nodes[name].at(height) is not None] for branch in (a, b)
     ]
-    if any(height >= chain.tip[0] - chain.lag for chains in chains_by_branch for chain in chains):
-        return True
+    for chains in chains_by_branch:
+        for chain in chains:
+            tip_height, _ = chain.tip
+            if height >= tip_height - chain.lag:
+                return True
     return all(
         any(chain.before is not None and height >= chain.before for chain in chains)
         for chains in chains_by_branch

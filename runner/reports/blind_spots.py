@@ -95,18 +95,14 @@ def _phrases(entries: Iterable[Entry]) -> list[tuple[str, str]]:
     phrases = []
     for defect, defect_spots in by_defect.items():
         # Name the nodes only if every entry for this defect is limited to certain nodes.
-        nodes = (
-            [*dict.fromkeys(node for spot in defect_spots for node in spot["nodes"])]
-            if all(spot.get("nodes") for spot in defect_spots)
-            else []
-        )
+        nodes: list[str] = []
+        if all(spot.get("nodes") for spot in defect_spots):
+            nodes = list(dict.fromkeys(node for spot in defect_spots for node in spot["nodes"]))
         location = f"at {names(nodes, 3)}" if nodes else ""
-        parts = (
-            NOUNS.get(defect, defect),
-            location,
-            _format_periods([entry["period"] for entry in defect_spots]),
-        )
-        phrases.append((clean(" ".join(filter(None, parts))), defect_spots[0].get("remedy", "")))
+        noun = NOUNS.get(defect, defect)
+        periods = _format_periods([spot["period"] for spot in defect_spots])
+        phrase = " ".join(part for part in (noun, location, periods) if part)
+        phrases.append((clean(phrase), defect_spots[0].get("remedy", "")))
     return phrases
 
 

@@ -87,7 +87,11 @@ def _selection(summary: Mapping[str, Any], quantities: Sequence[str]) -> tuple[l
 
 
 def _side_by_side(groups: Sequence[Group], metrics: Sequence[Metric]) -> _Figure:
-    """Lay out a row per quantity, with one category per scenario and expectation, pattern or workload."""
+    """Lay out a figure that compares several scenarios, with one row per quantity and phase.
+
+    A group is the trials of one scenario with the same parameter values. The x axis has a category for each
+    group and each subject of a metric (``metric.of``): an expectation, a log pattern or a workload.
+    """
     varied_names = [parameter.name for parameter in varied_factors(group["values"] for group in groups)]
     rows = []
     for name, phase in dict.fromkeys((metric.name, metric.phase) for metric in metrics):
@@ -106,6 +110,7 @@ def _side_by_side(groups: Sequence[Group], metrics: Sequence[Metric]) -> _Figure
         title = Metric(name, of="", phase=phase).title(among=())
         panel = Panel(title="", series=[(0, cells)])  # a single series, in the first style
         rows.append(_row(title, matching[0], [estimate for _, _, estimate in measured], [panel]))
+    # All rows share one x axis, which has the category (``at``) of every cell.
     categories = dict.fromkeys(cell.at for row in rows for cell in row.panels[0].cells)
     return _Figure(Factor(name="", texts=tuple(categories), numbers={}), rows, series=[])
 
@@ -113,7 +118,9 @@ def _side_by_side(groups: Sequence[Group], metrics: Sequence[Metric]) -> _Figure
 def _over_parameter(groups: Sequence[Group], metrics: Sequence[Metric], *, has_pass_rate: bool) -> _Figure:
     """Lay out a row per metric over the parameter with the most values, preferably a numeric one.
 
-    One other parameter selects the series, and each combination of the remaining ones gets a panel.
+    That parameter is the x axis. One other parameter selects the series, and each combination of the
+    remaining ones gets a panel. A factor is a parameter with the values (``texts``) that it takes in
+    ``groups``, the sets of trials with equal parameter values.
     """
     factors = varied_factors(group["values"] for group in groups)
     name = groups[0]["scenario"] if groups else ""
@@ -129,18 +136,16 @@ def _over_parameter(groups: Sequence[Group], metrics: Sequence[Metric], *, has_p
     for metric in [*metrics, *([None] if has_pass_rate else [])]:
         panels = []
         for panel_values in itertools.product(*(parameter.texts for parameter in panel_factors)):
+            # Map each parameter's name to its value in this panel.
+            settings = {
+                parameter.name: text for parameter, text in zip(panel_factors, panel_values, strict=True)
+            }
             panel_groups = [
                 group
                 for group in groups
-                if all(
-                    group["values"].get(parameter.name, "") == text
-                    for parameter, text in zip(panel_factors, panel_values, strict=True)
-                )
+                if all(group["values"].get(key, "") == text for key, text in settings.items())
             ]
-            title = ", ".join(
-                f"{parameter.name} = {text or '–'}"
-                for parameter, text in zip(panel_factors, panel_values, strict=True)
-            )
+            title = ", ".join(f"{key} = {text or '–'}" for key, text in settings.items())
             if panel_groups:
                 panels.append(_panel(panel_groups, metric, title, x_factor, series))
         if metric is None:
@@ -307,11 +312,13 @@ def _legend(drawing: Drawing, names: Sequence[str], width: float) -> float:
 
 def _panel_lines(rows: Sequence[Row], *, is_narrow: bool) -> list[Sequence[tuple[Row, Panel]]]:
     """Arrange the panels in lines. Rows of one narrow panel are paired, which fills the width of a page."""
-    sequences, columns = [[(row, panel) for panel in row.panels] for row in rows], COLUMNS
-    if is_narrow and all(len(sequence) == 1 for sequence in sequences):
-        sequences, columns = [[entry for sequence in sequences for entry in sequence]], 2
+    panels_by_row = [[(row, panel) for panel in row.panels] for row in rows]
+    if is_narrow and all(len(panels) == 1 for panels in panels_by_row):
+        single_panels = [panels[0] for panels in panels_by_row]
+        return [single_panels[start : start + 2] for start in range(0, len(single_panels), 2)]
+    # Each row starts a new line, and wraps after ``COLUMNS`` panels.
     return [
-        sequence[start : start + columns]
-        for sequence in sequences
-        for start in range(0, len(sequence), columns)
+        panels[start : start + COLUMNS]
+        for panels in panels_by_row
+        for start in range(0, len(panels), COLUMNS)
     ]

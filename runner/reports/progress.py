@@ -115,11 +115,13 @@ class ProgressReporter:
         if reason == "first":
             started, total = len(self.run_state.started), len(self.run_state.names)
             if started == total:
+                # This line is always shown, and postpones the next throttled line.
                 self._quiet_until = self.run_state.now + SETUP_EVERY_S
                 waiting = "; waiting for the steady state" if self.run_state.zero is None else ""
                 return [self._line(f"all {count(total, 'node')} started{waiting}")]
             return self._throttled_line(f"{started} of {total} nodes started")
         how = f"as {event.get('version')}" if reason == "upgrade" else f"again ({reason})"
+        # A restart by a heal gets no line of its own: it is evidence that the node is no longer down.
         lines = [] if reason == "heal" else [self._line(f"{node} was started {how}")]
         return lines + self._record_evidence("down", node, began=False)
 
@@ -148,9 +150,9 @@ class ProgressReporter:
         return [self._line(str(event.get("text", "")), "bad")]
 
     def _throttled_line(self, text: str) -> list[ProgressLine]:
-        """Return a line unless one was due within the last ``SETUP_EVERY_S``.
+        """Return ``text`` as a line at most once every ``SETUP_EVERY_S`` seconds, and otherwise no line.
 
-        The first call only starts that wait.
+        The first call only starts the timer, so that a short wait prints nothing.
         """
         if self.run_state.now < self._quiet_until:
             return []
@@ -167,7 +169,10 @@ class ProgressReporter:
     # --- faults -----------------------------------------------------------------------------------
 
     def _on_model(self, event: Event) -> list[ProgressLine]:
-        """Report the steps that start or end with a state change, and await evidence for each."""
+        """Report the steps that start or end with this change of the commanded network state.
+
+        Also register the observations that must confirm each start or heal, and report the change's problems.
+        """
         # ``asked`` is the time for which the change was scheduled, and ``trial`` names a fault occurrence.
         due = float(event.get("asked", event["t"]))
         starts = [step for step in self.run_state.steps.values() if _is_near(step.get("start"), due)]
@@ -178,7 +183,7 @@ class ProgressReporter:
         ]
         # Activities and requests report their own end.
         ends = [step for step in ends if step.get("kind") not in ("activity", "request")]
-        at = float(event.get("at") or due)
+        at = float(event.get("at") or due)  # the time at which the change was actually made
         lines = [
             self._line(
                 f"{step['trial']}: {_describe_step(step, self.run_state)}"
@@ -208,8 +213,9 @@ class ProgressReporter:
         if step.get("kind") == "churn":  # each join and leave is reported separately
             return lines
         for claim in step.get("claims", ()):
-            # Await the pairs that this fault cuts, among those whose heartbeats have ever passed.
+            # The subjects are the node pairs or nodes whose observations must confirm the claim.
             if claim == "cut":
+                # Await the pairs that this fault cuts, among those whose heartbeats have ever passed.
                 previous_cuts, current_cuts = self._before, self.run_state.cuts
                 with_fault = current_cuts if began else previous_cuts
                 without_fault = previous_cuts if began else current_cuts
@@ -220,7 +226,7 @@ class ProgressReporter:
                 }
             elif claim in ("down", "paused", "clock"):
                 subjects = set(step.get("targets", ()))
-                if not began:
+                if not began:  # a node that another fault still affects cannot confirm this heal
                     subjects = {node for node in subjects if not self._still_faulted(claim, node)}
             else:
                 continue
@@ -229,7 +235,8 @@ class ProgressReporter:
                     str(step["trial"]), claim, of=len(subjects), waits=subjects, began=began, since=at
                 )
                 self._proofs.append(pending)
-                # Observations made while a change is being applied precede it in the journal.
+                # Observations made while a change is being applied precede it in the journal, so count
+                # those that have already arrived (``_seen``).
                 for subject in sorted(subjects):
                     observed_at = self._seen.get((claim, subject, began), float("-inf"))
                     if observed_at >= at - NEAR_S:
@@ -410,16 +417,19 @@ class ProgressReporter:
             None,
         )
         silence = f" ({first_silent}: {self.run_state.failure_reasons[first_silent]})" if first_silent else ""
-        missing = f"{responding} of {count(total, 'node')} responding{silence}"
-        if responding == total and self._awaited:  # the engine announces each new reason
-            return []
-        if responding == total and self.run_state.expectation_statuses:
+        all_respond = responding == total
+        if all_respond and self._awaited:
+            return []  # the engine has said what it awaits, and announces each new reason itself
+        if all_respond and self.run_state.expectation_statuses:
             unmet_reasons = [
                 str(row["reason"]) for row in self.run_state.expectation_statuses if row["answer"] != "held"
             ]
             missing = (
                 "; ".join(dict.fromkeys(unmet_reasons)) or "its conditions are met and must keep holding"
             )
+        else:
+            missing = f"{responding} of {count(total, 'node')} responding{silence}"
+        # Do not repeat the text that was reported last.
         if missing == self._reported.get("waiting"):
             return []
         if lines := self._throttled_line(f"waiting for the steady state: {missing}"):

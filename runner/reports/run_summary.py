@@ -59,9 +59,11 @@ def summary(
     required_lines = len(
         _expectation_table(verdict["expectations"], reasons, width, max_lines=0, paint=paint)
     )
-    # Faults get half of the lines, or more if a row per expectation and 4 further lines leave more.
+    # The fault table gets half of the lines, or all that a short expectation table leaves spare. That table
+    # is estimated at one line per expectation, plus 4. It always keeps its required lines.
     spare_lines = max_lines - 4 - len(verdict["expectations"])
-    max_fault_lines = min(max_lines - required_lines, max(max_lines // 2, spare_lines))
+    wanted_fault_lines = max(max_lines // 2, spare_lines)
+    max_fault_lines = min(max_lines - required_lines, wanted_fault_lines)
     faults = _fault_table(verdict.get("faults", ()), width, max_fault_lines, paint)
     expectations = _expectation_table(verdict["expectations"], reasons, width, max_lines - len(faults), paint)
     return "\n".join([*header, *_blind_spots(verdict, width), *expectations, *faults, *footer]) + "\n"
@@ -119,24 +121,22 @@ def _expectation_table(
         paint(f"  {'expectation':<{name_width}}  {'verdict':<8}  {'recovered':>10}  {'within':>8}", "dim"),
     ]
     ordered = sorted(rows, key=lambda expectation: -_SEVERITY.get(expectation["verdict"], 1))
-    remaining = len(ordered)
+    shown = 0
     for row in ordered:
         entry = _expectation_lines(row, name_width, width, paint)
         if f"{clean(row['name'])}: {clean(row.get('reason', ''))}" in notes:
             entry = entry[:1]  # only the table row, without its reason
         # The first rows that did not hold are always shown.
-        shown = len(ordered) - remaining
         is_required = row["verdict"] != "held" and shown < MIN_FAILED_ROWS
-        overflow_lines = 1 if remaining > 1 else 0  # room for "… and N more"
+        overflow_lines = 1 if shown < len(ordered) - 1 else 0  # room for "… and N more"
         if not is_required and len(lines) + len(entry) + overflow_lines > max_lines:
             break
         coverage = _coverage_lines(row, width, paint) if row["verdict"] == "held" else []
         lines += entry + coverage
         max_lines += len(coverage)  # coverage lines do not count towards the limit
-        remaining -= 1
-    if remaining:
-        omitted = ordered[-remaining:]
-        lines.append(f"  … and {remaining} more, {_tally(omitted)} (verdict.json)")
+        shown += 1
+    if omitted := ordered[shown:]:
+        lines.append(f"  … and {len(omitted)} more, {_tally(omitted)} (verdict.json)")
     return lines
 
 
@@ -226,19 +226,19 @@ def evidence_cells(row: Mapping[str, Any]) -> tuple[tuple[str, str], tuple[str, 
         effect_cell = (format_timestamp(effective_s), "green") if is_effective else ("DISPROVED", "red")
     elif not intervals:
         effect_cell = ("never began", "yellow")
-    # Each of the following cases overrides the earlier ones.
-    heal_cell = ("not verified", "yellow")
-    if row.get("permanent"):
-        # The fault is either permanent by design or was undone only when the run ended.
-        heal_cell = ("stays" if row.get("ended_by", "plan") == "plan" else "not checked", "dim")
-    if is_effective is None and not intervals:
-        heal_cell = ("–", "dim")
+    if row.get("kind") in ("activity", "request") and is_effective is None and intervals:
+        # It began but did not succeed. For these steps, ``healed`` means only that they ended. Their effects
+        # are unknown, so that is not shown as a heal.
+        return ("failed" if row.get("healed") else "unfinished", "yellow"), ("–", "dim")
     if row.get("healed") is not None:
         heal_cell = (format_timestamp(healed_s), "green") if row["healed"] else ("NOT HEALED", "red")
-    if row.get("kind") in ("activity", "request") and is_effective is None and intervals:
-        # An activity's effects are unknown, so its end does not count as a heal.
-        effect_cell = ("failed" if row.get("healed") else "unfinished", "yellow")
+    elif is_effective is None and not intervals:  # the fault never began
         heal_cell = ("–", "dim")
+    elif row.get("permanent"):
+        # The fault is either permanent by design or was undone only when the run ended.
+        heal_cell = ("stays" if row.get("ended_by", "plan") == "plan" else "not checked", "dim")
+    else:
+        heal_cell = ("not verified", "yellow")
     return effect_cell, heal_cell
 
 
@@ -307,7 +307,7 @@ def _footer(verdict: Verdict, directory: str, width: int, paint: Paint) -> list[
     recovery = recovery_by_group(verdict)
     lines = [""]
     groups = {"faulted nodes": recovery["faulted"], "other nodes": recovery["bystanders"]}
-    measured = {label: text for label, text in groups.items() if text != "–"}
+    measured = {label: text for label, text in groups.items() if text != "–"}  # a dash means no value
     if measured:
         recovery_text = ", ".join(f"{label} {text}" for label, text in measured.items())
         lines += [
@@ -326,6 +326,7 @@ def _footer(verdict: Verdict, directory: str, width: int, paint: Paint) -> list[
         title = f"propagation of '{clean(pattern)}' ({propagation_note(figures)}):"
         lines += [f"  {part}" for part in wrap(title, width - 2, lines=3)]
         lines += ["".join(f"{cell:>11}" for cell in row) for row in propagation_rows(figures)]
+    # Count the peer graphs and propagation patterns that were left out above.
     for key, noun in (("reported_peers", "more graph"), ("propagation", "more propagation pattern")):
         if (omitted := len(verdict.get(key) or ()) - MAX_GRAPHS) > 0:
             lines.append(f"  … and {count(omitted, noun)} (verdict.json)")

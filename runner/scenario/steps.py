@@ -55,30 +55,10 @@ def read_step(raw: Any, loc: Loc, name: str, index: int, context: Context, line:
     )
     fault = None
     if fault_class is not None:
-        fault_loc = (*loc, kind)
-        subject = f"fault '{kind}'"
-        # A bare value is allowed only if the fault has a short form.
-        if fault_class.short is None and not isinstance(raw[kind], dict):
-            fault_keys = [key for key in keys_of(fault_class) if key not in Targets.model_fields]
-            fault_keys = [*(["of"] if issubclass(fault_class, Targets) else []), *fault_keys]
-            context.report.add(
-                fault_loc, f"'{kind}' takes a mapping of its fields: {{{', '.join(fault_keys)}, …}}"
-            )
-        else:
-            raw_fault = raw[kind]
-            if fault_class.verbatim_fields:
-                raw_fault = restore_source_text(raw_fault, fault_loc, fault_class.verbatim_fields, context)
-            fault = validate_model(fault_class, raw_fault, fault_loc, context.report, what=subject)
-        if fault is not None:
-            fault = fault.of_step(name)
-            if activity := fault.toolkit_activity():
-                context.record_program("activity", activity, fault_loc)
-            collect(fault, raw[kind], fault_loc, context)
-            if request := fault.admin_request():
-                fault = read_request(request, fields.lasting if fields else None, fault_loc, context)
+        fault = _read_fault(raw[kind], (*loc, kind), kind, fault_class, name, fields, context)
     if fields is None:
         return parsed
-    collect(fields, raw, loc, context)
+    collect(fields, raw, loc, context)  # records the references to nodes, facts and times, for later checks
     has_one_fault = len(faults_in(raw, context)) == 1
     _check_step(fields, raw, loc, kind, fault_class if has_one_fault else None, context)
     context.step = -1
@@ -93,6 +73,41 @@ _ACTIVITY = ("action", "probe", "provider")
 """Chaos Toolkit terms that users may write instead of ``activity``."""
 
 
+def _read_fault(
+    raw: Any,
+    loc: Loc,
+    kind: str,
+    fault_class: type[Fault],
+    step_name: str,
+    step_fields: StepFields | None,
+    context: Context,
+) -> Fault | None:
+    """Parse ``raw``, the value under a step's fault key ``kind``. Return None if it cannot be parsed.
+
+    The fault's references and external programs are recorded in the context, for later checks.
+    """
+    # A bare value, as in ``kill: v1``, is allowed only if the fault has a short form.
+    if fault_class.short is None and not isinstance(raw, dict):
+        fault_keys = [key for key in keys_of(fault_class) if key not in Targets.model_fields]
+        if issubclass(fault_class, Targets):
+            fault_keys.insert(0, "of")  # it stands for all the target fields in the message
+        context.report.add(loc, f"'{kind}' takes a mapping of its fields: {{{', '.join(fault_keys)}, …}}")
+        return None
+    value = raw
+    if fault_class.verbatim_fields:  # these fields keep their source text, not YAML's reading of it
+        value = restore_source_text(raw, loc, fault_class.verbatim_fields, context)
+    fault = validate_model(fault_class, value, loc, context.report, what=f"fault '{kind}'")
+    if fault is None:
+        return None
+    fault = fault.of_step(step_name)
+    if activity := fault.toolkit_activity():
+        context.record_program("activity", activity, loc)
+    collect(fault, raw, loc, context)
+    if request := fault.admin_request():
+        return read_request(request, step_fields.lasting if step_fields else None, loc, context)
+    return fault
+
+
 def faults_in(raw: Mapping[str, Any], context: Context) -> list[str]:
     """Return the keys of a step that name faults.
 
@@ -102,7 +117,11 @@ def faults_in(raw: Mapping[str, Any], context: Context) -> list[str]:
 
 
 def _read_fault_kind(raw: Mapping[str, Any], loc: Loc, context: Context) -> str:
-    """Return the step's fault kind. Report unknown keys and missing or additional faults."""
+    """Return the step's fault kind, or "" if it has none. Report unknown keys and missing or extra faults.
+
+    A problem reported with ``key=True`` points at the key instead of its value. If a plug-in provides the
+    fault, the plug-in is recorded in the context.
+    """
     fault_keys = faults_in(raw, context)
     for extra in fault_keys[1:]:
         context.report.add(
@@ -112,7 +131,7 @@ def _read_fault_kind(raw: Mapping[str, Any], loc: Loc, context: Context) -> str:
         )
     unknown_keys = [name for name in raw if name not in STEP_KEYS and name not in fault_keys]
     for key in unknown_keys:
-        if fault_keys:
+        if fault_keys:  # the key may be a misplaced field of the fault, or a misspelt step field
             hint = (
                 f": a field of '{fault_keys[0]}' goes inside it"
                 if _is_field(fault_keys[0], key, context)
@@ -123,7 +142,7 @@ def _read_fault_kind(raw: Mapping[str, Any], loc: Loc, context: Context) -> str:
                 f"unknown key '{key}' in a step" + (hint or nearest_or_all(key, sorted(STEP_KEYS))),
                 key=True,
             )
-        else:
+        else:  # the key may be a misspelt fault, or one whose plug-in has a problem
             names = sorted({*context.faults, *STEP_KEYS})
             message = context.plugins.problem(catalogue(), key)
             if not message:
@@ -143,7 +162,11 @@ def _is_field(kind: str, key: str, context: Context) -> bool:
 
 
 def _parse_conditions(raw: Mapping[str, Any], loc: Loc, context: Context) -> dict[str, Any]:
-    """Return the step's raw fields with its conditions parsed."""
+    """Return the step's own fields, without its fault, and parse the conditions among them.
+
+    The conditions are ``when``, ``until`` and ``roll.next``. An invalid one is reported to the context and
+    replaced by the placeholder ``INVALID_CONDITION``. ``loc`` is the step's path in the document.
+    """
 
     def parse(value: Any, *path: str) -> That | None:
         if value is None:
@@ -168,8 +191,8 @@ def _check_step(
 ) -> None:
     """Check the fields of one step against each other and against its fault.
 
-    A fault can run outside the agents (``beside``), be instantaneous (``momentary``), be permanent without
-    ``for`` (``stays``), or schedule its own targets (``timed``). Each kind rejects other keys.
+    ``fields`` are the parsed fields of the step ``raw``, and ``kind`` is its fault's key. ``fault_class`` is
+    None unless the step has exactly one known fault.
     """
 
     def report_key(key: str, message: str) -> None:
@@ -187,34 +210,48 @@ def _check_step(
         report_key("when", "'when' needs 'within': the maximum time to wait for the condition")
     if "within" in raw and "when" not in raw:
         report_key("within", "'within' is the timeout for 'when': add 'when' or remove 'within'")
-    if fault_class is not None and fault_class.beside:
+    if fault_class is not None:
+        _check_keys_for_fault(raw, kind, fault_class, is_set, report_key)
+    _check_modifiers(fields, raw, report_key)
+
+
+def _check_keys_for_fault(
+    raw: Mapping[str, Any],
+    kind: str,
+    fault_class: type[Fault],
+    is_set: Callable[[str], bool],
+    report_key: Callable[[str, str], None],
+) -> None:
+    """Report the keys of the step ``raw`` that its fault does not take, and a missing duration.
+
+    ``is_set`` returns whether the step has a key, even misspelt. ``report_key`` takes a key and a message.
+    """
+    if fault_class.beside:  # it runs outside the agents, as an activity or a request does
         subject = "it" if issubclass(fault_class, Targets) else "it has no targets, and"
         for key in ("for", "until", "flap", "onset", "heal", "roll"):
-            if key in raw and (kind, key) != ("request", "for"):  # 'read_request' checks that
+            if key in raw and (kind, key) != ("request", "for"):  # 'read_request' checks a request's 'for'
                 report_key(
                     key,
                     f"'{kind}' takes no '{key}': {subject} runs until it finishes or reaches its 'timeout'",
                 )
-    elif fault_class is not None and fault_class.momentary:
+    elif fault_class.momentary:
         for key in ("for", "until", "flap", "onset", "heal"):
             if key in raw:
                 report_key(key, f"'{kind}' is instantaneous: it takes no '{key}'")
-    elif fault_class is not None and fault_class.stays and not is_set("for"):
+    elif fault_class.stays and not is_set("for"):
         for key in ("until", "flap", "heal"):
             if key in raw:
                 report_key(key, f"'{key}' requires 'for': without 'for', the '{kind}' is permanent")
-    elif fault_class is not None and not is_set("for"):
+    elif not is_set("for"):
         until_note = " as the time limit for 'until'" if "until" in raw else ""
-        context.report.add(
-            (*loc, kind),
+        report_key(
+            kind,
             f"'{kind}' needs a duration: add 'for'{until_note} ('for: rest' lasts until the end of the run)",
-            key=True,
         )
-    if fault_class is not None and fault_class.timed:
+    if fault_class.timed:
         for key in ("roll", "onset", "heal", "flap"):
             if key in raw:
                 report_key(key, f"'{kind}' schedules its own targets: it takes no '{key}'")
-    _check_modifiers(fields, raw, report_key)
 
 
 def _check_modifiers(

@@ -137,7 +137,8 @@ class AttachedNodes:
 
     def _parse_node(self, raw: Mapping[str, Any], taken_names: set[str]) -> Node:
         """Build a node from its description, without locating it yet. Raises ValueError."""
-        # An absent node without ``find`` gets a placeholder container ID until a ``refind`` request.
+        # ``find`` says how to discover the node. An ``absent`` node, which was not created yet, may lack it.
+        # Such a node gets a placeholder container ID until a ``refind`` request.
         undiscoverable = bool(raw.get("absent")) and "find" not in raw
         raw = {**raw, "find": {CONTAINER: "0" * 64}} if undiscoverable else raw
         spec = read_spec(
@@ -171,13 +172,21 @@ class AttachedNodes:
             raise ValueError(
                 f"{spec.name}: 'run', 'back' and 'supervised' are mutually exclusive; specify only one"
             )
-        # Record what is needed to restart the node after a kill, even if the agent dies.
+        self._prepare_restart_record(node, location)
+        return node
+
+    def _prepare_restart_record(self, node: Node, location: NodeLocation) -> None:
+        """Give a node the undo record that restarts it after a kill, even if the agent dies.
+
+        The record holds the node's host command (``back``) or its own command line (``run``). A node with
+        neither gets no record.
+        """
+        spec = node.spec
         if spec.back:
             node.restart_record = RestartRecord(self._undo, location, {"back": list(spec.back)})
         elif spec.run:
             start_settings = {"argv": list(spec.run), "env": dict(spec.env), "cwd": spec.cwd, "log": spec.log}
             node.restart_record = RestartRecord(self._undo, location, start_settings)
-        return node
 
     def _locate(self, node: Node) -> None:
         """Find a node's processes, namespace and addresses. Raises NotFound or ValueError."""

@@ -76,7 +76,8 @@ def summarize_processes(nodes: Iterable[WatchedNode], own_inode: int) -> dict[st
     shared_inodes = {
         namespace for namespace, count in collections.Counter(inodes.values()).items() if count > 1
     } | {own_inode}
-    # A node with a private namespace and no cgroup owns every process in that namespace.
+    # A node with a private namespace and no cgroup (``group``) owns every process in that namespace. These
+    # summaries are keyed by the namespace's inode. They start empty, and the scan of /proc fills them in.
     summaries = {
         inodes[node.name]: _NO_PROCESSES
         for node in nodes
@@ -89,11 +90,12 @@ def summarize_processes(nodes: Iterable[WatchedNode], own_inode: int) -> dict[st
         for node in nodes
         if node.group or node.shared
     }
-    return {
+    by_namespace = {
         name: summaries[namespace]
         for name, namespace in inodes.items()
         if namespace in summaries and name not in by_cgroup_or_pids
-    } | by_cgroup_or_pids
+    }
+    return by_namespace | by_cgroup_or_pids
 
 
 def _scan_processes(summaries: dict[int, ProcessSummary]) -> None:

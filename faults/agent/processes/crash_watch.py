@@ -79,19 +79,22 @@ class _Tree:
     def describe(self, ended: _Process, code: int | None) -> Exit:
         """Collect the facts that decide whether a process's exit was a crash.
 
-        ``known``: its command line is that of the node's program. ``early``: no running program started much
-        before it. ``alone``: every running program is its ancestor or descendant.
+        ``ended`` is the process, and ``code`` its exit code, if known. A program is any process other than a
+        shell or a utility of a wrapper script.
         """
         running_programs = [other for other in self.processes.values() if other.is_program]
         return Exit(
             code,
             lived_s=now() - ended.started_at - ended.paused_s,
             listened=ended.listens,
-            # A forked worker has its parent's command line.
+            # It was the node's program if its command line is known as that, and no running program has the
+            # same one. A forked worker has its parent's command line.
             known=ended.command in self.commands
             and all(other.command != ended.command for other in running_programs),
             node_listens=self.listens,
+            # No running program started much earlier.
             early=all(ended.started_at - other.started_at < _TOGETHER_S for other in running_programs),
+            # Every running program is its ancestor or its descendant.
             alone=all(
                 self.descends(other, ended) or self.descends(ended, other) for other in running_programs
             ),
@@ -111,6 +114,11 @@ class CrashWatch:
         foreign: ExcludedProcesses,
         next_fault: Callable[[], float | None],
     ) -> None:
+        """Start scanning the nodes' processes periodically.
+
+        ``emit`` sends an event to the runner. ``foreign`` has the processes that belong to no node, and
+        ``next_fault`` returns the time of the next scheduled fault, if any.
+        """
         self._loop, self._emit, self._nodes, self._excluded = loop, emit, nodes, foreign
         self._next_fault = next_fault
         self._trees: dict[str, _Tree] = {}
@@ -157,6 +165,16 @@ class CrashWatch:
             if pid != node.pid or node.name in self._trees:
                 self._watch(node, pid)
         scanned_at = now()
+        self._update_trees(scanned_at)
+        self._scanned_at = scanned_at
+        self._inspect_due(scanned_at)
+
+    def _update_trees(self, scanned_at: float) -> None:
+        """Watch the main process of each node that has a process tree, and update the tree's times.
+
+        The time since the last scan is added to the pause time of a paused node's processes. ``program_seen``
+        advances to ``scanned_at`` unless the node's program is unexpectedly missing.
+        """
         for tree in self._trees.values():
             node = tree.node
             if node.pid is not None:
@@ -170,7 +188,9 @@ class CrashWatch:
             )
             if is_absence_expected or any(watched.is_program for watched in tree.processes.values()):
                 tree.program_seen = scanned_at
-        self._scanned_at = scanned_at
+
+    def _inspect_due(self, scanned_at: float) -> None:
+        """Inspect the processes that are due by ``scanned_at``, earliest first, within the CPU budget."""
         due_for_inspection = [
             (watched, node_tree)
             for node_tree in self._trees.values()
@@ -208,13 +228,14 @@ class CrashWatch:
         tree = self._trees.get(node.name)
         if node.must_stop or (tree and pid in tree.processes):
             return
-        member = read(pid, self._excluded)
+        member = read(pid, self._excluded)  # from /proc
         if member is None:  # it has exited, or is not a node's process
             return
         try:
             pidfd = syscalls.pidfd_open(pid)
         except OSError:
             return
+        # ``program_seen`` starts now, so that the node's program does not count as missing until this time.
         tree = self._trees.setdefault(node.name, _Tree(node, program_seen=now()))
         tree.node = node  # a node that returns from another host is a new object
         process = tree.processes[pid] = _Process(
@@ -224,7 +245,10 @@ class CrashWatch:
         self._loop.when_readable(pidfd, partial(self._on_exit, tree, process))
 
     def _inspect(self, tree: _Tree, process: _Process) -> None:
-        """Inspect a process again, less often as it ages: it may call exec or listen at any time."""
+        """Update a process's executable, command line and whether it listens, and set its next inspection.
+
+        Inspections are repeated, because a process may call exec or listen at any time.
+        """
         # The next inspection follows after a quarter of the process's age, up to a maximum.
         process.inspect_at = now() + min((now() - process.started_at) / 4, _SLOWEST_INSPECTION_S)
         if process.pid == tree.node.pid:
@@ -241,7 +265,7 @@ class CrashWatch:
     def _on_exit(self, tree: _Tree, process: _Process) -> None:
         """Classify a watched process's exit, and emit ``crashed`` unless it was a helper or expected."""
         if read(process.pid, self._excluded):
-            return  # a stale event for a reused descriptor
+            return  # /proc shows that the process is alive, so this is a stale event for a reused descriptor
         code = process_info.exit_code(process.pid, process.pidfd)
         self._loop.forget(process.pidfd)
         os.close(process.pidfd)
@@ -254,7 +278,8 @@ class CrashWatch:
             return
         exit_facts = tree.describe(process, code)
         kind = classify(exit_facts)
-        # Remember what this exit shows about the node's program, for later exits and for ``coverage``.
+        # Remember what this exit shows about the node's program, for later exits and for ``coverage``. A
+        # long-lived process counts as a set-up step only if another program follows it (``needs_successor``).
         tree.needs_program |= exit_facts.needs_successor
         if code != 0 and process.is_program:
             tree.last_failure = process.command

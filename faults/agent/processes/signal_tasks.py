@@ -17,15 +17,14 @@ _IDLE_SCANS = 2
 
 
 class Task:
-    """The base class of tasks.
-
-    ``since`` is the scheduled time. ``done`` is called once, with the task, on completion.
-    """
+    """The base class of tasks."""
 
     def __init__(self, since: float, done: Callable[[Task], None]) -> None:
+        """Create a task that was scheduled for the time ``since``. ``done`` is called on its completion."""
         self.since = since
         self.done = done
         self.pids: list[int] = []
+        """The processes that the task has handled."""
         self.finished_at = 0.0
         self._idle_scans = 0
         self._idle_since = 0.0
@@ -62,11 +61,7 @@ class Task:
 
 
 class TerminateTask(Task):
-    """Terminates every process of a node.
-
-    It sends signal ``number`` first, and SIGKILL from ``force_at`` (monotonic seconds). Processes that
-    started after ``latest`` (ticks since boot), if given, were restarted externally and are spared.
-    """
+    """Terminates every process of a node."""
 
     def __init__(
         self,
@@ -76,6 +71,10 @@ class TerminateTask(Task):
         force_at: float,
         latest: int | None = None,
     ) -> None:
+        """Create a task that sends the signal ``number``, and SIGKILL from the time ``force_at`` on.
+
+        Processes that started after ``latest``, in ticks since boot, are spared.
+        """
         super().__init__(since, done)
         self.number = number
         self.force_at = force_at
@@ -98,18 +97,16 @@ class TerminateTask(Task):
 
 
 class PauseTask(Task):
-    """Stops every process of a node with SIGSTOP.
-
-    ``note`` first records the PIDs. If it raises OSError, they are not stopped and ``refused`` holds the
-    reason.
-    """
+    """Stops every process of a node with SIGSTOP."""
 
     def __init__(
         self, since: float, done: Callable[[Task], None], note: Callable[[Sequence[int]], None]
     ) -> None:
+        """Create the task. ``note`` writes the undo records for PIDs before they are stopped."""
         super().__init__(since, done)
         self._record_undo = note
         self.refused = ""
+        """The OSError that ``note`` raised, as text. Once it is set, no further process is stopped."""
 
     def may_stop(self, pids: Sequence[int]) -> bool:
         """Write undo records for these processes, and return whether they may be stopped."""
@@ -124,7 +121,8 @@ class PauseTask(Task):
         """Stop the processes that are still running, and return whether there were any."""
         running = [process for process in members if not process.stopped]
         if not self.may_stop([process.pid for process in running]):
-            return False
+            return False  # without undo records, a process could stay stopped if the agent died
+        # ``pids`` lists all the node's processes, including those that were already stopped.
         for member in members:
             if member.pid not in self.pids:
                 self.pids.append(member.pid)
@@ -143,7 +141,9 @@ class ResumeTask(Task):
     def _work(self, members: Sequence[Member], now: float) -> bool:
         """Resume the processes that the agent paused, and return whether any may still be stopped."""
         members = [process for process in members if self._paused_by_agent(process)]
+        # ``pids`` has the processes that were already signalled. Each other one is signalled whatever its
+        # state, because a stopped process that is being traced does not show the state T (stopped).
         unsignalled = [process for process in members if process.pid not in self.pids]
-        for member in unsignalled:  # signal all of them, because a stopped tracee does not show state T
+        for member in unsignalled:
             self._signal(member, signal.SIGCONT)
         return bool(unsignalled) or any(process.state == "T" for process in members)

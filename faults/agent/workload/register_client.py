@@ -48,7 +48,10 @@ class RegisterClient:
     def __init__(
         self, factory: TransportFactory, described: Mapping[str, Any], seed: int, done: Done
     ) -> None:
-        """Validate the stream's ``register`` settings and open its transport. ``done`` gets each outcome."""
+        """Validate the stream's ``register`` settings and open its transport.
+
+        ``described`` has the stream's settings. ``done`` is called with the outcome of each request.
+        """
         register = described["register"]
         register_count = register.get("keys") if isinstance(register, Mapping) else None
         if (
@@ -68,6 +71,7 @@ class RegisterClient:
         """Request → its call, the index of its register, and its start time."""
         self._finished: list[list[Any]] = []
         self._transport = open_transport(factory, described, self._on_response)
+        # These methods are the transport's own. ``look`` expires overdue requests.
         self.look, self.reset, self.close = self._transport.look, self._transport.reset, self._transport.close
 
     def ask(self, asked: Key, key: bytes, until: float) -> None:
@@ -98,22 +102,31 @@ class RegisterClient:
 
     def _on_response(self, key: Key, at: float, response: Response) -> None:
         """Record a finished operation for the history, and report its outcome to the stream."""
-        call, index, started_at = self._pending.pop(key)
+        _, request_number = key
+        call, register_index, started_at = self._pending.pop(key)
         response_kind, _ = response.outcome
         outcome = _OUTCOMES.get(response_kind, UNKNOWN)
         value = None
         if call.kind == READ and response.value is not None:
             value = excerpt(response.value, _MAX_VALUE_LENGTH)
-            # Remember only values that this workload writes, for a later compare-and-set to expect.
-            if origin(value):  # other text from a node never goes into a request
-                self._last_read[index] = value, response.revision
+            # Remember the value for a later compare-and-set to expect, but only if it has the form that this
+            # workload writes (it has an ``origin``). Other text from a node must never go into a request.
+            if origin(value):
+                self._last_read[register_index] = value, response.revision
         elif call.expected == NEVER_WRITTEN and outcome in (OK, CONFLICT):
             # The self-test, a compare-and-set that expects a value that was never written, has a result.
             self._needs_self_test = False
         start_and_end_us = int(started_at * 1e6), ceil(at * 1e6)
         # A row is: request number, kind, register, start, end, outcome, and the value read or expected.
         self._finished.append(
-            [key[1], call.kind, index, *start_and_end_us, outcome, value or call.expected or None]
+            [
+                request_number,
+                call.kind,
+                register_index,
+                *start_and_end_us,
+                outcome,
+                value or call.expected or None,
+            ]
         )
         # A rejected compare-and-set also counts as served.
         self._done(key, at, outcomes.DONE if outcome in (OK, CONFLICT) else response.outcome)

@@ -102,9 +102,6 @@ def settings_for_used_hosts(network: Network) -> Mapping[str, Any]:
 
 
 def node_term(driver: str) -> str:
-    """Return the driver's term for nodes, such as pods or containers.
-
-    ``one`` is that term in the singular.
-    """
+    """Return the driver's term for nodes, such as pods or containers."""
     group = drivers.group_of(driver)
-    return f"{group.one}s" if group else "nodes"
+    return f"{group.one}s" if group else "nodes"  # ``group.one`` is the term in the singular

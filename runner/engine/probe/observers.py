@@ -29,11 +29,12 @@ class ObserverProbe:
 
     def exchanges(self, nodes: Sequence[str]) -> list[Exchange]:
         """Return the result of each query, by node and in the scenario's order."""
+        # Each query comes with its ``fetch`` entry, the request to send; that is None if it sends nothing.
         queries = [pair for node in nodes for pair in self._client.live.observation.queries_of(node)]
-        # Queries by height are retried at other heights, because a slot may be empty.
         results = self._send(
             [(query, entry, None) for query, entry in queries if entry and not query.is_by_height]
         )
+        # Queries by height are retried at other heights, because a slot may be empty.
         pending = [(query, entry) for query, entry in queries if entry and query.is_by_height]
         for blocks_back in range(_BLOCKS_BACK):
             results |= self._send(
@@ -80,9 +81,13 @@ class ObserverProbe:
     def _parse(
         self, query: NodeQuery, request: Mapping[str, Any], reply: Mapping[str, Any], height: int | None
     ) -> Exchange:
-        """Extract the facts from a reply, and explain each required fact that it lacks."""
+        """Extract the facts from a reply, and explain each required fact that it lacks.
+
+        ``height`` is the queried block height, if any. The result is the exchange (the request with its
+        reply), completed with the facts, an error, or the explanations.
+        """
         exchange, failure = exchange_of(_ROLE, request, reply), self._failure(query, reply)
-        # An error status is final, unless this observer can extract an error message from the body.
+        # Stop at a failure, unless there is a response and its body describes the error (``tells_errors``).
         if failure and not (reply["status"] and query.observer.tells_errors):
             return replace(exchange, error=failure)
         try:
@@ -98,6 +103,7 @@ class ObserverProbe:
             return replace(exchange, facts=facts)
         if query.spec.prometheus is not None:
             return replace(exchange, facts=facts, missing=self._missing_series(absent, request, reading))
+        # The remaining facts are paths into a document, which a JSON-RPC response wraps in ``result``.
         document = parse_output(reply["body"])
         document = document.get("result") if query.spec.rpc else document
         hints = {name: explain_missing(document, name, path, height) for name, path in absent.items()}
@@ -126,7 +132,12 @@ class ObserverProbe:
     def _missing_series(
         self, selectors: Mapping[str, str], request: Mapping[str, Any], reading: Reading
     ) -> dict[str, MissingFact]:
-        """Scrape all metrics for suggestions, because the query itself returns only the selected ones."""
+        """Explain why each fact has no Prometheus series, and suggest the most similar series.
+
+        ``selectors`` maps each missing fact to its series selector. ``request`` returned only the selected
+        metrics, so it is sent again to scrape them all. The parser's own explanation (``reading.why``) is
+        used for the selectors that it quotes.
+        """
         # A request's ``keep`` field is its filter of metrics.
         [reply] = self._client.fetch([{key: value for key, value in request.items() if key != "keep"}])
         return {

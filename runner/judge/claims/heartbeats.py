@@ -67,9 +67,13 @@ class Heartbeats:
                 yield since, until
 
     def passed(self, occurrence: str, start: float, end: float) -> Iterator[Evidence]:
-        """Yield evidence of heartbeats that passed while the fault ``occurrence`` should drop them."""
+        """Yield evidence of heartbeats that passed while the fault ``occurrence`` should drop them.
+
+        The fault lasts from ``start`` to ``end``.
+        """
         index = self.index
         for cut_from, cut_to in _merge_spans(self._cut_spans(start, end)):
+            # Each transition begins a period, which lasts until the next transition or the journal's end.
             for i, (since, passing) in enumerate(self.transitions):
                 until = self.transitions[i + 1][0] if i + 1 < len(self.transitions) else index.last_t
                 leak_from, leak_to = max(since, cut_from), min(until, cut_to)
@@ -78,27 +82,33 @@ class Heartbeats:
                     passed_from, passed_to = max(since, start), min(until, end)
                     text = f"packets passed {self.name} {format_span(passed_from, passed_to, index.start)}"
                     yield Evidence(
-                        f"heartbeats {self.name}",
-                        f"none while '{occurrence}' is active",
-                        f"{text} while '{occurrence}' should have been active",
-                        passed_from,
-                        False,
+                        what=f"heartbeats {self.name}",
+                        expected=f"none while '{occurrence}' is active",
+                        seen=f"{text} while '{occurrence}' should have been active",
+                        at_s=passed_from,
+                        agrees=False,
                     )
 
     def free_from(self, end: float) -> float | None:
         """Return the first time from a fault's ``end`` on at which no fault cuts this pair; None if never."""
-        if not self.is_cut(end + 2 * TOLERANCE_S):
+        # The model is consulted a little after ``end``, because the heal itself takes time to apply.
+        after_heal = end + 2 * TOLERANCE_S
+        if not self.is_cut(after_heal):
             return end
+        # Another fault still cuts the pair. Try the time at which each later state change was completed.
         later_change_times = (
-            change.done for change in self.index.model_timeline.changes if change.at > end + 2 * TOLERANCE_S
+            change.done for change in self.index.model_timeline.changes if change.at > after_heal
         )
         return next((t for t in later_change_times if not self.is_cut(t)), None)
 
     def _cut_spans(self, start: float, end: float) -> Iterator[tuple[float, float]]:
-        """Yield the ranges in which the model drops heartbeats, less a tolerance at each change."""
+        """Yield the periods between ``start`` and ``end`` in which the faults must drop these heartbeats.
+
+        There is one period per commanded network state, shortened by a tolerance at both ends.
+        """
         changes = self.index.model_timeline.between(start, end)
         for i, change in enumerate(changes):
-            # A state surely applies from when its change is done until the next change begins.
+            # A state surely applies from the end of its change (``done``) to the start of the next (``at``).
             cut_from = max(start, change.done) + TOLERANCE_S
             cut_to = min(end, changes[i + 1].at if i + 1 < len(changes) else end) - TOLERANCE_S
             # A packet that was sent just before the cut ends may arrive after that, so allow for its transit
@@ -129,7 +139,8 @@ def cut_by(cut: Sequence[Kind], start: float, end: float) -> list[Kind]:
     A node pair is excluded if other faults also cut it before and after this fault. If that excludes every
     pair, all are returned.
     """
-    just_before, after_heal = start - 0.01, end + 2 * TOLERANCE_S
+    just_before = start - 0.01
+    after_heal = end + 2 * TOLERANCE_S  # the heal takes time to apply
     exclusive = [
         heartbeats
         for heartbeats in cut
@@ -145,28 +156,24 @@ def verify_heal(
 
     Return the result (None if unknown), the time at which the last of them resumed, and the problem, if any.
     """
-    # For each node pair, ``t`` is the time from which no fault cuts it.
-    uncut = [(heartbeats, t) for heartbeats in watched if (t := heartbeats.free_from(end)) is not None]
+    # Pair each node pair's heartbeats with the time from which no fault cuts them.
+    uncut = [
+        (heartbeats, since) for heartbeats in watched if (since := heartbeats.free_from(end)) is not None
+    ]
+    if not watched:
+        return None, None, "no node pair was monitored with heartbeats"
     if not uncut:
-        return (
-            None,
-            None,
-            "other partitions still separate the node pairs"
-            if watched
-            else "no node pair was monitored with heartbeats",
-        )
-    # Pairs that other faults still cut can only be checked later, so they are a fallback.
-    checked = [(heartbeats, t) for heartbeats, t in uncut if t == end] or uncut
-    resume_times = [heartbeats.first(through=True, start=t, end=index.last_t) for heartbeats, t in checked]
-    not_resumed = [
-        (heartbeats, t)
-        for (heartbeats, t), resumed_at in zip(checked, resume_times, strict=True)
-        if resumed_at is None
-    ]
-    still_blocked = [
-        (heartbeats, t) for heartbeats, t in not_resumed if heartbeats.state(index.last_t) is False
-    ]
-    known_resume_times = [t for t in resume_times if t is not None]
+        return None, None, "other partitions still separate the node pairs"
+    # Prefer the pairs that this heal freed. Pairs that other faults still cut can only be checked later.
+    checked = [(heartbeats, free_at) for heartbeats, free_at in uncut if free_at == end] or uncut
+    known_resume_times: list[float] = []
+    still_blocked: list[tuple[Heartbeats, float]] = []
+    for heartbeats, free_at in checked:
+        resumed_at = heartbeats.first(through=True, start=free_at, end=index.last_t)
+        if resumed_at is not None:
+            known_resume_times.append(resumed_at)
+        elif heartbeats.state(index.last_t) is False:  # they were still dropped at the journal's end
+            still_blocked.append((heartbeats, free_at))
     if (
         not still_blocked
         and not known_resume_times
@@ -177,7 +184,7 @@ def verify_heal(
         return True, max(known_resume_times, default=end), ""
     text = f"heartbeats {names([heartbeats.name for heartbeats, _ in still_blocked], 5)} still blocked"
     # Silence shows a failed heal only if it was observed for long enough.
-    watched_s = index.observed_until - max(t for _, t in still_blocked)
+    watched_s = index.observed_until - max(free_at for _, free_at in still_blocked)
     if watched_s < SEEN_AFTER_S + TOLERANCE_S + longest_transit_s(index):
         return None, None, f"the run ended {watched_s:.1f} s after the heal, too soon to verify it"
     return False, None, f"{text} {index.observed_until - end:.1f} s after the heal"

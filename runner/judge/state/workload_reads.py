@@ -22,7 +22,7 @@ def control(loads: WorkloadHistories, event: LoadControlEvent) -> None:
     """Record the result of a workload's self-test. The test of ``send`` ends the warm-up.
 
     The test of ``find`` or ``read`` checks that it returns a written key and rejects a key that was never
-    sent.
+    sent. In the event, ``request`` names the tested request, and ``why`` explains a failure.
     """
     load = loads[event["load"]]
     if event["request"] == "send":
@@ -43,8 +43,9 @@ def read_back(loads: WorkloadHistories, event: ReadEvent) -> None:
     except in old journals (``load.has_final_audit`` is false), where the event's time is used.
     """
     load, t, reader = loads[event["load"]], float(event["t"]), event["node"]
-    if event.get("why"):
+    if event.get("why"):  # the reason why a read had no definite response
         load.reads.failures[reader] = str(event["why"])
+    # ``there`` has the writes that the node returned. Any of them shows that the lookup finds written keys.
     load.controls["read"].finds_written |= bool(event["there"])
     _note_mismatch(load, "read", event)
     results = {"there": event["there"], "missing": event.get("missing"), "wrong": event.get("wrong")}
@@ -55,7 +56,9 @@ def read_back(loads: WorkloadHistories, event: ReadEvent) -> None:
                 at = sent_at if load.has_final_audit else t
                 times.add(at, count)
                 if result != "there":
-                    stale = StaleRead(at, reader, stream.number, number, result == "wrong", count)
+                    stale = StaleRead(
+                        at, reader, stream.number, number, wrong_value=result == "wrong", count=count
+                    )
                     insort(load.reads.stale, stale)
 
 
@@ -82,9 +85,13 @@ def _read_times(stream: Stream, first: int, last: int, t: float) -> Iterator[tup
 
 
 def record_found(loads: WorkloadHistories, event: FoundEvent) -> None:
-    """Record the written keys that the workload's read-back (``find``) returned at one node."""
+    """Record the written keys that the workload's read-back (``find``) returned at one node.
+
+    The event's field ``of`` has the keys that were found. ``height`` is how far the node's blocks were read.
+    """
     load, t = loads[event["load"]], float(event["t"])
     read_back = load.node_read_backs.setdefault(event["node"], NodeReadBack())
+    # Any key that was found is also a passed self-test: it shows that the lookup can find written keys.
     load.controls["find"].finds_written |= bool(event.get("of"))
     _note_mismatch(load, "find", event)
     height = event.get("height")
@@ -97,6 +104,7 @@ def record_found(loads: WorkloadHistories, event: FoundEvent) -> None:
         read_back.found, read_back.twice, read_back.wrong = {}, {}, {}
     elif load.scans_blocks:
         _note_waits(load, read_back, event)
+    # Add the event's keys to the node's set for each result: found, duplicated, wrong value, and so on.
     for ranges, bitsets in (
         (event.get("of"), read_back.found),
         (event.get("twice"), read_back.twice),
@@ -106,11 +114,12 @@ def record_found(loads: WorkloadHistories, event: FoundEvent) -> None:
     ):
         for stream, first, last in _ranges(load, ranges, t):
             bitsets.setdefault(stream.number, Bitset()).add(first, last)
-    # The ages are the seconds since a block was last known not to exist, and since it was first seen.
+    # Bound the time at which each block appeared. The event gives both bounds as ages, in seconds before
+    # ``t``: when the block was last known not to exist (None if never), and when it was first seen.
     for absent_age, seen_age, keys in event.get("blocks") or ():
         earliest = load.started_at if absent_age is None else t - absent_age
         for stream, first, last in _ranges(load, keys, t):
-            _note_inclusion(load, stream, range(first, last + 1), earliest, t - seen_age)
+            _note_inclusion(load, stream, range(first, last + 1), earliest, latest=t - seen_age)
 
 
 def _note_waits(load: WorkloadHistory, read_back: NodeReadBack, event: FoundEvent) -> None:
@@ -120,11 +129,13 @@ def _note_waits(load: WorkloadHistory, read_back: NodeReadBack, event: FoundEven
     ``SEEN_S`` seconds.
     """
     t = float(event["t"])
+    # ``of`` has the keys that were found, as ranges of request numbers per stream.
     for stream, first, last in _ranges(load, event.get("of"), t):
         already_found = read_back.found.get(stream.number, ())
         if first in already_found and last in already_found:  # another host reads the same blocks
             continue
         if read_back.heights:
+            # Subtract the node's height when the last of these writes was due from its latest height.
             blocks_waited = read_back.heights[-1] - read_back.height(stream.due(last))
             load.inclusion_delays[blocks_waited] += last - first + 1
         if not load.has_final_audit:
@@ -195,7 +206,8 @@ def record_read_back_end(loads: WorkloadHistories, event: SoughtEvent, line: Mod
     """
     load, t = loads[event["load"]], float(event["t"])
     load.until, load.read_back = t, dict(event["nodes"])
-    load.within = float(event.get("within") or 0.0)
+    load.within = float(event.get("within") or 0.0)  # the time that was allowed for missing writes to appear
+    # A node is absent if it has not joined the network yet, or has left it.
     absent = {node for node, joined in line.joins().items() if joined > t} | line.membership.at(t).away
     # Note the readers that need not respond now, and those whose disk a fault wiped during the workload.
     load.stopped_readers = frozenset(
@@ -208,6 +220,7 @@ def record_read_back_end(loads: WorkloadHistories, event: SoughtEvent, line: Mod
         for node, read_back in load.node_read_backs.items()
     ):
         _allow_for_unaudited_nodes(load)
+    # Report the first node's error as the failure of the lookup's self-test, unless that already has one.
     controls = load.controls["find"]
     controls.failure = controls.failure or next(
         (result for result in load.read_back.values() if isinstance(result, str)), ""

@@ -38,8 +38,9 @@ _code_by_latency = Codes()
 def begin(loads: WorkloadHistories, event: WorkloadEvent) -> None:
     """Register the workload that a ``workload`` event announces.
 
-    In the event, ``walks`` means that writes are read back by scanning blocks, and ``counts`` that the
-    read-back can detect duplicates.
+    In the event, ``walks`` means that writes are read back by scanning blocks, ``counts`` that the read-back
+    can detect duplicates, and ``values`` names the lookups that compare values. ``streams`` has the number
+    and the start offset of each node's request stream.
     """
     started_at, interval_s = float(event["at"]), float(event["every"])
     streams = {
@@ -48,31 +49,35 @@ def begin(loads: WorkloadHistories, event: WorkloadEvent) -> None:
     }
     scans_blocks, register = bool(event.get("walks")), event.get("register")
     loads[event["load"]] = WorkloadHistory(
-        event["load"],
-        event["prefix"],
-        started_at,
-        interval_s,
-        float(event["timeout"]),
-        streams,
-        tuple(event.get("readers") or ()),
-        scans_blocks,
-        bool(event.get("counts", scans_blocks)),
-        str(event.get("about") or ""),
+        name=event["load"],
+        prefix=event["prefix"],
+        started_at=started_at,
+        every=interval_s,
+        timeout=float(event["timeout"]),
+        streams=streams,
+        readers=tuple(event.get("readers") or ()),
+        scans_blocks=scans_blocks,
+        detects_duplicates=bool(event.get("counts", scans_blocks)),
+        about=str(event.get("about") or ""),
         has_final_audit=bool(event.get("audits")),
         controls={
             name: Controls(compares_values=name in event.get("values", ())) for name in ("find", "read")
         },
         reads=Reads(
-            tuple(event.get("read_at") or ()),
-            max(1, int(event.get("fanout", 1))),
-            float(event.get("rotation_s", 0.0)),
+            readers=tuple(event.get("read_at") or ()),
+            fanout=max(1, int(event.get("fanout", 1))),
+            rotation_s=float(event.get("rotation_s", 0.0)),
         ),
         register=RegisterHistory(event["prefix"], bool(register["cas"])) if register else None,
     )
 
 
 def record_outcomes(loads: WorkloadHistories, event: LoadEvent) -> None:
-    """Record the requests and outcomes in a ``load`` event."""
+    """Record a ``load`` event: the load generator's report on the requests to each node since its last one.
+
+    A node's report has the total of requests ``sent``, the numbers of the ``acked``, ``refused`` and
+    ``unknown`` ones, and the latencies of the acknowledged ones (``ms``).
+    """
     load = loads[event["load"]]
     t = float(event["t"])
     late_s = float(event.get("late_s") or 0.0)
@@ -104,10 +109,13 @@ def record_outcomes(loads: WorkloadHistories, event: LoadEvent) -> None:
 
 
 def _record_failures(load: WorkloadHistory, stream: Stream, outcomes: Outcomes) -> None:
-    """Record refused and unanswered requests by reason, then mark error responses and client failures."""
+    """Record the failed requests in one node's report (``outcomes``), and count them by reason.
+
+    Each request is first stored as refused or unknown. If the report's ``causes`` list it as an error
+    response or as a failure of the workload's own client, that more specific code then replaces the first.
+    """
     causes = outcomes.get("causes") or {}
-    # The requests that failed in the client itself. Old journals (without ``audits``) do not distinguish
-    # them.
+    # Old journals, which have no final audit, do not distinguish failures of the client.
     client_failures = list(parse_ranges(causes.get("client_failed", ""))) if load.has_final_audit else []
     client_starts = {first for first, _ in client_failures}
     for code, reasons in ((REFUSED, outcomes.get("refused")), (UNKNOWN, outcomes.get("unknown"))):
@@ -117,7 +125,7 @@ def _record_failures(load: WorkloadHistory, stream: Stream, outcomes: Outcomes) 
                 stream.failure_reasons[reason] += last - first + 1
                 _store_outcomes(stream, first, bytes([code]) * (last - first + 1))
                 if first in client_starts:
-                    load.client_failure = reason
+                    load.client_failure = reason  # keep the reason of the client's latest failure
     for code, ranges in (
         (ERROR, parse_ranges(causes.get("error_response", ""))),
         (CLIENT_FAILED, client_failures),
@@ -168,6 +176,7 @@ def finalize(
     ``begun`` and ``closed`` are the start and end of observation.
     """
     record_baseline_period(loads, occurrences, begun)
+    # A fault without an end counts with its start.
     loads.last_fault_end = max(
         (min(occurrence.end or occurrence.start, closed) for occurrence in occurrences),
         default=loads.last_fault_end,
@@ -178,9 +187,10 @@ def finalize(
     }
     for load in loads.values():
         load.run_has_finished = True
+        # Count the outcomes of the requests that were due while each fault was active.
         load.during = {
-            fault: tally((stream, *span) for stream in load.streams.values())
-            for fault, span in loads.faults.items()
+            fault: tally((stream, start, end) for stream in load.streams.values())
+            for fault, (start, end) in loads.faults.items()
         }
 
 
@@ -191,10 +201,15 @@ def excuse(
     life: Iterable[LifeEvent] = (),
     ready_times: Mapping[str, Sequence[float]] | None = None,
 ) -> None:
-    """Record the intervals in which nodes need not serve reads, because of a fault or a slow start.
+    """Store in ``loads.excused`` the intervals in which each node need not serve reads.
 
-    ``line`` is the network model over time, and ``life`` has the nodes' lifecycle events.
+    These are the times in which a node is stopped or may lack a quorum, and slow starts: those that took
+    longer than the default grace period, but stayed within the node's own.
+
+    ``line`` is the network model over time, ``header`` the journal's first event, and ``life`` has the nodes'
+    lifecycle events. ``ready_times`` has the times at which each node became ready.
     """
+    # Only workloads that read from the nodes need these intervals.
     if any(load.reads.readers or load.register for load in loads.values()):
         excused = excused_intervals(line, header)
         for node, span in slow_starts(header, life, ready_times or {}):

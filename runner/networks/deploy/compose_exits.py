@@ -124,6 +124,7 @@ class ExitRecorder:
                     self._record(
                         _Exit(container.id, container.labels, container.name, container.code, at_ns=0)
                     )
+                # If an exit is still missing, a restart has overwritten the state that described it.
                 if self._has_unrecorded_exit(container):
                     self._ledger.gap(f"Docker restarted {container.name}, but did not report why")
 

@@ -47,14 +47,18 @@ class UserRegisters(Registers):
 def _build_hook(image: bytes, layout: HookLayout) -> FunctionHook:
     """Build the patch and trampoline that redirect a vDSO function to its stub.
 
-    A landing pad at the entry is kept, because BTI may allow indirect calls to land only there. One branch
-    replaces one instruction, so no thread can be in the middle of the patched bytes.
+    The patch replaces one instruction with a branch to the stub, so no thread can be in the middle of the
+    patched bytes. The trampoline runs the replaced instruction and then the rest of the original function.
+
+    A landing pad at the entry is kept: with branch target identification (BTI), it is the only instruction at
+    which an indirect call may arrive. ``image`` holds the bytes of the vDSO.
     """
     site, undo_landing_pad, landing_pad = choose_patch_site(image, layout.entry, layout.size)
     patch = build_patch(image, site, branch(site, layout.stub))
     try:
         code = move(image, site, layout.trampoline, landing_pad)
     except RelocationError:
+        # The instruction cannot run at another address, so the trampoline makes the system call instead.
         code = syscall_stub(layout.call)
     return FunctionHook(patch, code.ljust(TRAMPOLINE, b"\0"), undo_landing_pad)
 

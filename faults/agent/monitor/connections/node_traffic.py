@@ -41,17 +41,18 @@ class NodeTraffic:
     def check(self, key: str, partition: Mapping[str, Any], *, each: bool) -> Task[dict[str, Any]]:
         """Find the senders that have traffic on the links that ``partition`` cuts. Raises Refused.
 
-        Without ``each``, one sender is enough.
+        A sender has traffic if it has a TCP connection on a cut link, or if it has sent a packet on one. With
+        ``each``, look for all such senders; otherwise one is enough. The task yields between time slices, and
+        returns the ``senders`` and at most one error.
 
-        ``partition`` has ``blocks`` of node names and ``cut``, the pairs of block indexes. ``key`` identifies
-        the packet counters that successive calls share.
+        ``partition`` has ``blocks`` of node names and ``cut``, the pairs of block indexes, each optionally
+        followed by ports. ``key`` identifies the packet counters that successive calls share.
         """
         pairs = crossing(partition["blocks"], [cut[:2] for cut in partition["cut"]])
         ports = ports_between(partition["blocks"], partition["cut"])
         counters = self._counters.setdefault(key, {})
-        table = yield from self._sockets.table(
-            {node_name for pair in pairs for node_name in pair} - self._nodes.remote.keys()
-        )
+        local_nodes = {node_name for pair in pairs for node_name in pair} - self._nodes.remote.keys()
+        table = yield from self._sockets.table(local_nodes)
         streams = [*table.streams(pairs), *table.relayed(pairs)]
         streams = at_ports(streams, ports, self._nodes.ports) if ports else streams
         # A connection may be listed in either direction. Its sender is the end whose packets are cut.
@@ -108,12 +109,13 @@ class NodeTraffic:
         if node.lacks_namespace:
             return
         if node.name not in counters:
-            self._tables_created += 1
+            self._tables_created += 1  # gives each nftables table a unique name
             with self._nodes.inside(node):
                 counters[node.name] = UdpCounters(
                     f"_sent{self._tables_created}", nft.HOOK_POSTROUTING, _selectors(attempts=bool(ports))
                 )
         ip_versions = {6 if ":" in address else 4 for address in (node.address, *node.others)}
+        # Each counted flow is (source address, target address, source port, target port).
         flows = [decode(flow) for version in ip_versions for flow, _ in counters[node.name].read(version)]
         own_addresses = _packed_addresses(node)
         if not flows:
@@ -174,7 +176,8 @@ def _selectors(*, attempts: bool) -> list[list[bytes]]:
     return [
         # A datagram whose payload, which follows the 8-byte header, does not start with the probe prefix.
         [*udp, nft.load_transport(8, len(PROBE_PREFIX), register), nft.differs(register, PROBE_PREFIX)],
-        # A datagram whose length field shows that it is too short to hold the probe prefix.
+        # A datagram that is too short to hold the 4-byte probe prefix: its length field, at byte 4, is at
+        # most 11 (0x0b), which includes the header.
         [*udp, nft.load_transport(4, 2, register), nft.between(register, b"\0\0", b"\0\x0b")],
         tcp_flag(_PUSH),
         *([handshake] if attempts else ()),

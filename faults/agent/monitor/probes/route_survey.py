@@ -56,7 +56,8 @@ class RouteSurvey:
     def _listen(self) -> None:
         """Open the missing sockets. If one is unavailable, its probes do not pass."""
         for node in self._nodes:
-            # An ephemeral port (0) for sending, and the heartbeat and scan ports for receiving.
+            # An ephemeral port (0) for sending, and the heartbeat and scan ports for receiving. ``alike=1``
+            # gives the ports of a single node, without those of others that share its address.
             for port in (0, *probe_ports(alike=1)):
                 if (node.name, port) not in self._udp_sockets:
                     with contextlib.suppress(Refused):
@@ -102,6 +103,7 @@ class RouteSurvey:
         ]
         rows = []
         for name, data in (*datagrams, *self._route_sockets.receive()):
+            # A probe is a header followed by the destination address as text. Ignore any other packet.
             address = data[_HEADER.size :].decode(errors="replace")
             if is_address(address):
                 sender, receiver, protocol, port = _HEADER.unpack_from(data)

@@ -194,7 +194,11 @@ class GrpcSession:
             self.is_refused = last_stream < self._stream
 
     def _take_headers(self, kind: int, flags: int, payload: bytes, is_current: bool) -> None:
-        """Collect a header block. Once it is complete, decode it, and finish the call if it ends the call."""
+        """Collect a header block. Once it is complete, decode it, and finish the call if it ends the call.
+
+        ``kind`` is HEADERS or CONTINUATION. ``is_current`` means that the frame belongs to the call in
+        progress. The call ends with the stream, or with an HTTP status other than 200.
+        """
         if kind == HEADERS:
             # With the PRIORITY flag, five bytes of priority data precede the headers.
             self._header_block = payload[5:] if flags & PRIORITY else payload
@@ -208,11 +212,16 @@ class GrpcSession:
             headers = self._decoder.decode(self._header_block)
             if is_current:
                 self.headers.update(headers)
-                if self._header_flags & END_STREAM or self.headers.get(":status") != "200":
-                    self._finish(is_open=not self._header_flags & END_STREAM)
+                ends_stream = self._header_flags & END_STREAM
+                if ends_stream or self.headers.get(":status") != "200":
+                    self._finish(is_open=not ends_stream)
 
     def _take_data(self, payload: bytes) -> None:
-        """Split response data into gRPC messages. Cancel the call at the size or message limit."""
+        """Split response data into gRPC messages, and append the complete ones to ``messages``.
+
+        Cancel the call with a failure if the response exceeds ``MAX_BODY`` bytes, or with a success once it
+        has as many messages as the query asks for.
+        """
         assert self._query is not None
         self._partial_message += payload
         while self.outcome is None and len(self._partial_message) >= _MESSAGE_HEADER_BYTES:
@@ -227,7 +236,7 @@ class GrpcSession:
                 if is_compressed:  # adding 32 makes zlib detect gzip or deflate from the header
                     message = zlib.decompressobj(32 + zlib.MAX_WBITS).decompress(message, MAX_BODY)
                 self.messages.append(message)
-                size = len(message)
+                size = len(message)  # the limit applies to the decompressed size
             self._response_bytes += _MESSAGE_HEADER_BYTES + size
             if self._response_bytes > MAX_BODY:
                 self.cancel(Outcome(why="too large"))
