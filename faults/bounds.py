@@ -45,7 +45,7 @@ def compare(bound: Bound, value: Any, units: Mapping[str, float]) -> Comparison:
     ``units`` maps protocol units to seconds. 1 and 0 equal true and false, because metrics have no booleans.
     Strings are compared case-insensitively, and sets by their size.
     """
-    if bound.op is None:
+    if bound.op is None:  # the bound is only a fact's name, so the fact must be a boolean
         truth = _as_bool(value)
         if truth is None:
             raise Incomparable(f"reports {bound.fact} {format_fact(value)}, which is not a boolean")
@@ -69,18 +69,22 @@ def compare(bound: Bound, value: Any, units: Mapping[str, float]) -> Comparison:
     if left is None:
         raise Incomparable(f"reports {bound.fact} {format_fact(value)}, which is not a number")
     satisfied = _OPERATORS[bound.op](left, right)
+    # For an unmet numeric bound, also report by how much it was missed.
     has_distance = not satisfied and not bound.negated and not isinstance(left, str)
     distance = abs(left - right) if has_distance else 0.0
     return Comparison(holds=satisfied != bound.negated, value=value, missing=distance)
 
 
 def _coerce(value: Any, expected: int | float | str) -> tuple[Any, Any]:
-    """Convert both operands to numbers or to strings. Return (None, None) if that is impossible."""
-    if isinstance(expected, str):
-        if expected in ("true", "false") and (truth := _as_bool(value)) is not None:
-            return int(truth), int(expected == "true")
-        return (None, None) if isinstance(value, bool) else (str(value).lower(), expected.lower())
-    return (value, expected) if isinstance(value, int | float) else (None, None)
+    """Return (value, expected) as two numbers or two lower-case strings; (None, None) if incomparable."""
+    if not isinstance(expected, str):
+        return (value, expected) if isinstance(value, int | float) else (None, None)
+    # A boolean is comparable only with "true" or "false". Both operands then become 1 or 0.
+    if expected in ("true", "false") and (truth := _as_bool(value)) is not None:
+        return int(truth), int(expected == "true")
+    if isinstance(value, bool):
+        return None, None
+    return str(value).lower(), expected.lower()
 
 
 def _as_bool(value: Any) -> bool | None:

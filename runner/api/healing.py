@@ -70,19 +70,22 @@ def heal(
     agents = [
         agent for agent in orphans.local_agents() if path is None or orphans.is_within(agent, path.resolve())
     ]
+    # Stop the agents whose runner has exited. The others belong to running trials.
     orphaned = [agent for agent in agents if agent.runner is None]
     failed_to_stop = [agent for agent in orphaned if not orphans.stop_agent(agent)]
     stopped = [agent for agent in orphaned if agent not in failed_to_stop]
     if path is None:
-        groups = orphans.remove_leftover_groups()  # cgroups
-        file = arguments.path(network) if network else None
+        cgroups = orphans.remove_leftover_groups()
+        network_file = arguments.path(network) if network else None
+        # ``folders`` maps each location (a state directory, SSH host or deployment) to its result.
         folders = {str(state): healed for state, healed in state_directories.heal_all()}
-        folders |= _heal_remote(arguments.path(out), file, arguments.assignments("params", params))
+        folders |= _heal_remote(arguments.path(out), network_file, arguments.assignments("params", params))
         folders |= dict(deployments.heal_all())
         unfinished = unfinished_runs(arguments.path(out))
     else:
         runs = runs_within(path)
-        groups, folders = {}, heal_runs(path.resolve(), runs)
+        cgroups, folders = {}, heal_runs(path.resolve(), runs)
+        # ``unfinished_runs`` searches a whole parent folder, so keep only the runs that were asked for.
         parents = dict.fromkeys(run.parent for run in runs)
         unfinished = [run for parent in parents for run in unfinished_runs(parent) if run in runs]
         if not (path.is_dir() or agents or folders):
@@ -91,7 +94,7 @@ def heal(
         ended=stopped,
         left=failed_to_stop,
         running=[agent for agent in agents if agent.runner is not None],
-        groups=groups,
+        groups=cgroups,
         folders=folders,
         unfinished=unfinished,
     )

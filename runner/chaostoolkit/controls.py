@@ -32,7 +32,11 @@ _journals: list[Mapping[str, Any]] = []
 
 
 def configure_control(event_registry: Any = None, **_: Any) -> None:
-    """Capture the Chaos Toolkit journal, the only place that records an interruption."""
+    """Register a handler for Chaos Toolkit's run events; called when the control is loaded.
+
+    The handler keeps the experiment's journal, the only place that records an interruption. It also notes
+    whether the hypothesis is checked continuously during the method.
+    """
     from chaoslib.run import RunEventHandler
 
     class JournalRecorder(RunEventHandler):  # type: ignore[misc]
@@ -51,7 +55,9 @@ def validate_control(control: Mapping[str, Any]) -> None:
     from chaoslib.exceptions import InvalidActivity
 
     scenario = control["provider"].get("arguments", {}).get("scenario")
-    _, problems = _build_scenario(scenario, (), ()) if scenario is not None else ({}, [])
+    if scenario is None:  # the experiment uses an existing network
+        return
+    _, problems = _build_scenario(scenario, method=(), probes=())
     if problems:
         raise InvalidActivity(f"control '{control['name']}': {'; '.join(problems)}")
 
@@ -65,7 +71,8 @@ def before_experiment_control(
 ) -> None:
     """Start the network and wait for its steady state; interrupt the experiment on failure.
 
-    Without ``scenario``, use an existing network. Until the network is ready, actions and probes fail.
+    Without ``scenario``, use an existing network, and only validate the experiment against it. Actions and
+    probes fail with ``network.unavailable_reason``, until that is cleared at the end of a successful start.
     """
     from chaoslib.exceptions import ActivityFailed, InterruptExecution
 
@@ -123,15 +130,13 @@ def before_method_control(
     secrets: dict[str, Any] | None = None,
     **_: Any,
 ) -> None:
-    """Start the fault timeline when the experiment's activities begin."""
+    """Start the fault timeline when the experiment's method, its list of activities, begins."""
     if (network := network_client.current_or_none()) is not None:
         try:
-            network.begin(
-                scenario_builder.schedulable_steps(
-                    _method_activities(context, configuration, secrets, network)
-                )
-            )
+            activities = _method_activities(context, configuration, secrets, network)
+            network.begin(scenario_builder.schedulable_steps(activities))
         finally:
+            # Background activities wait for the method to start, so release them even after an error.
             network.method = "on"
 
 
@@ -142,9 +147,12 @@ def after_method_control(context: Experiment, **_: Any) -> None:
 
 
 def before_rollback_control(context: Experiment, **_: Any) -> None:
-    """Enter the rollback phase, in which ``heal`` ends the run."""
+    """Mark the start of the experiment's rollbacks, from which on the ``heal`` action ends the run.
+
+    Also evaluate the expectations that a continuous hypothesis checked too early.
+    """
     if (network := network_client.current_or_none()) is not None:
-        # Any value but None marks the rollback phase; it is empty if the experiment did not end early.
+        # ``end_reason`` is None until the rollbacks start. It becomes "" if the experiment did not end early.
         network.end_reason = _early_end_reason()
         network.evaluate_remaining()
 
@@ -242,13 +250,17 @@ def _build_scenario(
 def _method_activities(
     experiment: Experiment, configuration: Any, secrets: Any, network: LiveNetwork
 ) -> Iterator[Activity]:
-    """Yield the method's activities with variables expanded; dry-run steps are unscheduled."""
+    """Yield the activities of the experiment's method, with variables expanded.
+
+    An activity that a dry run skips loses its timing arguments, so that it is not scheduled in advance.
+    ``network`` records the skipped step's name, and in ``dry`` whether any Seatrial action is skipped.
+    """
     for activity in _substitute(experiment.get("method", ()), configuration, secrets):
         arguments = activity["provider"]["arguments"] or {}
         if _is_dry(activity, experiment, "actions"):
-            # Note that a dry run skips a Seatrial action, and the skipped step's name (``skipped_steps``).
             network.dry = network.dry or func_of(activity).startswith("actions.")
-            network.skipped_steps |= {arguments["name"]} if "name" in arguments else set()
+            if "name" in arguments:
+                network.skipped_steps |= {arguments["name"]}
             arguments = {k: v for k, v in arguments.items() if k not in ("at", "when", "within")}
         yield {**activity, "provider": {**activity["provider"], "arguments": arguments}}
 

@@ -68,6 +68,10 @@ class Activities:
     def __init__(
         self, live: ActivityContext, scenario: Scenario, log: Path, put: Callable[[Mapping[str, Any]], None]
     ) -> None:
+        """Prepare the worker process that runs the activities, and the polling schedule of the probes.
+
+        ``log`` is the worker's log file. ``put`` adds the worker's replies to the run's event queue.
+        """
         self._live, self._scenario = live, scenario
         toolkit = scenario.chaostoolkit
         scenario_folder = Path(scenario.home).resolve()
@@ -99,7 +103,8 @@ class Activities:
     def check(self) -> list[str]:
         """Validate the activities without running them; return problems with source positions.
 
-        Returns early if the run is interrupted.
+        The worker process is opened first, and then checks one activity at a time. ``_checked`` records
+        whether all of them passed. Returns early if the run is interrupted.
         """
         activities = list(self._all_activities())
         problems: list[str] = []
@@ -115,6 +120,7 @@ class Activities:
 
         def on_opened(reply: Reply) -> None:
             if text := reply.get("problem"):  # absent if the run ended meanwhile
+                # ``about`` names the faulty control or configuration entry, unless all activities fail.
                 if reply.get("about") == ALL:
                     kind, activity = activities[0]  # report it at the first use
                     problems.append(self._with_position((kind,), activity, text))
@@ -160,11 +166,12 @@ class Activities:
         candidates = [
             program for program in self._scenario.programs if program.kind in kinds and program.name == name
         ]
+        if not candidates:
+            return str(Problem(self._scenario.file, 0, 0, text))
         # Among programs with the same name, prefer the one that runs exactly this activity.
-        if candidates:
-            position = min(candidates, key=lambda program: program.runs != describe_activity(activity)).at
-            return str(Problem(position.file, position.line, position.column, text))
-        return str(Problem(self._scenario.file, 0, 0, text))
+        exact_matches = [program for program in candidates if program.runs == describe_activity(activity)]
+        position = (exact_matches or candidates)[0].at
+        return str(Problem(position.file, position.line, position.column, text))
 
     def _wait(self, stopped: Callable[[], bool]) -> None:
         """Wait for all replies or until ``stopped``, renewing the lease if the network is up."""

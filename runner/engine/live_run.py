@@ -97,6 +97,7 @@ class LiveRun:
     ) -> None:
         """Create the components; ``bring_up`` starts the network.
 
+        ``lease_s`` overrides the network's default lease, and ``listener`` receives every journal event.
         ``led`` means that an external client controls the run, and ``stays`` that the network is always kept
         afterwards. ``early`` selects when the run may end before its plan does.
         """
@@ -359,21 +360,22 @@ class LiveRun:
             self._advance_timeline()
 
     def if_reachable(self, work: Callable[[], None]) -> None:
-        """Run ``work`` if an agent is reachable; a lost connection leaves it for a later call.
+        """Run ``work`` unless the agents are unreachable, and ignore a connection that is lost meanwhile.
 
-        A reconnected host's events must be processed first, because its lease may have expired.
+        ``work`` is also skipped while a host has reconnected but its events are not yet processed, because
+        its lease may have expired. Skipped work is not queued, so the caller must try again.
         """
         link = self.driver.link
         if not link.reachable:
             return
-        # ``link.awaited`` has the hosts whose reconnection is awaited now; ``agent_events`` lags behind.
-        hosts_with_unprocessed_return = self.agent_events.unreachable_hosts - link.awaited
-        if hosts_with_unprocessed_return:
+        # These hosts are unreachable according to the processed events, but the link no longer awaits them.
+        just_reconnected_hosts = self.agent_events.unreachable_hosts - link.awaited
+        if just_reconnected_hosts:
             return
         try:
             work()
         except LinkError as error:
-            if error.kind != "away":
+            if error.kind != "away":  # "away" is a lost connection that may come back
                 raise
 
     def _limit(self, name: Literal["time", "blind"]) -> float | None:
@@ -395,12 +397,17 @@ class LiveRun:
             self._write_step(occurrence)
 
     def _advance_timeline(self) -> None:
-        """Send the upcoming changes, and end the run once its last window has closed or it is decided."""
+        """Send the upcoming changes to the agents, and end the run when it is due.
+
+        That is once the last expectation window has closed and nothing extends the run, or earlier if the
+        verdict is already decided.
+        """
         self.reachability.run_due()
         self.scheduler.send_ahead()
         closes_s = self._last_window_closes_s()
         restart_delay_s = self.agent_events.restart_delay_s(self.clock.now())
-        # Slow down far from any fault, unless measurements, readiness checks or probes need exact timers.
+        # Slow the heartbeats and the event loop down while no fault is near, unless measurements, readiness
+        # checks or probes need exact timers.
         is_waiting = self.reachability.busy or self.readiness.is_waiting or self.activities.has_probes
         is_quiet = self._quiet_periods.includes(self.scheduler.plan, self.clock.timeline(), closes_s)
         self._set_quiet(is_quiet and not is_waiting)
@@ -411,7 +418,7 @@ class LiveRun:
             self.process_events(0)  # whether the run must continue depends on the backlog
             if self.is_abandoned:
                 return
-            # After host stalls, a failing run is observed for longer.
+            # If the host itself stalled, a failing run is observed for longer, which postpones the end.
             overdue_s -= self._extension.seconds(self.clock.now())
         # Nodes that are still starting extend the run, by at most ``_start_wait_s``.
         awaits_starting_nodes = 0 <= overdue_s < self._start_wait_s and self.watch.awaits_start
@@ -508,8 +515,8 @@ class LiveRun:
     def end(self, why: str, detail: str, cause: EndCause = "") -> None:
         """Mark the run as ended; the first reason wins.
 
-        ``why`` is the kind of end, such as ``plan`` or ``abort``, and ``detail`` its explanation for the
-        user.
+        ``why`` is the kind of end, such as ``plan`` (the planned end) or ``abort``, and ``detail`` its
+        explanation for the user. ``cause`` is set only if a node exited or was not ready during start-up.
         """
         if not self._ended:
             self._ended = True
@@ -623,7 +630,9 @@ class LiveRun:
     def keep_network(self) -> None:
         """Keep the network up until a signal, ``seatrial down`` or the agent's exit."""
         self.finished_plan = self.scheduler.plan  # this also marks the run as finished
-        if self.agent_events.drops_samples:  # samples are deltas, so begin again with a full one
+        # If samples have been discarded, restart the polling: a sample has only the changes since the
+        # previous one, so a full one is needed. With ``swept``, each includes a reachability scan.
+        if self.agent_events.drops_samples:
             self.agent_events.drops_samples = False
             self.if_reachable(
                 lambda: self.observation.begin(self.driver, swept=self.reachability.scans_every_sample)

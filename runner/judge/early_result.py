@@ -14,11 +14,13 @@ SPARE_S = 1.5
 
 
 def held_early(scenario: Scenario, events: Iterable[Event]) -> Verdict | None:
-    """Return the verdict on the scenario's only expectation once its hold is complete, else None.
+    """Return the verdict if the scenario's only expectation has held before its window closes, else None.
 
-    The result has a caveat, because the rest of the window is not watched for a relapse. The window's start
-    must be final. With ``missing`` there is no early result, because later samples decide which gaps are
-    excused.
+    Only an ``after`` expectation can do so, and only if its faults are verified. One that tolerates gaps
+    (``missing``) cannot, because later samples decide which gaps are tolerated.
+
+    Call this only once the window's start can no longer change. The verdict has a caveat, because the
+    condition may fail again in the rest of the window.
     """
     [expectation] = scenario.expect
     if expectation.phase != "after" or expectation.missing:

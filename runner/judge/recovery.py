@@ -38,14 +38,16 @@ _RESULTS = {answer: Finding(answer, "") for answer in Answer}
 def stage_windows(window: Window) -> dict[str, Window]:
     """Create one window per recovery stage for an ``after`` window.
 
-    A stage has no deadline within the window, and needs only a short hold.
+    The stages (``STAGES``) are the return of peers, agreement on heads, and progress. Their windows only
+    measure time: a stage has no deadline before the window's end, and must stay met only for ``STAYS_S``.
     """
     frame = replace(window.frame, hold_s=STAYS_S, limit=window.end)
     stages = {}
     for stage, predicate in STAGES.items():
         expectation = Expectation(stage, "after", Named(predicate), window.expectation.of)
         stages[stage] = Window(expectation, frame, timing_only=True)
-        # If the expectation has the same predicate, reuse its results instead of evaluating it again.
+        # A track follows the results of one condition. If the expectation already has a track for this
+        # predicate, make it the source of the stage's results, so that the predicate is evaluated only once.
         same_tracks = (
             track
             for track in window.member_tracks
@@ -70,7 +72,8 @@ def since_planned_s(start: float | None, frame: Frame, index: JournalIndex) -> f
 def flow_s(proof: Proof | None, opens: float) -> float | None:
     """Return the seconds from a fault's end until heartbeats passed on all monitored pairs.
 
-    Return None if the fault cut no link or the heal was not observed.
+    ``proof`` has the measurements that verified the fault. ``opens`` is the fault's end on the run clock, at
+    which the recovery window opens. Return None if the fault cut no link or the heal was not observed.
     """
     if proof is None or "cut" not in proof.occurrence.claims or not proof.intervals:
         return None
@@ -79,7 +82,11 @@ def flow_s(proof: Proof | None, opens: float) -> float | None:
 
 
 def stages_of(windows: Mapping[str, Window]) -> dict[str, float | None]:
-    """Return the seconds from a fault's end to the start of each stage's last unbroken period."""
+    """Return the seconds that each recovery stage took from the fault's end; None if it was not reached.
+
+    ``windows`` has one window per stage. A stage is reached at the start of its ``hold``, the period in which
+    its condition stays true, provided that this period has lasted long enough.
+    """
     stages: dict[str, float | None] = {}
     for stage, window in windows.items():
         hold = window.hold
@@ -113,12 +120,13 @@ def _recovery_verdict(
 ) -> NodeVerdict:
     """Return a node's verdict and recovery time in an ``after`` window whose overall result is ``result``.
 
-    The node's own results are replayed through the same definition of a recovery as for the whole
-    expectation.
+    The node's own results are replayed through a new ``hold``, as those of the whole expectation were. A hold
+    starts when the condition becomes true, and is complete once it has stayed true for long enough.
     """
     frame, hold = window.frame, window.frame.new_hold()
+    window_recovered_at = result.start  # None if the window as a whole did not recover
     periods = _known_periods(node_results, frame.sample_s)
-    excuses_gaps = result.start and window.expectation.missing
+    excuses_gaps = window_recovered_at and window.expectation.missing
     previous_answer = None
     for start, end, answer in periods:
         # Two adjacent periods with the same result have a long gap between them. It breaks the hold, unless
@@ -133,9 +141,10 @@ def _recovery_verdict(
         track.is_irreversible and track.last and _node_result(track.last, node) is Answer.VIOLATED
         for track in window.member_tracks
     )
-    # An incomplete hold is enough for a node if the window as a whole recovered (``result.start``).
-    if hold.start is not None and not is_refuted and (hold.complete or result.start is not None):
-        return NodeVerdict("held", node_results.last[Answer.HELD], hold.start - frame.opens)
+    # An incomplete hold is enough for a node if the window as a whole recovered.
+    # ``node_results.last`` maps each result that occurred to its latest reason.
+    if hold.start is not None and not is_refuted and (hold.complete or window_recovered_at is not None):
+        return NodeVerdict("held", node_results.last[Answer.HELD], recovery_s=hold.start - frame.opens)
     has_failed = is_refuted or (hold.start is None and Answer.VIOLATED in node_results.last)
     if has_failed and result.answer is not Answer.UNKNOWN:
         reason_at_deadline = None if is_refuted else (window.failing_at_deadline or {}).get(node)

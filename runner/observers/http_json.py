@@ -118,8 +118,9 @@ def _error_reading(error: Any, method: str) -> Reading:
 def read_document(answer: Any, source: str, facts: Mapping[str, Any], asked: int | None) -> Reading:
     """Read the facts of the response ``answer``, which may carry an error despite its successful status.
 
-    Beside an error, a missing field means nothing, even to a default or a comparison with ``null``. So only
-    facts that refer to a field of the response are read. ``asked`` is the queried height.
+    If it does, a field may be absent only because of the error, and a fact's default would hide that. So only
+    facts that refer to a field that is present are then read. ``source`` names the path or method in the
+    error message, and ``asked`` is the queried height.
     """
     error = _embedded_error(answer)
     if not error:
@@ -129,7 +130,7 @@ def read_document(answer: Any, source: str, facts: Mapping[str, Any], asked: int
         name: definition for name, definition in facts.items() if mapped.inputs_of(definition, present_fields)
     }
     reading, error_reading = mapped.read(answer, readable_facts, asked), _error_reading(error, source)
-    # The error is reported only if a fact was skipped or could not be read.
+    # The error is reported only if a fact was skipped or could not be read, which ``why`` would explain.
     if len(readable_facts) == len(facts) and not reading.why:
         return reading
     return replace(reading, why=error_reading.why, error=error_reading.error)

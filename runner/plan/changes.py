@@ -22,22 +22,24 @@ def model_at(
 ) -> NetworkModel:
     """Return the model at ``t`` seconds: the healthy network with all active faults applied.
 
-    ``only`` restricts this to one fault occurrence, ``among`` to the given occurrences. A span includes its
-    start and excludes its end.
+    ``only`` restricts this to the fault occurrence of that name, and ``among`` to the given occurrences. A
+    fault is active at its start time, but not at its end time.
     """
     model = healthy_model(plan, t)
     candidates = plan.index.within(t, t) if among is None else among
     for occurrence in candidates:
         # Momentary faults are events, and leave the model unchanged.
-        if not occurrence.fault.momentary and only in (None, occurrence.name):
-            units_by_start = active_units(_candidate_spans(occurrence.spans, t), t)
-            # If the effect does not depend on its start time, apply it once to all units together.
-            if occurrence.fault.undated and units_by_start and None not in units_by_start.values():
-                unit_sets = (span_units for span_units in units_by_start.values() if span_units)
-                all_units: frozenset[Unit] = frozenset().union(*unit_sets)
-                units_by_start = {min(units_by_start): all_units}
-            for start_s, units in units_by_start.items():
-                model = occurrence.fault.effect(model, Hit(occurrence.chosen, start_s, units))
+        if occurrence.fault.momentary or only not in (None, occurrence.name):
+            continue
+        # Start time → the units (nodes or links) faulted since then. None stands for all of the fault's.
+        units_by_start = active_units(_candidate_spans(occurrence.spans, t), t)
+        # An ``undated`` effect does not depend on its start time, so apply it once to all units together.
+        if occurrence.fault.undated and units_by_start and None not in units_by_start.values():
+            unit_sets = (span_units for span_units in units_by_start.values() if span_units)
+            all_units: frozenset[Unit] = frozenset().union(*unit_sets)
+            units_by_start = {min(units_by_start): all_units}
+        for start_s, units in units_by_start.items():
+            model = occurrence.fault.effect(model, Hit(occurrence.chosen, start_s, units))
     return model
 
 
@@ -69,8 +71,8 @@ def changes(plan: Plan, after_s: float = float("-inf")) -> list[PlannedChange]:
     """Return the changes after ``after_s``, in chronological order.
 
     A change occurs when the model changes, an event is due, or a fault occurrence starts or ends. Times
-    derive only from the schedule, so they do not drift, and simultaneous changes are merged. A key depends
-    only on the time, so it is stable across replanning.
+    derive only from the schedule, so they do not drift, and simultaneous changes are merged. Each change's ID
+    (``key``) depends only on its time, so it stays the same when the plan is edited.
     """
     return [change_at(plan, at) for at in change_times(plan) if at > after_s]
 
@@ -83,7 +85,9 @@ def change_times(plan: Plan) -> list[float]:
             occurrence.start_s,
             *(edge_s for span in occurrence.spans for edge_s in (span.start_s, span.end_s)),
         ]
-        if not occurrence.fault.beside:  # an activity's end changes nothing and is only known afterwards
+        # The end of an activity, which runs outside the agents, changes nothing and is known only afterwards.
+        is_activity = occurrence.fault.beside
+        if not is_activity:
             edges.append(occurrence.end_s)
         times.update(edge_s for edge_s in edges if edge_s is not None)
     return sorted(times)
@@ -117,8 +121,9 @@ def change_at(plan: Plan, at: float) -> PlannedChange:
 def phases(plan: Plan) -> list[PlannedPhase]:
     """Predict the network state between consecutive changes, starting at the steady state.
 
-    Components contain only running nodes, and no helpers. A component is ``quorate`` if it holds more than
-    the quorum fraction of the stake of all started participants. A twin votes with its original's stake.
+    A component is a connected set of running nodes, without helpers. It is ``quorate`` if it holds more than
+    the quorum fraction of the stake of all started participants. A twin, which is a second node with a
+    validator's keys, votes with the stake of that original.
     """
     stake_change_times = {at for at, _, _ in stake_changes(plan)}
     starts = [0.0, *(at for at in sorted({*change_times(plan), *stake_change_times}) if at > 0)]
@@ -138,15 +143,24 @@ def phases(plan: Plan) -> list[PlannedPhase]:
                 component: participants.stake(original_of.get(name, name) for name in component & voters)
                 for component in voting.components(participants, model, running)
             }
-        total = participants.stake(model.nodes)
+        votes_by_component = components_cache[key]
+        total_stake = participants.stake(model.nodes)
         quorate = {
             component: votes
-            for component, votes in components_cache[key].items()
-            if holds_quorum(votes, total, plan)
+            for component, votes in votes_by_component.items()
+            if holds_quorum(votes, total_stake, plan)
         }
-        active, components = active_occurrences(plan, start), tuple(components_cache[key])
-        votes = tuple(quorate.values())
-        predicted.append(PlannedPhase(start, end, model, active, components, tuple(quorate), votes=votes))
+        predicted.append(
+            PlannedPhase(
+                start_s=start,
+                end_s=end,
+                model=model,
+                active=active_occurrences(plan, start),
+                components=tuple(votes_by_component),
+                quorate=tuple(quorate),
+                votes=tuple(quorate.values()),
+            )
+        )
     return predicted
 
 

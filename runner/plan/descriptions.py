@@ -53,15 +53,16 @@ def describe_fault(fault: Fault) -> str:
     parts = []
     for name in _explicit_fields(fault):
         value = _format_value(getattr(fault, name))
-        # The main field (``short``) is shown without its name, unless the fault has its own schedule.
+        # ``short`` names the fault's main field, whose value is shown alone. A ``timed`` fault, which has its
+        # own schedule as churn does, shows the names of all its fields.
         if name == fault.short and not fault.timed:
             parts.append(value)
         else:
             parts.append(f"{type(fault).model_fields[name].alias or name}: {value}")
+    # A fault that selects nodes inherits the fields of ``Targets``, which are described together.
     if isinstance(fault, Targets) and not fault.selects_link_sets():
-        targets = describe(
-            Targets(**{field_name: getattr(fault, field_name) for field_name in Targets.model_fields})
-        )
+        selector_fields = {field_name: getattr(fault, field_name) for field_name in Targets.model_fields}
+        targets = describe(Targets(**selector_fields))
         targets = "all nodes" if targets == "nodes" else targets
         parts.append(targets if targets.startswith("{") else f"on {targets}")
     return f"{fault.kind} " + ", ".join(parts)
@@ -126,7 +127,11 @@ def _format_random_value(name: str, value: float) -> str:
 
 
 def describe_targets(occurrence: PlannedOccurrence, plan: Plan) -> list[str]:
-    """Describe a fault occurrence's partition sides if it has any, otherwise its target nodes."""
+    """Return lines that list a fault occurrence's target nodes or partition sides, then any details.
+
+    The details are its twins (second nodes with a validator's keys), its own schedule if it has one
+    (``timed``), or its random values. A Chaos Toolkit activity has no targets, and so no lines.
+    """
     if occurrence.fault.toolkit_activity():
         return []
     count = plan.participants.count
@@ -183,8 +188,9 @@ def describe_churn(occurrence: PlannedOccurrence) -> list[str]:
 
 def describe_duration(occurrence: PlannedOccurrence) -> str:
     """Describe a fault occurrence's start, end and duration."""
-    # An activity whose end is not known yet.
-    if occurrence.awaited and occurrence.fault.beside:
+    # An activity runs outside the agents (``beside``), and its end is ``awaited`` until it is reported.
+    is_unfinished_activity = occurrence.awaited and occurrence.fault.beside
+    if is_unfinished_activity:
         return (
             f"at {format_time(occurrence.start_s)}, for "
             f"{format_time(occurrence.fault.longest_wait_s())} at most"

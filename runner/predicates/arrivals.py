@@ -39,7 +39,8 @@ class Sighting(NamedTuple):
         """
         if self.stamp is None or not self.start <= self.stamp.t <= self.end:
             return self.start, self.end
-        return max(self.start, self.t - self.error_s), min(self.end, self.t + self.error_s)
+        stamp = self.stamp
+        return max(self.start, stamp.t - stamp.error_s), min(self.end, stamp.t + stamp.error_s)
 
 
 @dataclass
@@ -117,16 +118,15 @@ class Arrivals:
                     self._is_sorted = False
 
     def undated(self, since: float, until: float) -> list[Message]:
-        """Return the messages whose first sighting is so imprecise that it spans ``since`` to ``until``.
+        """Return the messages that may have been first logged before ``since``, or as late as ``until``.
 
-        This happens if a log is read late. ``between`` selects by the latest possible time of a message,
-        which is at most ``_longest_sighting_s`` after its earliest possible time.
+        Such a message's time is too uncertain to place it in or outside the period, as when a log is read
+        late: its earliest possible time is before ``since``, and its latest is ``until`` or later.
         """
-        return [
-            message
-            for message in self.between(until, since + self._longest_sighting_s)
-            if message.earliest < since
-        ]
+        # ``between`` selects by the latest possible time, which exceeds the earliest by at most
+        # ``_longest_sighting_s``.
+        candidates = self.between(until, since + self._longest_sighting_s)
+        return [message for message in candidates if message.earliest < since]
 
     def between(self, since: float, until: float) -> list[Message]:
         """Return the messages that were first logged in a period, oldest first."""

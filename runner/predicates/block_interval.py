@@ -78,26 +78,29 @@ class IntervalEstimator:
         return measured is not None and now - self.rises[-1][0] <= INTERVALS * measured.rise_s
 
     def freeze(self, now: float) -> None:
-        """Keep the current block interval estimate, if it is reliable, so that faults cannot change it.
+        """Save what has been measured so far, so that later faults cannot distort it.
 
-        If no fault has begun yet (``disturbed`` is false), also save the gaps between blocks so far for
-        ``longest_gap_s``, and clear its cached result.
+        The block interval is saved in ``learned``, once, as soon as its estimate is reliable.
         """
         if self.learned is None and self.is_established(now):
             self.learned = self.interval()
+        # Until the first fault, also save the gaps between blocks, from which ``longest_gap_s`` is computed.
         if not self.disturbed:
-            self._learned_from, self._longest_gap_s = _gaps(self._run), None
+            self._learned_from = _gaps(self._run)
+            self._longest_gap_s = None  # clear the cached result
 
     def longest_gap_s(self, sample_s: float) -> float:
-        """Return the longest natural gap if the rises before the faults were irregular, else 0.
+        """Return the longest time between two blocks that is normal for this chain without faults.
 
-        The gap is the time in seconds between two blocks. It is computed from the gaps that ``freeze`` saved,
-        or from all gaps so far if no fault has begun (``disturbed``).
+        Return 0 if its blocks come regularly, or too few are known. ``sample_s`` is the sampling interval.
         """
-        if self._learned_from is None:
-            return 0.0 if self.disturbed else _longest_gap_s(_gaps(self._run), sample_s, min_early_blocks=2)
-        if self._longest_gap_s is None:
-            self._longest_gap_s = _longest_gap_s(self._learned_from, sample_s, min_early_blocks=2)
+        saved_gaps = self._learned_from  # the gaps between blocks that ``freeze`` saved before the faults
+        if saved_gaps is None:
+            if self.disturbed:  # faults have begun, and may have lengthened the gaps
+                return 0.0
+            return _longest_gap_s(_gaps(self._run), sample_s, min_early_blocks=2)
+        if self._longest_gap_s is None:  # not cached yet
+            self._longest_gap_s = _longest_gap_s(saved_gaps, sample_s, min_early_blocks=2)
         return self._longest_gap_s
 
     def longest_gap_in_run_s(self, sample_s: float) -> float:
@@ -154,7 +157,11 @@ def _gaps(rises: Iterable[tuple[float, float]]) -> list[Gap]:
 
 
 def _mean_s(gaps: Sequence[Gap]) -> float:
-    """Return the mean time per usual rise. Long gaps are capped, so that halts hardly lengthen it."""
+    """Return the mean time that the height takes to rise by its usual (median) gain.
+
+    Each gap is the time since the previous rise, and the height gained. A gap counts as at most ``INTERVALS``
+    times the median length, so that halts hardly lengthen the mean.
+    """
     cap_s = INTERVALS * median_high(length for length, _ in gaps)
     usual_gain = median_low(gain for _, gain in gaps)
     # A jump counts as at most four usual rises.
@@ -163,16 +170,34 @@ def _mean_s(gaps: Sequence[Gap]) -> float:
 
 
 def _longest_gap_s(gaps: Sequence[Gap], sample_s: float, *, min_early_blocks: int) -> float:
-    """Return the longest natural gap of irregular rises; 0 if they are regular or too few.
+    """Return the longest time between blocks that is normal for an irregular chain; 0 for a regular one.
 
-    Faults only delay the blocks of a regular chain. An irregular one also has blocks that come far earlier
-    than usual, by more than the sampling explains. ``min_early_blocks`` such blocks are required.
+    Each gap is the time since the height's previous rise, and the height gained. Too few gaps also give 0.
+
+    Late blocks alone do not make a chain irregular, because faults delay blocks too. At least
+    ``min_early_blocks`` must also come early, by more than the sampling interval ``sample_s`` explains.
     """
     if len(gaps) < MIN_GAPS_FOR_SPREAD:
         return 0.0
     mean_s, usual_gain = _mean_s(gaps), median_low(gain for _, gain in gaps)
-    # ``backlog`` is the number of rises that a halt left out. The early blocks that make up for them are no
-    # sign of an irregular chain.
+    early_count = _count_early_gaps(gaps, sample_s, mean_s=mean_s, usual_gain=usual_gain)
+    # A gap is late if it is at least 30% longer than usual for its gain.
+    late_count = sum(length - sample_s >= 1.3 * mean_s * gain / usual_gain for length, gain in gaps)
+    min_count = 0.03 * len(gaps)  # early and late gaps must each make up 3%
+    if early_count < max(min_early_blocks, min_count) or late_count < max(2, min_count):
+        return 0.0
+    # The result lies ``SPREADS`` standard deviations above the mean. The longest gap may be an outlier.
+    lengths_without_longest = sorted(length for length, _ in gaps)[:-1]
+    return mean_s + SPREADS * pstdev(lengths_without_longest)
+
+
+def _count_early_gaps(gaps: Sequence[Gap], sample_s: float, *, mean_s: float, usual_gain: float) -> int:
+    """Count the gaps between blocks that are much shorter than usual, except in a catch-up after a halt.
+
+    The height usually rises by ``usual_gain`` every ``mean_s`` seconds. ``sample_s`` is the sampling
+    interval, by which a gap's length may be wrong.
+    """
+    # ``backlog`` is the number of rises that a halt left out, and that the chain has not yet made up for.
     early_count, backlog = 0, 0.0
     for length, gain in gaps:
         # A gap is early if it is at least 30% shorter than usual for its gain, capped at four rises.
@@ -181,18 +206,13 @@ def _longest_gap_s(gaps: Sequence[Gap], sample_s: float, *, min_early_blocks: in
             early_count += 1
         # The rises expected in this gap, less those that came. It is negative while the chain catches up.
         missed_rises = length / mean_s - gain / usual_gain
-        if missed_rises > INTERVALS:
+        if missed_rises > INTERVALS:  # this gap is a halt
             backlog = missed_rises
-        elif is_early and backlog > 0:
+        elif is_early and backlog > 0:  # the catch-up continues
             backlog += missed_rises
         else:
             backlog = 0.0
-    # A gap is late if it is at least 30% longer than usual. Early and late gaps must each make up 3%.
-    late_count = sum(length - sample_s >= 1.3 * mean_s * gain / usual_gain for length, gain in gaps)
-    if early_count < max(min_early_blocks, 0.03 * len(gaps)) or late_count < max(2, 0.03 * len(gaps)):
-        return 0.0
-    # The single longest gap may be a hiccup, so it is left out of the standard deviation.
-    return mean_s + SPREADS * pstdev(sorted(length for length, _ in gaps)[:-1])
+    return early_count
 
 
 def _weighted_median(lengths: list[float]) -> float:

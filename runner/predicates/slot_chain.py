@@ -66,17 +66,17 @@ class SlotChains:
     def period(
         self, node: str, start: float, now: float, slot_s: float, limit: int | None = None, back: int = 0
     ) -> Period | None:
-        """Return the slots since the time ``start``, or the last ``limit`` of them; None without a head.
+        """Return a node's blocks and missed slots from the time ``start`` to ``now``; None without a head.
 
-        The age of the head gives the slots that have passed since, so a halted chain keeps missing slots. The
-        present slot is left out of the last ``limit``, and otherwise until its block arrives. The period ends
-        ``back`` slots earlier.
+        A slot lasts ``slot_s`` seconds. Slots keep passing after the head, so a halted chain misses them.
+
+        The period ends with the last completed slot, or ``back`` slots before that. With ``limit``, it has at
+        most that many slots, the latest. Without ``limit``, it always extends at least to the head.
         """
         tip = self.tip(node)
         if tip is None:
             return None
-        # Convert both times to slots, relative to the head's slot and the time at which it was first
-        # ``seen``.
+        # Convert both times to slots, counting from the time at which the head (``tip``) was first seen.
         first_slot = tip.slot + ceil((start - tip.seen) / slot_s)
         last_slot = tip.slot + floor((now - tip.seen) / slot_s) - 1 - back
         if limit is None:
@@ -91,9 +91,9 @@ class SlotChains:
             gap_end = min(block.slot, last_slot + 1)  # exclusive
             missed += max(0, gap_end - gap_start)
         return Period(
-            max(0, last_slot - first_slot + 1),
-            missed,
-            [link.block for link in links if link.block.slot <= last_slot],
+            slots=max(0, last_slot - first_slot + 1),
+            missed=missed,
+            blocks=[link.block for link in links if link.block.slot <= last_slot],
         )
 
     def walk(self, node: str, lowest: int) -> Iterator[Link]:
@@ -105,37 +105,37 @@ class SlotChains:
         while block is not None and block.slot >= lowest:
             previous = self._parent(block)
             if previous is not None:
-                yield Link(block, block.slot - previous.slot - 1)
+                yield Link(block, empty=block.slot - previous.slot - 1)
             else:
-                yield Link(block, 0)
+                yield Link(block, empty=0)
                 # The parent is unknown, so continue with the node's next lower block.
-                chain = self._ledger.chain.get(node, {})
-                slot = max(
-                    (
-                        block_slot
-                        for block_slot, root in chain.items()
-                        if block_slot < block.slot and root != EMPTY
-                    ),
-                    default=None,
+                hash_by_slot = self._ledger.chain.get(node, {})
+                lower_slots = (
+                    slot for slot, root in hash_by_slot.items() if slot < block.slot and root != EMPTY
                 )
-                previous = None if slot is None else self._block(slot, chain[slot])
+                lower_slot = max(lower_slots, default=None)
+                previous = None if lower_slot is None else self._block(lower_slot, hash_by_slot[lower_slot])
             block = previous
 
     def _parent(self, block: Block) -> Block | None:
         """Find a block's parent among the reported blocks, trying the previous slot first."""
-        by_slot = self._ledger.reports
+        by_slot = self._ledger.reports  # the block hashes that were reported for each slot
         if block.parent is None:
             return None
         candidates = chain((block.slot - 1,), reversed(by_slot))
-        slot = next(
-            (slot for slot in candidates if slot < block.slot and block.parent in by_slot.get(slot, ())), None
-        )
-        return None if slot is None else self._block(slot, block.parent)
+        for slot in candidates:
+            if slot < block.slot and block.parent in by_slot.get(slot, ()):
+                return self._block(slot, block.parent)
+        return None
 
     def _block(self, slot: int, root: str) -> Block:
-        """Return a block, with the parent and proposer that a node reported while the block was its head."""
+        """Return the block with the hash ``root`` in a slot, and cache it.
+
+        Nodes report only the parent and proposer of their head. Both therefore come from a node whose head
+        was in this slot when it first reported the block, and are None if there is no such node.
+        """
         if (slot, root) not in self._blocks:
-            reporters = self._ledger.reports[slot][root]
+            reporters = self._ledger.reports[slot][root]  # node → the time of its first report
             parent = proposer = None
             for node, t in reporters.items():
                 if parent is None and node in self._heads and self._heads[node].at(t) == slot:

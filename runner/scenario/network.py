@@ -122,10 +122,9 @@ def read_network(raw: Any, loc: Loc, context: Context) -> ParsedNetwork:
     all_groups_are_valid = all(group.validated is not None for group in groups)
     network = None
     if (complete or will_be_discovered) and observe is not None and all_groups_are_valid:
-        node_groups = members(groups)
         network = Network(
             driver or "",
-            node_groups,
+            members(groups),
             setup,
             observe,
             units,
@@ -139,6 +138,7 @@ def read_network(raw: Any, loc: Loc, context: Context) -> ParsedNetwork:
             deploy=deploy,
             operations=operations,
         )
+    # The remaining checks need the network as a whole.
     if network is not None and complete:
         check_node_variables(network, groups, context)
     if network:
@@ -147,7 +147,13 @@ def read_network(raw: Any, loc: Loc, context: Context) -> ParsedNetwork:
     if (topology := read_topology(raw, loc, network, context)) and network:
         network = replace(network, topology=topology)
     return ParsedNetwork(
-        network, groups, complete, units, facts if driver in DRIVERS else None, quorum, links
+        network,
+        groups=groups,
+        complete=complete,
+        units=units,
+        facts=facts if driver in DRIVERS else None,
+        quorum=quorum,
+        links=links,
     )
 
 
@@ -248,10 +254,11 @@ def _seconds_if_known(duration: Duration, units: Mapping[str, float]) -> float |
 def _read_observers(
     raw: Any, loc: Loc, groups: tuple[ParsedGroup, ...], driver: str | None, context: Context
 ) -> tuple[tuple[Observe, ...] | None, frozenset[str] | None]:
-    """Return the network's queries and the available facts. Either is None if unknown.
+    """Parse ``observe`` (``raw``); return its queries and the names of all facts that the nodes provide.
 
-    Without any query, only the facts that the kernel shows are available, unless the devnet's own observer
-    applies.
+    The facts include those of the groups' own queries and, if ``observe`` is absent, of the devnet's built-in
+    observer. Without any of these, only the facts that the kernel shows are available. Both results are None
+    if ``observe`` is invalid, and the facts are None if they depend on an unknown driver.
     """
     # Queries without ports use those of the first group that declares any and is not a helper.
     ports = next(
@@ -288,7 +295,10 @@ def _available_facts(reported: frozenset[str]) -> frozenset[str]:
 
 
 def _read_udp(raw: Any, loc: Loc, groups: tuple[ParsedGroup, ...], context: Context) -> UdpPeering | None:
-    """Parse the ``udp`` settings, and report a too short ``idle`` and undeclared port names."""
+    """Parse the ``udp`` settings; return None if they are absent or malformed.
+
+    Report an ``idle`` time that is below 1 s or in protocol units, and port names that no group declares.
+    """
     udp = None if raw is None else validate_model(UdpPeering, raw, loc, context.report, what="'udp'")
     if udp is None:
         return None
@@ -296,6 +306,7 @@ def _read_udp(raw: Any, loc: Loc, groups: tuple[ParsedGroup, ...], context: Cont
         context.report.add((*loc, "idle"), f"'idle' must be a time of at least 1s, not {udp.idle}")
     declared = sorted({name for group in members(groups) for name in group.ports})
     for index, port in enumerate(udp.ports or ()):
+        # An invalid group's ports are unknown, so names are checked only if all groups are valid.
         if isinstance(port, str) and port not in declared and all(group.validated for group in groups):
             context.report.add(
                 (*loc, "ports", index), f"no group declares a port '{port}'{nearest_or_all(port, declared)}"

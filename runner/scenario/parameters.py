@@ -91,10 +91,10 @@ class Substitution:
         In a ``per_node`` section, node variables are left for the driver. In a command, ``$$`` also stays
         escaped, because the driver expands the text once more.
         """
-        if is_toolkit_syntax(loc, value):
+        if is_toolkit_syntax(loc, value):  # exempt from substitution, but its variables count as used
             self.used.update(name for name in variables(value) if name in self.values)
             return value
-        if _in_request(loc):
+        if _in_request(loc):  # an admin request is expanded for each node, like a command
             per_node = in_command = True
         if isinstance(value, dict):
             return {
@@ -120,6 +120,7 @@ class Substitution:
         """
         full_match = _REFERENCE.fullmatch(text)
         parameter = full_match[3] if full_match else None  # the name, without any ".part" after it
+        # The whole string is a single parameter, so the result need not be a string.
         if parameter is not None and parameter in self.values and text == f"${parameter}":
             self.used.add(parameter)
             self.came_from[loc] = parameter
@@ -131,6 +132,7 @@ class Substitution:
             return self._source_text(parameter).replace("$", "$$") if in_command else value
 
         def expand_token(match: re.Match[str]) -> str:
+            # A token is "$(expression)", "$$", "${", "$name" or a lone "$".
             expression, dollar, brace, name = match.groups()
             if expression is not None:
                 return self._substitute_arithmetic(expression, loc, per_node, in_command)
@@ -149,7 +151,11 @@ class Substitution:
         return _TOKEN.sub(expand_token, text)
 
     def _substitute_arithmetic(self, expression: str, loc: Loc, per_node: bool, in_command: bool) -> str:
-        """Substitute the parameters in ``$(expression)``, and check it. Each node computes it later."""
+        """Return ``$(expression)`` with its parameters substituted. It is computed later, for each node.
+
+        Arithmetic is valid only in a command of a ``per_node`` section. Elsewhere, or if it does not parse,
+        it is reported and returned unchanged.
+        """
 
         def expand_name(match: re.Match[str]) -> str:
             identifier = match[1]
@@ -159,7 +165,7 @@ class Substitution:
             # Beyond the size limit, which has been reported, "1" keeps the expression valid.
             return self._source_text(identifier) if self._within_expansion_limit(identifier, loc) else "1"
 
-        text = re.sub(r"\$?\b([a-z][a-z0-9_]*)", expand_name, expression)
+        text = re.sub(r"\$?\b([a-z][a-z0-9_]*)", expand_name, expression)  # a name's "$" is optional here
         tree = arithmetic.parse(text) if per_node and in_command else None
         if tree is None:
             message = "'$' is not followed by a name: write $$ for a literal dollar sign"
@@ -184,22 +190,27 @@ class Substitution:
         return False
 
     def _source_text(self, name: str) -> str:
-        """Return a parameter's value as written, and record a number that would print differently."""
+        """Return a parameter's value as the user wrote it.
+
+        If it is a number that would print differently, such as ``1.10``, record its text in ``spellings``.
+        """
         value = self.values[name]
         text = value if isinstance(value, str) else self.texts.get(name) or format_scalar(value)
-        # Stored runs have always recorded a float of more than six digits as text.
+        # Stored runs record a float of more than six digits as text too, so compare with six digits (``:g``).
         short_text = f"{value:g}" if type(value) is float else format_scalar(value)
         if type(value) in (int, float) and text != short_text:
             self.spellings[name] = text
         return text
 
     def _expand_reference(self, reference: str, name: str, loc: Loc, per_node: bool, in_command: bool) -> str:
-        """Expand one reference in a string. A name ends at a ``-`` if the longer name is unknown.
+        """Return the text that replaces ``reference``, which is ``$name`` or ``$name.part`` in a string.
 
-        A parameter is replaced by its value. In a ``per_node`` section, a node variable is left for the
-        driver. Any other name is reported.
+        A parameter is replaced by its value. In a command, which the driver expands once more, the value's
+        dollar signs are escaped. In a ``per_node`` section, a node variable is left for the driver. Any other
+        name is reported, without follow-on errors (``settle``).
         """
         suffix = reference[1 + len(name) :]  # the ".part" of "$name.part", if any
+        # Find the longest parameter that ends at a hyphen: "$size-x" may be "$size" followed by "-x".
         parameter = name
         while parameter not in self.values and "-" in parameter:
             parameter = parameter.rpartition("-")[0]
@@ -221,6 +232,7 @@ class Substitution:
         node_variables = {*self.command_names, *(REQUEST_VARIABLES if loc[0] == "workload" else ())}
         if name in node_variables or name.startswith("port_"):
             return
+        # A variable may be followed by a hyphen and ordinary text, as in "$name-data".
         if any(name.startswith(f"{variable}-") for variable in self.command_names):
             return
         # ``$height`` and ``$fact.NAME`` are valid only in the queries of ``observe``.
@@ -247,7 +259,11 @@ def recorded_values(origin: Mapping[str, Any]) -> Any:
 
 
 def names_in_commands(network: Any) -> set[str]:
-    """Return the variables available to commands: node values, ``save``, ``lists`` and node names."""
+    """Return the names of the variables that commands may use, given the unvalidated ``network`` section.
+
+    Besides the built-in variables, these are the participants' layers, the outputs that set-up steps
+    ``save``, the groups' ``lists``, and the names of nodes.
+    """
     names = set(NODE_VARIABLES)
     if not isinstance(network, dict):
         return names
@@ -290,12 +306,14 @@ _VERBATIM_WORKLOAD_KEYS = frozenset({"command", "program", "env", "body"})
 def with_verbatim_scalars(data: Any, loc: Loc, words: Mapping[Loc, str], inside: bool = False) -> Any:
     """Return a scenario section with command arguments as strings, exactly as written.
 
-    ``words`` has the source text of each scalar. ``inside`` is true below a key that holds such arguments.
+    YAML would otherwise turn an argument such as ``1.10`` into a number. ``loc`` is the path of ``data`` in
+    the scenario, and ``words`` maps each scalar's path to its source text. ``inside`` is true below a key
+    that holds such arguments.
     """
     keys = _VERBATIM_WORKLOAD_KEYS if loc[0] == "workload" else _VERBATIM_KEYS
     if loc[1:2] == ("operations",):  # only the keys directly inside ("network", "operations", name) count
         keys = frozenset({"command", "env"} if len(loc) == 3 else ())
-    if is_payload(loc):
+    if is_payload(loc):  # numbers in a JSON payload keep their type
         return data
     if isinstance(data, dict):
         return {
@@ -334,7 +352,9 @@ def format_scalar(value: Any) -> str:
 def escape_dollars(data: Any, loc: Loc, command: bool = False) -> Any:
     """Escape ``$`` as ``$$`` in substituted data, so that loading it again yields the same values.
 
-    Commands, which are still escaped, and Chaos Toolkit sections are left unchanged.
+    ``loc`` is the path of ``data`` in the scenario, and ``command`` is true below a key that holds a command.
+    Commands and admin requests are left unchanged, because substitution keeps them escaped. So are Chaos
+    Toolkit sections, which are never substituted.
     """
     if is_toolkit_syntax(loc, data) or _in_request(loc):
         return data

@@ -17,7 +17,8 @@ _ACKNOWLEDGED = bytes(code >= ACKNOWLEDGED for code in range(256))
 def inclusion(load: WorkloadHistory, within_s: float) -> Inclusion:
     """Count the writes included in a block within ``within_s`` of their scheduled time, and cache that.
 
-    The four counts are cumulative, by second since the workload's start.
+    The result has four cumulative counts for each second since the workload's start: writes that were
+    acknowledged, certainly included in time, possibly included in time, and without a recorded response.
     """
     if within_s not in load.included:
         seconds = int(load.stopped - load.started_at) + 1
@@ -33,9 +34,11 @@ def _count_stream(load: WorkloadHistory, stream: Stream, within_s: float, column
     """Add one stream's writes to the four per-second columns of an ``Inclusion``.
 
     The columns count the writes that were acknowledged, certainly included in time, possibly included in
-    time, and without a recorded response. A write's block appeared between ``load.block_absent_ms`` and
-    ``load.block_seen_ms``. ``SEEN_S`` is the delay with which a block becomes known, and ``load.within`` the
-    time that the read-back allows.
+    time, and without a recorded response. A write's deadline is ``within_s`` after its scheduled time.
+
+    A write's block appeared after it was last absent (``absent_ms``), and before it was first seen
+    (``seen_ms``). The write was certainly in time if the block was seen by the deadline, and possibly in time
+    if the block was last absent by then.
     """
 
     def padded(times_ms: array[int]) -> array[int]:
@@ -45,7 +48,8 @@ def _count_stream(load: WorkloadHistory, stream: Stream, within_s: float, column
     seen_ms = padded(load.block_seen_ms.get(stream.number, array("I")))
     absent_ms = padded(load.block_absent_ms.get(stream.number, array("I")))
     read_back_completed = any(result is True for result in (load.read_back or {}).values())
-    # Another node may have delayed the end of the read-back beyond its deadline.
+    # The read-back searches the nodes for the writes. It may take ``load.within``, and a block becomes known
+    # with a delay of ``SEEN_S``. Another node may have delayed the end of the read-back beyond that deadline.
     read_back_end = (
         min(load.until, load.stopped + load.within + SEEN_S) if load.has_final_audit else load.until
     )
@@ -56,7 +60,7 @@ def _count_stream(load: WorkloadHistory, stream: Stream, within_s: float, column
         if first >= stop:
             continue
         unrecorded = stream.outcomes.count(UNRECORDED, first, stop)
-        is_acknowledged = stream.outcomes[first:stop].translate(_ACKNOWLEDGED)
+        is_acknowledged = stream.outcomes[first:stop].translate(_ACKNOWLEDGED)  # 1 or 0 for each write
         seen_slice_ms = seen_ms[first:stop]
         first_deadline_ms = (stream.due(first) - load.started_at + within_s) * 1000
         interval_ms = stream.every * 1000

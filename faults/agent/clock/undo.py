@@ -57,14 +57,16 @@ def _restore(result_fd: int, record: Mapping[str, Any]) -> None:
     """Restore the node's clocks in the forked child, and write the problems to ``result_fd`` as JSON."""
     from faults.agent.clock.tracer import TracerService
 
+    # Drop the signal handling and descriptors that were inherited from the parent.
     signal.set_wakeup_fd(-1)
     for signum in (signal.SIGTERM, signal.SIGCHLD):
         signal.signal(signum, signal.SIG_DFL)
     close_other_fds(result_fd)
     service = TracerService()
     problems = [] if service.is_supported else [service.why]
-    # Repeat, because a patched process may fork meanwhile. Skip this if the host lacks clock skew support.
-    for _ in range(_ROUNDS if service.is_supported else 0):
+    rounds = _ROUNDS if service.is_supported else 0
+    # Repeat, because a process with a patched clock may fork meanwhile. Only the last round's problems count.
+    for _ in range(rounds):
         tracer_by_pid = _patched_processes(int(record["inode"]))
         # Leave out processes of other tracers. ``keeper`` is the pid of the tracer that applied this skew.
         restorable = {
@@ -88,7 +90,10 @@ def _restore(result_fd: int, record: Mapping[str, Any]) -> None:
 
 
 def _patched_processes(inode: int) -> dict[int, int]:
-    """Map each patched process in a network namespace to its tracer's pid, or 0 if untraced."""
+    """Map each process whose vDSO is patched for clock skew to its tracer's pid, or 0 if it is untraced.
+
+    Only processes in the network namespace with this ``inode`` are included.
+    """
     tracers = {}
     for name in filter(str.isdecimal, os.listdir("/proc")):
         with contextlib.suppress(OSError, ProcessGone, Refusal, ValueError):

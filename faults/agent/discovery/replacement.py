@@ -16,9 +16,9 @@ def request_replacement(emit: Emit, node: Node, resume: Callable[[], None]) -> b
     """Ask the runner to replace the node if its start needs that; return whether the start must wait.
 
     A replacement is needed if the node's container does not exist yet, is to be wiped, or has another version
-    than the desired one. ``resume`` continues the start afterwards.
+    than the desired one. The request is a ``replace`` event. ``resume`` continues the start afterwards.
     """
-    if node.replacement is not None:
+    if node.replacement is not None:  # already requested
         return True
     version = node.desired.version or node.spec.version
     needs_new_container = node.absent or node.wipe_due is not None or version != node.version
@@ -27,14 +27,17 @@ def request_replacement(emit: Emit, node: Node, resume: Callable[[], None]) -> b
     node.replacement = PendingReplacement(version, node.wipe_due, resume)
     node.is_exit_expected = True  # a supervisor may have restarted the old container
     emit("replace", node=node.name, version=version, wipe=node.wipe_due is not None, done=False)
-    node.wipe_due = None
+    node.wipe_due = None  # the replacement performs the wipe
     return True
 
 
 def kill_obsolete(node: Node, pids: Iterable[int]) -> None:
-    """Kill processes of the old container if its restart policy has revived it during a replacement."""
-    # This applies only during the replacement of a node that has a restart command (``back``).
-    if node.replacement is None or not node.spec.back:
+    """Kill ``pids``, the processes of an old container that its restart policy revived during a replacement.
+
+    Do nothing unless the node is being replaced and has a restart command.
+    """
+    restart_command = node.spec.back
+    if node.replacement is None or not restart_command:
         return
     for pid in pids:
         node.released_at = now()  # so that the exit does not count as a crash

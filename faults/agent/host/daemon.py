@@ -103,7 +103,7 @@ def _run_daemon(folder: StateFolder, run: str, owner: str, report_fd: int) -> No
     except FolderLocked:
         os.write(report_fd, HELD)  # another process has locked the folder
         return
-    Owner.claim()
+    Owner.claim()  # tag the cgroups that are created from now on as this process's
     try:
         Daemon(folder, lock, run, owner, report_fd).serve()
     except Exception as problem:
@@ -123,7 +123,8 @@ class Daemon:
     def __init__(self, folder: StateFolder, lock: Lock, run: str, owner: str, tell: int) -> None:
         """Start the watchdog, undo what a previous daemon left, and set up the socket and the server.
 
-        ``tell`` is the descriptor that receives the start-up status.
+        The watchdog is a process that undoes the faults if the daemon dies. ``run`` and ``owner`` identify
+        who holds the folder's ``lock``, and ``tell`` is the descriptor that receives the start-up status.
         """
         self._folder = folder
         self._lock = lock
@@ -155,6 +156,7 @@ class Daemon:
             run=run,
             claims=Claims(folder, self._publish_claims),
         )
+        # When another run connects, the channel calls this to learn whether the daemon makes way for it.
         self._channel.gives_way = self._exit_if_runner_dead
         self._runner: tuple[int, int] | None = None
         """The runner's (pid, start time), if it runs on this host."""
@@ -168,10 +170,11 @@ class Daemon:
         self._loop.when_readable(watchdog_pidfd, self._on_watchdog_exit)
         self._install_signal_handlers()
         self._loop.after(_CHECK_INTERVAL_S, self._check_idle)
+        # Exempt the long-lived objects of the start-up from later garbage collections.
         gc.collect()
         gc.freeze()
         self._channel.gone_at = now()  # start the idle timeout only now: start-up is slow on a busy host
-        os.write(self._status_fd, UP)
+        os.write(self._status_fd, UP)  # tell the waiting parent that the start succeeded
         os.close(self._status_fd)
         self._server.run()
         self._close()
@@ -212,16 +215,18 @@ class Daemon:
         return listener
 
     def _greeting(self, hello: Mapping[str, Any]) -> Mapping[str, Any]:
-        """Record the client's runner process and owner, and return the daemon's fields for ``hello``."""
+        """Handle a client's ``hello``: record its runner process and owner, and return the reply's fields."""
         # Exclude the client and its ancestors from the nodes' processes. The runner may be one of them.
         ancestors = self._server.foreign.serve(self._channel.peer)
         runner_process = hello.get("process")  # [pid, start time]
-        self._runner = next(
-            (ancestor for ancestor in ancestors.items() if list(ancestor) == runner_process), self._runner
-        )
+        # If the runner is among them, it runs on this host, where its death can be detected.
+        for pid, started in ancestors.items():
+            if [pid, started] == runner_process:
+                self._runner = (pid, started)
+                break
         if hello.get("owner"):
             self._holder["owner"] = str(hello["owner"])
-            self._publish_claims(self._claimed_nodes)
+            self._publish_claims(self._claimed_nodes)  # rewrite the lock file with the new owner
         self._undo.holder = dict(self._holder)
         # ``undone`` lists the undo records that were already undone, and ``left`` those that failed.
         return {
@@ -319,11 +324,13 @@ class Daemon:
         watchdog_pid, watchdog_pidfd = self._watchdog
         if watchdog_pid:
             watchdog.end(watchdog_pid, watchdog_pidfd)
-        if self._channel.left:  # a client has connected, and so has received these records
+        # The file ``UNDONE`` lists the undo records that were undone. Every client receives it on connecting.
+        has_had_client = self._channel.left
+        if has_had_client:
             self._folder.remove(UNDONE)
         if self._yielded_records:  # they were undone to make way for another run, which reports them
             with contextlib.suppress(OSError):
                 self._folder.append(UNDONE, self._yielded_records)
         self._undo.close()
-        self._folder.remove(FILE)
+        self._folder.remove(FILE)  # the undo log, which has no open records
         self._lock.release()

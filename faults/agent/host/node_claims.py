@@ -84,7 +84,8 @@ def _claim_of(location: NodeLocation) -> Row:
 def _conflicts(claim: Row, other: Row) -> bool:
     """Return whether two runs' exclusive claims cover the same node.
 
-    They do if they name the same namespace, unless it is shared and their processes and cgroups differ.
+    They do if they name the same network namespace. If both say that several nodes share the namespace, they
+    must also name the same main process or the same cgroup (``group``).
     """
     if claim["netns"] != other["netns"] or not claim["netns"]:
         return False

@@ -67,7 +67,9 @@ class StateFolder:
     def _open_folder(self, create: bool) -> int:
         """Open the folder without following a symlink, creating it first if ``create`` is true."""
         flags = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC
-        while create:  # an exiting daemon may remove the folder between mkdir and open
+        if not create:
+            return os.open(self.name, flags)
+        while True:  # retry, because an exiting daemon may remove the folder between mkdir and open
             try:
                 os.makedirs(os.path.dirname(self.name), mode=0o755, exist_ok=True)
                 with contextlib.suppress(FileExistsError):
@@ -78,7 +80,6 @@ class StateFolder:
                 ) from None
             with contextlib.suppress(FileNotFoundError):
                 return os.open(self.name, flags)
-        return os.open(self.name, flags)
 
     def _ensure_private(self) -> None:
         """Raise FolderError unless this user owns the folder, and restrict its mode to that user."""

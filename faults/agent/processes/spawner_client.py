@@ -44,7 +44,10 @@ class Spawner:
         self.pid = 0
 
     def start(self, argv: Sequence[str], env: Mapping[str, str], cwd: str | None, log: str | None) -> None:
-        """Start the spawner process and connect to it. Raises OSError if it cannot be run."""
+        """Start the spawner process and connect to it. Raises OSError if it cannot be run.
+
+        The process inherits one end of a socket pair, whose descriptor is in the variable ``FD_NAME``.
+        """
         parent_sock, child_sock = socket.socketpair(socket.AF_UNIX, socket.SOCK_STREAM)
         with child_sock:
             child_fd = child_sock.fileno()
@@ -56,7 +59,7 @@ class Spawner:
                 namespace=None,
                 keep=child_fd,
             )
-        error = result_of(child.status)
+        error = result_of(child.status)  # ``status`` is a pipe that reports a failed exec
         os.close(child.status)
         if error:
             parent_sock.close()
@@ -65,6 +68,7 @@ class Spawner:
             raise OSError(error)
         self.pid = child.pid
         self._socket = parent_sock
+        # The reader registers itself with the event loop, so it needs no reference here.
         LineReader(self._loop, parent_sock.fileno(), self._handle_message, self._disconnect)
         self._loop.when_readable(child.pidfd, lambda: self._reap(child.pid, child.pidfd))
 
@@ -121,6 +125,7 @@ class Spawner:
         if "exit" in message:
             self._on_child_exit(name, pid, message["exit"])
         elif name in self._pending_forks:
+            # The gate is the pipe that releases the forked process. The callback takes (pid, gate, error).
             gate_fd, on_forked = self._pending_forks.pop(name)
             error = message.get("error")
             if error:
@@ -130,22 +135,27 @@ class Spawner:
                 on_forked(pid, gate_fd, None)
 
     def _disconnect(self) -> None:
-        """Close the connection, fail the pending fork requests, and report the spawner as lost."""
+        """Close the connection, fail the pending fork requests, and report the spawner as lost.
+
+        Each request has a gate, the pipe that would have released the forked process. Its ends are closed.
+        """
         if self._socket is None:
             return
         self._loop.forget(self._socket.fileno())
         self._socket.close()
         self._socket = None
-        for _, _, gate_fd in self._unsent:
+        for _request, _namespace_fd, gate_fd in self._unsent:
             os.close(gate_fd)
         self._unsent.clear()
         pending, self._pending_forks = self._pending_forks, {}
         for name, (gate_fd, on_forked) in pending.items():
             os.close(gate_fd)
-            on_forked(0, None, f"{name}: the spawner {self._name} exited (see its log)")
+            error = f"{name}: the spawner {self._name} exited (see its log)"
+            on_forked(0, None, error)  # no pid, and no gate
         self._on_lost(self._name)
 
     def _reap(self, pid: int, pidfd: int) -> None:
+        """Reap the spawner process after it has exited, and disconnect from it."""
         self._loop.forget(pidfd)
         os.close(pidfd)
         os.waitpid(pid, 0)

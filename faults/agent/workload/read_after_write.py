@@ -20,6 +20,7 @@ class Reader:
     """The reads at one node, and their results since the last report."""
 
     def __init__(self, lookup: Lookup, described: Mapping[str, Any]) -> None:
+        """Open a transport to the node whose name and endpoint are in ``described``. Raises Refused."""
         self.node = str(described["node"])
         self.transport = lookup.open_transport(described, self._on_response)
         self.in_flight = 0
@@ -28,7 +29,11 @@ class Reader:
         self._mismatch: dict[str, Any] | None = None
 
     def _on_response(self, key: Key, _: float, outcome: Outcome) -> None:
-        """Record a read's result under ``there``, ``missing`` or ``wrong``, or else the reason it failed."""
+        """Record the outcome of reading ``key``, for the next report.
+
+        The key is listed as ``there`` (found), ``missing`` or ``wrong`` (found with another value). The first
+        wrong value is also described. A read that failed lists no key, and only its reason is kept.
+        """
         self.in_flight -= 1
         kind, reason = outcome
         if kind == WRONG and not self._mismatch:
@@ -64,9 +69,13 @@ class Reads:
             self.readers.append(Reader(lookup, spec))
 
     def ask(self, key: Key, writer: str, fanout: int) -> None:
-        """Read a key that ``writer`` has acknowledged at the next ``fanout`` readers."""
+        """Read a key, which the node ``writer`` has acknowledged, at the next ``fanout`` readers in turn.
+
+        The writer itself is skipped unless ``_own_writes`` is set. A reader with too many reads in flight
+        gets no request, but still counts towards ``fanout``.
+        """
         # Each writer's stream has its own round-robin position, which starts at the stream's index.
-        stream = key[0]
+        stream, _number = key
         index = self._last_reader_index.get(stream, stream)
         wire_key = key_text(self._prefix, key)
         for _ in self.readers:  # at most one full cycle

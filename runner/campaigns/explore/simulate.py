@@ -38,7 +38,8 @@ def fails_in_simulation(plan: Plan) -> bool | None:
     has_unsupported_condition = any(set(change.model.describe()) - KINDS for change in planned)
     if not planned or has_unsupported_condition:
         return None
-    # A failure counts only if it occurs at every start time, each with its own seed.
+    # The timeline is simulated once from each start time in ``BEGIN_S``, each with its own seed. A failure
+    # counts only if it occurs every time.
     return all(_breaks(plan, planned, begins_s, plan.seed + i) for i, begins_s in enumerate(BEGIN_S))
 
 
@@ -70,7 +71,8 @@ def _breaks(plan: Plan, planned: Sequence[PlannedChange], begins_s: float, seed:
             clock = ClockCondition.read(state.get("clocks", {}).get(node, {}))
             simulation.clock(name, partial(_clock_offset, clock, begins_s))
         previous_state = state
-    # After the last change, the network must stay healthy for ``HEALTHY_S`` before the deadline.
+    # After the last change, the network must stay healthy for ``HEALTHY_S`` before the deadline. Each call of
+    # ``stays_healthy`` advances the simulation.
     deadline = simulation.t + RECOVERY_TIMEOUT_S
     while simulation.t + HEALTHY_S <= deadline and not observer.has_safety_violation():
         if observer.stays_healthy():
@@ -100,13 +102,18 @@ def _cut(
 def _apply_node_status(
     simulation: Simulation,
     before: Mapping[str, Mapping[str, object]],
-    now: Mapping[str, Mapping[str, object]],
+    after: Mapping[str, Mapping[str, object]],
     names: Mapping[str, str],
 ) -> list[str]:
-    """Start, pause, resume or kill nodes to match the model; return those that were wiped."""
+    """Start, pause, resume or kill simulated nodes; return the simulated names of those that were wiped.
+
+    ``before`` and ``after`` have the nodes' status in the model around a change, such as ``{"is": "down"}``.
+    A node without an entry is running. ``names`` maps nodes to simulated names.
+    """
     wiped = []
     for node, name in names.items():
-        previous, current = before.get(node, {}).get("is", "running"), now.get(node, {}).get("is", "running")
+        previous = before.get(node, {}).get("is", "running")
+        current = after.get(node, {}).get("is", "running")
         if previous == current:
             continue
         if previous == "paused":
@@ -116,7 +123,7 @@ def _apply_node_status(
         if current == "paused":
             simulation.pause(name)
         if current == "down":
-            wipe = bool(now[node].get("wipe"))
+            wipe = bool(after[node].get("wipe"))
             simulation.kill(name, wipe=wipe)
             if wipe:
                 wiped.append(name)
@@ -130,7 +137,11 @@ def _upgrade(
     state: Mapping[str, Mapping[str, Any]],
     names: Mapping[str, str],
 ) -> None:
-    """Restart each node whose version in the model has changed."""
+    """Restart each simulated node whose version has changed, with the deliberate bugs of its new version.
+
+    ``state`` describes the model, in which a node without a version runs its group's. ``names`` maps nodes
+    to simulated names. A node that is down or paused in the model is left so.
+    """
     versions = state.get("versions", {})
     for node in previous_versions.keys() | versions.keys():
         if previous_versions.get(node) == versions.get(node):

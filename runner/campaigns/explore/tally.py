@@ -33,7 +33,8 @@ class SearchTally:
 def survived_most_faults(verdict: Verdict | None, speculative: Collection[str] = ()) -> bool:
     """Return whether every expectation held, and a few unverified faults are the trial's only gap.
 
-    Unverified faults of the ``speculative`` kinds do not count towards the limit.
+    At least one fault, and at least the fraction ``MIN_VERIFIED`` of all faults, must be verified.
+    ``speculative`` lists the kinds of fault that may stay unverified, and are then left out of that total.
     """
     if verdict is None or verdict.exit_code != INCONCLUSIVE:
         return False

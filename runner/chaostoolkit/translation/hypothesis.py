@@ -80,7 +80,11 @@ class Hypothesis:
             )
 
     def _allow_blocking(self, probe: dict[str, Any]) -> None:
-        """Add the time for which a probe may wait to ``blocking_s``, and let each call last that long."""
+        """Allow for a probe that blocks until the system is ready, for at most its own timeout.
+
+        Add that timeout to ``blocking_s``, which extends the expectations' deadlines. If it is longer than
+        Seatrial's default limit for one call (``PROBE_S``), also raise the limit in ``probe``.
+        """
         provider = probe["provider"]
         arguments = provider.get("arguments") if provider["type"] == "python" else None
         # A Python function may take its timeout as an argument; other providers have it as a setting.
@@ -95,9 +99,14 @@ class Hypothesis:
             probe.setdefault("timeout", wait_s + TIMEOUT_MARGIN_S)
 
     def _seconds(self, timeout: Any) -> float:
-        """Return a timeout, or the sum of a pair, with variables substituted; 0 if it is not a number."""
+        """Return a probe's timeout in seconds, with variables substituted; 0 unless positive and finite.
+
+        A list, such as HTTP's connect and read timeouts, is summed.
+        """
         try:
-            value = self.arguments.read({"arguments": {"timeout": timeout}})["timeout"]
+            # ``read`` substitutes variables only in a provider's arguments, so wrap the timeout in one.
+            provider = {"arguments": {"timeout": timeout}}
+            value = self.arguments.read(provider)["timeout"]
             total = sum(map(float, value if isinstance(value, list) else [value]))
         except (KeyError, TypeError, ValueError):
             return 0.0

@@ -31,6 +31,7 @@ def start_check(live: TimelineContext, message: Mapping[str, Any], reply: Reply)
     name = scenario.expect[0].name
     if any(other.name == name for other in live.expected):
         raise RequestRefused(f"the scenario already has an expectation named '{name}': choose another name")
+    # ``origin`` is what the expectation's deadline counts from: the client's call, or the fault.
     emit(live.write, CheckEvent, name=name, origin="call" if message.get("from_call") else "fault")
     reply({"scenario": scenario.resolved, "expect": expectation})
 

@@ -39,6 +39,7 @@ class RunProcess(ControlClient):
     """The parent's handle to a subprocess whose ``module`` calls ``serve``."""
 
     def __init__(self, module: str, task: Mapping[str, Any]) -> None:
+        """Start ``module`` in a subprocess, send it the ``task``, and read its messages in a thread."""
         self._stderr = tempfile.TemporaryFile()  # noqa: SIM115 - it lives as long as the program
         path = os.pathsep.join([_ROOT, *filter(None, [os.environ.get("PYTHONPATH")])])
         self._process = subprocess.Popen(
@@ -49,7 +50,7 @@ class RunProcess(ControlClient):
             env={**os.environ, "PYTHONPATH": path},
             start_new_session=True,
         )
-        super().__init__(Path())
+        super().__init__(run=Path())  # empty until the subprocess reports its run directory
         self.outcome: Mapping[str, Any] = {}
         """The run's outcome: exit code, verdict, reasons and errors."""
         self._last_error_line = "the process that runs the network exited"
@@ -146,10 +147,15 @@ def serve(work: Callable[[Mapping[str, Any], Stop], Mapping[str, Any]], *, orpha
         return
     task, stop = json.loads(line), Stop()
     orphaned = task.pop("orphaned", orphaned)
-    if os.environ.get(LEADER) != str(os.getppid()):  # a pool stops its trials with signals
-        threading.Thread(
-            target=lambda: stop.ask(parent.readline().decode().strip() or orphaned), daemon=True
-        ).start()
+
+    def await_stop_request() -> None:
+        reason = parent.readline().decode().strip()
+        stop.ask(reason or orphaned)
+
+    # A campaign puts its PID in the variable ``LEADER``, and stops its trials with signals instead of stdin.
+    parent_is_campaign = os.environ.get(LEADER) == str(os.getppid())
+    if not parent_is_campaign:
+        threading.Thread(target=await_stop_request, daemon=True).start()
     outcome = work(task, stop)
     emit(over=outcome)
     sys.exit(outcome.get("exit_code"))

@@ -169,7 +169,11 @@ class TimelineRequests:
         self._defer(try_reply, reply)
 
     def _await(self, message: Mapping[str, Any], reply: Reply) -> None:
-        """Reply at a time given in step syntax: ``at`` a time, or ``when`` a condition holds."""
+        """Make the client wait: reply once the time ``at`` has come and the condition ``when`` holds.
+
+        Both are optional keys of the message's ``step``. The client's times count from the timeline time
+        ``since_s``. Reply with an error if the condition is not met within the step's ``within``.
+        """
         live, name = self._live, "awaited"
         since_s = float(message.get("since_s") or 0.0)
         current_time = f"{self._now() - since_s:.3f}s"
@@ -180,6 +184,7 @@ class TimelineRequests:
 
         def try_reply() -> bool:
             plan, now = replace(live.scheduler.plan, scenario=scenario), self._now()
+            # The step's ``at`` on the timeline, or None while that time is unknown.
             opens_s = opens_at(plan, name, live.triggers.genesis_s())
             if opens_s is None or now < opens_s:
                 return False
@@ -338,12 +343,16 @@ class TimelineRequests:
     # -- externally controlled runs
 
     def _begin(self, message: Mapping[str, Any], reply: Reply) -> None:
-        """Allow the timeline to start; once it has, reply with the origin of the client's times."""
+        """Allow the timeline to start, and reply once it has.
+
+        The reply's ``since_s`` is the timeline time from which the client's times count: 0 if the client
+        controls the whole run, and the current time if it joins a running network.
+        """
         live = self._live
         live.run_control.begin(live.clock.now())
 
         def try_reply() -> bool:
-            if live.clock.zero is None:
+            if live.clock.zero is None:  # the timeline has not started
                 self._refuse_if_over()
                 return False
             # On a network that was kept after its run, earlier sessions may have left steps.
@@ -354,12 +363,8 @@ class TimelineRequests:
             if "whose" in message:
                 session["whose"] = message["whose"]
                 live.run_control.steps_by_session[str(message["whose"])] = set()
-            reply(
-                {
-                    "since_s": 0.0 if live.run_control.is_externally_controlled else live.clock.timeline(),
-                    **session,
-                }
-            )
+            since_s = 0.0 if live.run_control.is_externally_controlled else live.clock.timeline()
+            reply({"since_s": since_s, **session})
             return True
 
         self._defer(try_reply, reply)

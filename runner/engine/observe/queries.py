@@ -101,7 +101,9 @@ def build_queries(
 ) -> dict[str, tuple[NodeQuery, ...]]:
     """Return each node's queries; none for a node that is observed only through the kernel.
 
-    ``put_of`` substitutes a node's variables in its fact paths, once they are known.
+    ``put_of`` maps each node to a function that substitutes its variables in fact paths, or is None while the
+    variables are unknown. ``watched`` has the block facts that need extra queries to read blocks again.
+    The nodes of a group share their queries where possible, apart from the key and node name.
     """
     groups = {member: group for group in scenario.network.groups for member in group.members}
     by_group: dict[str, list[NodeQuery]] = {}
@@ -140,8 +142,20 @@ def _group_queries(
         )
         # The key and the node name stay empty here; ``build_queries`` fills them in for each node.
         height_fact, is_hexadecimal = _height_fact(spec, observer)
-        queries.append(NodeQuery("", "", observer, interval_s, spec, height_fact, is_hexadecimal, timeout_s))
-        # Add the observer's own queries by height, for finalized blocks and for watched facts.
+        queries.append(
+            NodeQuery(
+                key="",
+                node="",
+                observer=observer,
+                every_s=interval_s,
+                spec=spec,
+                height_fact=height_fact,
+                hexadecimal=is_hexadecimal,
+                timeout_s=timeout_s,
+            )
+        )
+        # An observer may offer lookups that read a known block again by its height. Add those for finalized
+        # blocks and for the facts in ``watched``, with the same settings as the query above.
         for lookup in observer.by_height:
             if (fact := lookup.facts[0]) == "finalized" or fact in watched.facts:
                 queries.append(
@@ -171,7 +185,11 @@ def _with_reread_queries(queries: list[NodeQuery], watched: WatchedFacts) -> lis
 
 
 def _height_fact(spec: Observe, observer: Observer) -> tuple[str | None, bool]:
-    """Return the block fact that a query fetches by height, and whether the height is hexadecimal."""
+    """Return the block fact that a query fetches by height, and whether the height is hexadecimal.
+
+    A query is by height if its path or request contains ``$height``; otherwise the result is (None, False).
+    """
+    # Serialize the request, to search all of its nested values at once.
     request = json.dumps([observer.path, dict(observer.request)], default=str)
     if QUERIED_HEIGHT not in request:
         return None, False

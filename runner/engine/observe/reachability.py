@@ -129,18 +129,18 @@ class ReachabilityMonitor:
     def watch(self, plan: Plan, *, restart: bool = False) -> None:
         """Configure heartbeats for all planned faults, keeping the pairs already watched.
 
-        ``restart`` resends an unchanged configuration, because nodes have moved.
-
-        ``pairs`` get ordinary heartbeats, ``probes`` are (sender, receiver, port) entries with their own
-        heartbeats, and ``tolerances`` adapt the failure detection to shaped links.
+        An unchanged configuration is sent again only with ``restart``, which is needed after nodes have
+        moved to other hosts.
         """
         self._warn_if_unverifiable(plan)
         models = [change.model for change in changes(plan)]
         pairs = watched_pairs(models or [NetworkModel(self._names)], self._names, self._seed)
+        # A probe is (sender, receiver, port). It has its own heartbeats, and its pair is watched too.
         planned_probes = self._measurements.probes(plan, models)
         probes = [*self._probed, *(probe for probe in planned_probes if probe not in self._probed)]
         pairs += [(a, b) for a, b, _ in probes if (a, b) not in pairs]
         self._measurements.schedule_baselines(plan)
+        # The delay and loss that heartbeats must tolerate, so that a slow or lossy link does not look cut.
         tolerances = link_tolerances([healthy_model(plan, 0.0), *models], self._names)
         unchanged = (
             set(pairs) <= set(self._watched) and probes == self._probed and tolerances == self._tolerances
@@ -150,6 +150,7 @@ class ReachabilityMonitor:
         all_pairs = [*self._watched, *(pair for pair in pairs if pair not in set(self._watched))]
         rows = [list(pair) for pair in all_pairs]
         ports: dict[str, Any] = {"ports": [list(probe) for probe in probes]} if probes else {}
+        # ``eye`` addresses the request to the monitor processes.
         self._link.request("watch", eye=True, pairs=rows, hz=20, patience=tolerances, within_s=20, **ports)
         self._watched, self._probed, self._tolerances = all_pairs, probes, tolerances
         self._is_slow = False
@@ -225,7 +226,8 @@ class ReachabilityMonitor:
         now = self._clock.timeline()
         # If samples include no scan, schedule one for this phase, unless the phase lasts at most 2 s.
         if not self.scans_every_sample and (until_s is None or until_s - now > 2.0):
-            self._measurements.look(now + SETTLE_S, self.scan)
+            scan_at_s = now + SETTLE_S  # allow the change to take effect first
+            self._measurements.look(at_s=scan_at_s, job=self.scan)
 
     def run_due(self) -> None:
         """Run the measurements that are due."""

@@ -29,6 +29,7 @@ def version_claim(index: JournalIndex, occurrence: Occurrence, interval: Interva
     start = interval.start
     end = index.closed if interval.end is None else interval.end
     nodes = [node for node in occurrence.targets if interval.units is None or node in interval.units]
+    # The version that each node should run, according to the model at the interval's start.
     change = index.model_timeline.near(start)
     state = change.state if change is not None else index.model_timeline.state(start + TOLERANCE_S)
     versions = {node: str(version) for node, version in state.get("versions", {}).items() if node in nodes}
@@ -43,6 +44,7 @@ def version_claim(index: JournalIndex, occurrence: Occurrence, interval: Interva
         node: overtaken_upgrade(index, node, versions[node], (start, end), t)
         for node, t in running_since.items()
     }
+    # Node → the time from which it ran the new version.
     upgraded = {node: t for node, t in running_since.items() if t is not None and not overlap_reasons[node]}
     counterexamples = [
         item
@@ -71,21 +73,22 @@ def version_claim(index: JournalIndex, occurrence: Occurrence, interval: Interva
     if upgraded and not counterexamples:
         expected = ", ".join(sorted(set(versions.values())))
         text = f"{names(list(upgraded), 6)}: started as {expected}"
-        evidence.append(Evidence("programs", expected, text, max(upgraded.values()), True))
+        evidence.append(Evidence("programs", expected, seen=text, at_s=max(upgraded.values()), agrees=True))
         evidence += _self_reported_versions(index, versions, upgraded, start, end)
     healed, healed_at, heal_problem = _verify_rollback(index, nodes, versions, start, end)
     disproved = any(item.agrees is False for item in evidence)
+    unverified = bool(not_upgraded or unverified_reasons) or not nodes
     overlap_reason = next(filter(None, overlap_reasons.values()), "")
     unverified_reason = unverified_reasons[0] if unverified_reasons else ""
     return ClaimResult(
-        three_valued(disproved=disproved, unverified=bool(not_upgraded or unverified_reasons) or not nodes),
-        healed,
-        max(upgraded.values(), default=None),
-        healed_at,
-        tuple(evidence),
-        overlap_reason or _unreported_reason(not_upgraded, versions) or unverified_reason,
-        heal_problem,
-        REMEDY if overlap_reason else "",
+        effective=three_valued(disproved=disproved, unverified=unverified),
+        healed=healed,
+        effective_at=max(upgraded.values(), default=None),
+        healed_at=healed_at,
+        evidence=tuple(evidence),
+        why=overlap_reason or _unreported_reason(not_upgraded, versions) or unverified_reason,
+        why_left=heal_problem,
+        remedy=REMEDY if overlap_reason else "",
     )
 
 
@@ -118,7 +121,7 @@ def _unreported_processes(
             text = f"an unreported process has been running since {since:.2f} s"
             expected = "the processes that the upgrade started"
             subject = f"processes of {node} while '{occurrence.name}' was active"
-            yield Evidence(subject, expected, text, sample.t, False)
+            yield Evidence(subject, expected=expected, seen=text, at_s=sample.t, agrees=False)
 
 
 def _unreported_reason(nodes: list[str], versions: dict[str, str]) -> str:
@@ -173,7 +176,7 @@ def _wrong_starts(
                 f"{node} was started as {started_version} at {t - index.start:.2f} s while "
                 f"'{occurrence.name}' was active"
             )
-            yield Evidence(f"program of {node}", version, text, t, False)
+            yield Evidence(f"program of {node}", expected=version, seen=text, at_s=t, agrees=False)
 
 
 def _self_reported_versions(
@@ -197,10 +200,12 @@ def _self_reported_versions(
         if not later_reports:
             continue
         t, last_version = later_reports[-1]
+        # The node was restarted for the upgrade, but reports the same version as before the fault.
         unchanged = bool(earlier_versions) and earlier_versions[-1] == last_version and upgraded_at > start
         if last_version != versions[node] and (last_version in known_versions or unchanged):
             text = f"{node} {'still reports' if unchanged else 'reports'} version {last_version}"
-            yield Evidence(f"version that {node} reports", versions[node], text, t, False)
+            subject = f"version that {node} reports"
+            yield Evidence(subject, expected=versions[node], seen=text, at_s=t, agrees=False)
         else:
             agreeing.append(node)
             reported.add(last_version)
@@ -208,18 +213,19 @@ def _self_reported_versions(
         expected = ", ".join(sorted({versions[node] for node in agreeing}))
         yield Evidence(
             "versions that nodes report",
-            expected,
-            f"{names(agreeing, 6)}: {', '.join(sorted(reported))}",
-            end,
-            True,
+            expected=expected,
+            seen=f"{names(agreeing, 6)}: {', '.join(sorted(reported))}",
+            at_s=end,
+            agrees=True,
         )
 
 
 def _verify_rollback(
     index: JournalIndex, nodes: list[str], versions: dict[str, str], start: float, end: float
 ) -> tuple[bool | None, float | None, str]:
-    """Check that the nodes run the version due after the fault. Return (result, time, problem).
+    """Check that the nodes run the version due after the fault.
 
+    Return whether they were rolled back (None if unknown), when the last one was, and any problem.
     ``versions`` has each node's version during the fault, which lasts from ``start`` to ``end``.
     """
     versions_after = index.model_timeline.state(end + TOLERANCE_S).get("versions", {})
@@ -244,7 +250,7 @@ def _verify_rollback(
         # The time ``end`` marks a node that keeps its version, and so needs no new processes.
         if t is not None and t != end:
             agrees, finding = verify_new_processes(index, node, end, t)
-            # A surviving pre-fault process means that the node never changed version.
+            # A process that started (``born``) before the fault means that the node never changed version.
             sample = first_sample_after(index, node, t)
             unchanged = sample is not None and sample.born is not None and sample.born < start - TOLERANCE_S
             if agrees is False and not unchanged:

@@ -28,10 +28,10 @@ class GraphBaselines:
     def add_sample(self, seen: Snapshot, nodes: tuple[str, ...]) -> None:
         """Record a sample (``seen``), after measuring the baseline of each fault that began before it."""
         baselines = self._memory.graph_baselines
-        # Faults get baselines only once the steady state has one, and only if they began after the latest
-        # baseline.
-        for start, _ in self._memory.faults if baselines else ():
-            if baselines[-1].t < start < seen.t:
+        # Faults get baselines only once the steady state has one.
+        faults = self._memory.faults if baselines else ()
+        for start, _ in faults:
+            if baselines[-1].t < start < seen.t:  # the fault has begun, and has no baseline yet
                 # A sample from before a gap in the observations may show an earlier fault.
                 oldest = start - resolution_s(self._memory.sample_s)
                 before = [snapshot for snapshot in self._recent if oldest <= snapshot.t <= start]
@@ -39,7 +39,10 @@ class GraphBaselines:
         self._recent.append(replace(seen, nodes={}))  # baselines need only the graphs
 
     def add_steady_state(self, t: float, hold_s: float, nodes: tuple[str, ...]) -> None:
-        """Measure the baseline of a steady state that was reached at ``t``."""
+        """Measure the baseline of a steady state that was reached at ``t``, after holding for ``hold_s``.
+
+        Use the samples of those ``hold_s`` seconds, or else the latest sample.
+        """
         steady = [snapshot for snapshot in self._recent if snapshot.t >= t - hold_s - 1e-6]
         self._measure(t, steady or list(self._recent)[-1:], nodes)
         # From now on, only the few samples before each fault are needed.
@@ -78,8 +81,9 @@ def _median_degrees(samples: Sequence[dict[str, int]]) -> dict[str, int]:
 
 
 def _degrees(snapshot: Snapshot, kind: str, nodes: tuple[str, ...]) -> dict[str, int] | None:
-    """Return each node's degree in a graph; None if the graph was not observed."""
-    # A graph from the nodes' own peer lists.
+    """Return each node's degree in the graph named ``kind``; None if the sample lacks that graph."""
+    # A graph from the nodes' own peer lists. ``unknown`` has the nodes whose list is missing, which leaves
+    # the others' degrees known only if peers always list each other (``is_mutual``).
     if kind not in OBSERVED_GRAPHS:
         graph = snapshot.reported.get(kind)
         if graph is None or (graph.unknown and not graph.is_mutual):
@@ -95,15 +99,23 @@ def _degrees(snapshot: Snapshot, kind: str, nodes: tuple[str, ...]) -> dict[str,
         if outside_nodes := edge_counts.keys() - nodes:
             edge_counts = Counter(chain.from_iterable(filter(outside_nodes.isdisjoint, edges)))
         return {node: edge_counts[node] for node in nodes}
-    # Reachability: groups of nodes (blocks), and the pairs of block numbers that are cut.
+    return _reach_degrees(snapshot, nodes)
+
+
+def _reach_degrees(snapshot: Snapshot, nodes: tuple[str, ...]) -> dict[str, int] | None:
+    """Return how many other nodes each node reaches in both directions; None if that was not measured.
+
+    ``snapshot.reach`` has groups of nodes (blocks), and the pairs of block indexes whose links are cut.
+    """
     if snapshot.reach is None:
         return None
     members = frozenset(nodes)
     all_blocks, cut = snapshot.reach
     blocks = [block & members for block in all_blocks]
     degrees = dict.fromkeys(nodes, 0)
-    # A node's degree is the number of other nodes in the blocks that it reaches in both directions.
     for i, block in enumerate(blocks):
         linked = (j for j in range(len(blocks)) if (i, j) not in cut and (j, i) not in cut)
-        degrees |= dict.fromkeys(block, sum(len(blocks[j]) - (i == j) for j in linked))
+        # In its own block, a node does not count itself.
+        degree = sum(len(block) - 1 if j == i else len(blocks[j]) for j in linked)
+        degrees |= dict.fromkeys(block, degree)
     return degrees

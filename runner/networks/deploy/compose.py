@@ -174,7 +174,10 @@ class ComposeBackend(Backend):
         return ""
 
     def sync_ledger(self) -> None:
-        """Wait for the node starts and tasks in progress, and record the containers' exits in the ledger."""
+        """Wait for the node starts and tasks in progress, then update the ledger of container exits.
+
+        A task is a service that is meant to exit. The exits are recorded even if a node's start times out.
+        """
         if not self._is_created:
             return
         try:
@@ -226,7 +229,10 @@ class ComposeBackend(Backend):
     def execute(
         self, node: str, argv: Sequence[str], within_s: float, meanwhile: Meanwhile
     ) -> tuple[int, str, str]:
-        """Run a command with ``docker exec``."""
+        """Run a command in a node's container with ``docker exec``; return (exit code, stdout, stderr).
+
+        ``within_s`` is the timeout, and ``meanwhile`` is called repeatedly while the command runs.
+        """
         command = self._engine.command("exec", self._nodes[node].name, *argv)
         return run_tool(command, within_s=within_s, meanwhile=meanwhile)
 
@@ -266,7 +272,10 @@ class ComposeBackend(Backend):
 
     @staticmethod
     def remove(name: str, record: Mapping[str, Any]) -> None:
-        """Remove the labelled containers, networks and volumes, and the copies of bind mounts."""
+        """Remove the containers, networks, volumes and copies of bind mounts of the deployment ``name``.
+
+        ``record`` is the data that ``undo_record`` returned when the deployment was created.
+        """
         engine = DockerEngine(record["engine"])
         # If the default Docker context points to the same engine, use it: it may hold TLS credentials.
         if engine.host.startswith("tcp:") and DockerEngine().endpoint() == engine.host:

@@ -14,7 +14,10 @@ _REFERENCE = re.compile(rf"\$(\$|{VARIABLE}(?![a-z0-9_]))")
 
 
 def expand(value: Any, name: str, *, dollar: str = "$$") -> Any:
-    """Return a copy of a value with ``$deployment`` replaced by ``name``, and ``$$`` by ``dollar``."""
+    """Return a copy of a value with ``$deployment`` replaced by ``name`` in all its strings.
+
+    The escape ``$$`` is replaced by ``dollar``, so by default it stays escaped for a later expansion.
+    """
     if isinstance(value, str):
         return _REFERENCE.sub(lambda match: dollar if match[1] == "$" else name, value)
     if isinstance(value, Mapping):

@@ -79,6 +79,10 @@ class AgentPods:
         state: str,
         complaints: Path,
     ) -> None:
+        """Prepare the agents of the run named ``run``; ``start`` deploys them.
+
+        ``state`` is the state directory on each host, and ``complaints`` the local file for their stderr.
+        """
         self.namespace = agent_namespace(place)
         self._image = image_of(place)
         self._cluster, self._run, self._state = cluster, run, state

@@ -45,7 +45,8 @@ class LogExcerpt:
     def entries(self, now: float) -> list[dict[str, Any]]:
         """Return the kept blocks of lines, each with its greatest and least possible age in seconds.
 
-        ``written`` is the (start, end) of the interval in which a block was written.
+        The ages count from the start and from the end of the interval in which a block was ``written``, up to
+        ``now``. All are monotonic times, and a negative one is treated as 0.
         """
         return [
             {

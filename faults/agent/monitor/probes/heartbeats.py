@@ -102,13 +102,14 @@ class Heartbeats:
         ports: Iterable[tuple[str, str, Port]] = (),
         routes: Routes | None = None,
     ) -> int:
-        """Replace the watched ordered pairs and ports, and return their count.
+        """Replace the watched (sender, receiver) pairs and ports, and return their count.
 
-        Both hosts of a pair must use the same ``mark``. Each entry (from, to, port) of ``ports`` probes
-        packets to the receiver's port and from the sender's port. Raises Refused, or OSError if raw sockets
-        are unavailable; nothing changes in either case.
+        ``hz`` is the heartbeat rate, and ``patience`` has the pairs' tolerances for delay and loss. ``mark``
+        seeds the pairs' IDs, so both hosts of a pair must use the same value. Each entry (sender, receiver,
+        port) of ``ports`` probes packets to the receiver's port and from the sender's port. ``routes`` has
+        the routes through a firewall for the pairs that ordinary UDP cannot reach.
 
-        ``mark`` seeds the pairs' IDs, and ``patience`` has their tolerances for delay and loss.
+        Raises Refused, or OSError if raw sockets are unavailable; nothing changes in either case.
         """
         node_pairs = list(dict.fromkeys(pairs))
         port_pairs = list(dict.fromkeys(ports))
@@ -128,7 +129,7 @@ class Heartbeats:
             pair.route = (routes or {}).get((pair.a, pair.b))
         self._replace_endpoints(watched)
         self._pairs = watched
-        self.expect_silence(self._cut)
+        self.expect_silence(self._cut)  # mark which of the new pairs the active faults cut
         self._period = 1 / hz
         self.is_slow = False
         self._restart_timer()
@@ -192,11 +193,13 @@ class Heartbeats:
     def _paths(self, pair: Pair) -> list[Path]:
         """Return the paths (protocol, addresses and ports) of the crafted packets from a pair's local sender.
 
-        The other end of a port probe is the heartbeat port, or on a route any other open port.
+        Packets are crafted for a pair that probes a node's port, or that has a route. A route lists the
+        addresses and ports at which a receiver behind a firewall can be reached. A probe has the probed port
+        at one end, and the heartbeat port (``PORT``) at the other.
         """
         sender = self._nodes.get(pair.a)
         receiver = self._nodes.remote.get(pair.b) or self._nodes.get(pair.b)
-        probe, route = pair.port_probe, pair.route  # a route leads through a firewall
+        probe, route = pair.port_probe, pair.route
         if probe is None:
             return route.paths(self._nodes, sender, sender.port(PORT)) if route else []
         # ``probe.to`` is True if the probed port is the destination port, and False if it is the source.
@@ -204,11 +207,11 @@ class Heartbeats:
         src_port, dst_port = (sender.port(PORT), port) if probe.to else (port, receiver.port(PORT))
         if route and route.protocol == probe.protocol:
             # A probe to the port uses the route's paths to that port, and a probe from it all the others.
-            blocked = number_of(self._nodes.ports_of(pair.b), probe.port)
+            receiver_port = number_of(self._nodes.ports_of(pair.b), probe.port)
             route_paths = route.paths(self._nodes, sender, src_port)
             if probe.to:
-                return [path for path in route_paths if path.to_port == blocked]
-            return [path for path in route_paths if path.to_port != blocked]
+                return [path for path in route_paths if path.to_port == receiver_port]
+            return [path for path in route_paths if path.to_port != receiver_port]
         return [Path(probe.protocol, sender.address, src_port, receiver.address, dst_port)]
 
     def _open_endpoint(self, key: _Key) -> _Endpoint | None:
@@ -274,7 +277,7 @@ class Heartbeats:
         remote = self._nodes.remote
         for pair in self._pairs:
             pair.destination = self._destination(pair.b)
-            if pair.protocol and pair.a not in remote:
+            if pair.protocol and pair.a not in remote:  # this host sends crafted packets, not ordinary UDP
                 pair.paths = self._paths(pair)
             pair.due = max(pair.due, self._stall_free_time_s)  # expect no remote heartbeats from before now
         self._stale = False
@@ -288,7 +291,8 @@ class Heartbeats:
     def _tick(self) -> None:
         """Send one heartbeat for each pair, evaluate the arrivals, and schedule the next tick."""
         now = monotonic()
-        # Any gap beyond two periods is a stall.
+        # Timeouts use a clock that leaves out this process's stalls, so that a stall does not look like
+        # packet loss. Any time between two ticks beyond two periods is a stall.
         self._stall_free_time_s += min(now - self._last_tick_at, 2 * self._period)
         # A stall ends the period of steady sending. A long one is also reported as a gap in observation.
         if now - self._last_tick_at > LOST_AFTER_S:
@@ -331,9 +335,9 @@ class Heartbeats:
                 elif endpoint:
                     endpoint.sock.sendto(data, pair.destination)
             except OSError as error:  # counts as loss, unless local overload caused it
-                # ``OURS`` are the errors of local overload, which make the heartbeat uncertain.
-                if error.errno in OURS:
-                    beat.is_uncertain, self._steady_since = True, sent_at
+                if error.errno in OURS:  # local overload, which reveals nothing about the network
+                    beat.is_uncertain = True
+                    self._steady_since = sent_at  # the period of sending without a gap starts again
         if pair.b in self._nodes.remote:
             pair.forget()  # the receiver's host evaluates it
 
