@@ -141,9 +141,10 @@ class Participants:
         ]
 
     def spares_internal_links(self, one: Iterable[str], two: Iterable[str]) -> bool:
-        """Return whether a condition between two node sets skips the links inside participants.
+        """Return whether a fault between two node sets leaves the links inside each participant unaffected.
 
-        Those links are affected only if the sets have no layer in common, or lie within a single participant.
+        It does if the sets have a layer in common, such as the beacon nodes, and span several participants.
+        Otherwise the fault is taken to aim at the links between a participant's own clients.
         """
         first, second = frozenset(one), frozenset(two)
         # The empty layer stands for nodes that belong to no declared participant.

@@ -50,7 +50,8 @@ class Campaign:
     def __init__(self, folder: Path) -> None:
         self.folder = folder
         if not self.runs and not state.is_gate(folder):
-            raise InputError(*self._read_errors or [f"{folder}: the folder contains no runs"])
+            problems = self._read_errors or [f"{folder}: the folder contains no runs"]
+            raise InputError(*problems)
         _ = self._summary  # issues the warnings
 
     @cached_property
@@ -75,6 +76,7 @@ class Campaign:
     def _summary(self) -> Mapping[str, Any]:
         """The summary. Its first use issues its warnings, and those about unreadable runs."""
         for text in (*self._read_errors, *self.summary["warnings"]):
+            # The stack level skips this property, ``cached_property`` and the method that uses it.
             warnings.warn(clean(text), stacklevel=4)
         return self.summary
 
@@ -106,7 +108,9 @@ class Campaign:
 
         # Without its expectations, each trial gives a single row. Their empty columns are then dropped.
         trials = [{**trial, "expectations": ()} for trial in self._summary["trials"]]
-        return frame(*tidy_table(trials), {}).drop(columns=[c for c in EXPECTATION if c != "sampled_s"])
+        # ``sampled_s``, the sampling interval, stays because it describes the whole trial.
+        empty_columns = [column for column in EXPECTATION if column != "sampled_s"]
+        return frame(*tidy_table(trials), {}).drop(columns=empty_columns)
 
     def table(self, *quantities: str) -> pd.DataFrame:
         """Return the median and its confidence interval, with one row per quantity and combination.

@@ -54,6 +54,7 @@ class Readiness:
         failed: Callable[[str], None],
         folder: Path = Path(),
     ) -> None:
+        """``write`` appends an event to the journal, and ``failed`` receives the text of a set-up error."""
         self._folder = folder
         self._driver, self._clock, self._write, self._on_setup_error = driver, clock, write, failed
         groups = driver.network.groups
@@ -61,23 +62,29 @@ class Readiness:
             name: group.ready for group in groups if group.ready is not None for name in group.members
         }
         self._needs_set_up = {name for group in groups if group.waits for name in group.members}
-        """Nodes that need their post-start set-up."""
+        """Nodes that the driver must set up once they run: at first, those that wait for a ``start`` step."""
         self._incarnations: dict[str, _Incarnation] = {}
+        """Node → the readiness of its current process."""
         self._log_size_at_exit: dict[str, int] = {}
         self._pool: ThreadPoolExecutor | None = None
         self._pending_checks: dict[
             Ready, tuple[Future[tuple[float, Sequence[str]]], dict[str, _Incarnation]]
         ] = {}
+        """Running check → its future (completion time, unready nodes), and the processes that it checks."""
         self._next_check_at: dict[Ready, float] = {}
         self._running_setups: list[tuple[str, _Incarnation, Future[None]]] = []
 
     # -- agent events
 
     def started(self, node: str, at: float, logged: int | None) -> None:
-        """Record a node's start at ``at``; ``logged`` is its log size in bytes at that time."""
+        """Begin to await a node that started at ``at``, if it has a readiness check or needs a set-up.
+
+        ``logged`` is the size of its log in bytes at that time, if known. A check searches only later lines.
+        """
         if node in self._checks or node in self._needs_set_up:
             log_offset = self._log_size_at_exit.get(node, 0) if logged is None else logged
-            self._incarnations[node] = _Incarnation(at, log_offset, passed=node not in self._checks)
+            has_no_check = node not in self._checks
+            self._incarnations[node] = _Incarnation(since=at, logged=log_offset, passed=has_no_check)
 
     def ended(self, node: str, logged: int | None) -> None:
         """Discard an exited node's readiness; ``logged`` is its log size in bytes at the exit."""
@@ -103,11 +110,11 @@ class Readiness:
         An incarnation is one process of a node. It has ``passed`` once its check succeeds, and is ``done``
         once it has been reported or its set-up has begun. Nodes with the same check are polled together.
         """
-        for ready, (future, checked) in list(self._pending_checks.items()):
+        for check, (future, checked) in list(self._pending_checks.items()):
             if future.done():
-                del self._pending_checks[ready]
-                self._next_check_at[ready] = time.monotonic() + RETRY_S
-                self._on_check_result(ready, future, checked)
+                del self._pending_checks[check]
+                self._next_check_at[check] = time.monotonic() + RETRY_S
+                self._on_check_result(check, future, checked)
         waiting: dict[Ready, dict[str, _Incarnation]] = {}
         for node, incarnation in self._incarnations.items():
             if not incarnation.passed:
@@ -115,12 +122,10 @@ class Readiness:
             elif not incarnation.done:
                 self._set_up_or_report(node, incarnation)
         now = time.monotonic()
-        for ready, incarnations in waiting.items():
-            if ready not in self._pending_checks and self._next_check_at.get(ready, now) <= now:
-                self._pending_checks[ready] = (
-                    self._submit(partial(self._run_check, ready, incarnations)),
-                    incarnations,
-                )
+        for check, incarnations in waiting.items():
+            if check not in self._pending_checks and self._next_check_at.get(check, now) <= now:
+                future = self._submit(partial(self._run_check, check, incarnations))
+                self._pending_checks[check] = (future, incarnations)
         self._collect_setups()
 
     def close(self) -> None:
@@ -134,10 +139,11 @@ class Readiness:
         return self._pool.submit(work)
 
     def _run_check(self, ready: Ready, incarnations: dict[str, _Incarnation]) -> tuple[float, Sequence[str]]:
-        """Run a check in a worker thread; return its completion time and the unready nodes.
+        """Run the check ``ready`` on these nodes; return its completion time and the unready nodes.
 
-        ``logged`` is the log offset from which a node's search continues; the check advances it.
+        This runs in a worker thread. ``incarnations`` has the current process of each node.
         """
+        # A check for a log line searches from these byte offsets, and advances them in place.
         logged = {node: incarnation.logged for node, incarnation in incarnations.items()}
         not_ready = unready(self._driver, ready, list(incarnations), logged, self._folder)
         for node, incarnation in incarnations.items():

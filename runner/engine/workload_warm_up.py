@@ -24,6 +24,11 @@ class WarmUp:
     def __init__(
         self, at: float, senders: Iterable[str], controls: Mapping[str, Iterable[str]], within_s: float
     ) -> None:
+        """Begin the warm-up of a workload that started at ``at``; each of ``senders`` must get a response.
+
+        ``controls`` maps each tested lookup (``find`` or ``read``) to the nodes at which it must reject
+        a key that was never sent. ``within_s`` is the timeout for the self-test of ``find``.
+        """
         self._started_at, self._silent_senders = at, set(senders)
         self._acknowledged = False
         self._awaiting_written_key = set(controls)
@@ -55,9 +60,10 @@ class WarmUp:
                 )
                 if has_responded:
                     self._silent_senders.discard(node)
-        elif event["event"] == "found" and event.get("of"):
+        elif event["event"] == "found" and event.get("of"):  # ``of`` has the keys that were found
             self._awaiting_written_key.discard("find")
         elif event["event"] == "load_control":
+            # ``request`` names the lookup. ``rejects_unsent`` is None until that self-test has a result.
             if event["finds_written"]:
                 self._awaiting_written_key.discard(event["request"])
             if event["rejects_unsent"] is not None:

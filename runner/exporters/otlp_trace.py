@@ -27,15 +27,25 @@ class RunTrace:
         self.spans: list[Message] = []
         self.records: list[Message] = []
         self._documents = Documents()
+        """Converts journal events to Elastic Common Schema documents."""
         self._name = ""
+        """The name of the current run."""
         self._root_span: Message | None = None
         """The latest root span, retained so that events after the run's end still link to it."""
         self._ended = False
+        """Whether the root span has ended."""
         self._fault_spans: dict[str, Message] = {}
+        """Fault occurrence → its open span."""
         self._last_time_ns = ""
+        """The time of the latest event, as OTLP's decimal string."""
 
     def feed(self, event: Event) -> None:
-        """Process one event. Spans are emitted when they end; the root span on the verdict."""
+        """Convert a journal event to log records, and start or end the spans of the run and its faults.
+
+        A span is emitted when it ends. The run's root span gets its end time from the ``end`` event, but is
+        emitted only with the verdict.
+        """
+        # Each document is in Elastic Common Schema, with Seatrial's own fields under ``seatrial``.
         for document in self._documents.of(event):
             self._last_time_ns = nanoseconds(document["@timestamp"])
             fields, action = document["seatrial"], document["event"]["action"]

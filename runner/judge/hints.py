@@ -16,9 +16,11 @@ def wall_clock_hint(window: Window, index: JournalIndex, nodes: Mapping[str, Nod
 
     Return an empty string if there are no such nodes.
     """
+    # A stall can only fail an expectation that requires a fact, such as the height, to rise.
     needs_rise = any(predicate.required_rise() for predicate in predicates(window.expectation.that))
     if window.phase not in ("during", "after") or not needs_rise:
         return ""
+    # Map each node that did not pass to a clock fault that targeted it before the window closed.
     skewed = {
         node: occurrence.name
         for occurrence in index.occurrences.values()

@@ -56,9 +56,10 @@ def activate(
 ) -> Plan:
     """Start an open step at ``at_s`` and plan its occurrences and any dependent steps this resolves.
 
-    With ``redraw``, the step stays open for each later occurrence that depends on facts. ``facts`` (node →
-    fact → value) are used to evaluate ``where``, and ``graphs`` to select by the live graph. Raises
-    PlanError if no node matches or a limit would be exceeded, and KeyError if the step is not open.
+    A step is open if only the run can decide its start or targets. With ``redraw``, each repeat chooses new
+    targets, so the step stays open for each later occurrence that depends on facts. ``facts`` (node → fact →
+    value) are used to evaluate ``where``, and ``graphs`` to select by the live graph. Raises PlanError if no
+    node matches or a limit would be exceeded, and KeyError if the step is not open.
     """
     if step_name not in plan.open_steps:
         raise KeyError(step_name)
@@ -93,12 +94,12 @@ def finish(plan: Plan, occurrence_name: str, at_s: float) -> Plan:
 def activate_batch(plan: Plan, occurrence_name: str, at_s: float) -> Plan:
     """Start the next batch of nodes of a rolling fault (``roll: {next: …}``) at ``at_s``.
 
-    Raises KeyError if no batch is pending.
+    Return the recomputed plan. Raises KeyError if no batch is pending.
     """
     if not _occurrence(plan, occurrence_name).pending:
         raise KeyError(occurrence_name)
-    started = (*plan.batches.get(occurrence_name, ()), spans.round_time(at_s))
-    return again(replace(plan, batches={**plan.batches, occurrence_name: started}))
+    batch_starts = (*plan.batches.get(occurrence_name, ()), spans.round_time(at_s))
+    return again(replace(plan, batches={**plan.batches, occurrence_name: batch_starts}))
 
 
 def opens_at(plan: Plan, step_name: str, genesis_s: float | None = None) -> float | None:
@@ -193,11 +194,13 @@ def _solve(
         waiting = undecided
     order = {timeline_step.name: index for index, timeline_step in enumerate(plan.scenario.timeline)}
     occurrences = tuple(sorted(state.occurrences, key=lambda occurrence: order[occurrence.step]))
+    # A step in ``next_draws`` is partly planned. It stays open, because a later repeat needs new targets.
     next_draws = state.index.next_draws
     open_steps = (*(timeline_step.name for timeline_step in undecided), *next_draws)
-    return replace(
+    solved = replace(
         plan, occurrences=resolve_takeovers(occurrences), open_steps=open_steps, next_draws=next_draws
-    ), problems
+    )
+    return solved, problems
 
 
 @dataclass
@@ -225,7 +228,10 @@ class _PlannerState:
         return self.plan.scenario.network.units
 
     def busy(self, step: Step, start_s: float, end_s: float) -> frozenset[str]:
-        """Return the nodes that another step of the same kind targets during this interval."""
+        """Return the nodes that another step of the same kind targets during this interval.
+
+        An occurrence has no known end if it lasts for the rest of the run, or has ``pending`` batches.
+        """
         return frozenset(
             node
             for occurrence in self.index.within(start_s, end_s)
@@ -259,17 +265,12 @@ def _plan_occurrences(step: Step, state: _PlannerState) -> list[PlannedOccurrenc
             number == 0 or step.fault.timed or (step.repeat is not None and step.repeat.redraw)
         )
         previous = planned[-1] if planned else None
-        # Repeats must not overlap. Activities (``beside``) and rolls with pending batches have no known end
-        # yet.
+        # Activities (``beside``) and rolls with pending batches have no known end yet to wait for.
         if previous is not None and not (previous.pending or step.fault.beside):
-            if previous.end_s is None or (previous.end_s > at_s and not previous_was_delayed):
-                raise times.TimeError(
-                    f"the step repeats every {every_s:g}s, but each occurrence lasts longer than that;"
-                    " increase 'every' or shorten 'for'"
-                )
-            at_s = max(at_s, previous.end_s)
+            at_s = _start_without_overlap(previous, nominal_s, every_s, was_delayed=previous_was_delayed)
         # A later occurrence may have been given its start at run time.
-        at_s = state.plan.activated.get(name, at_s) if planned else at_s
+        if planned:
+            at_s = state.plan.activated.get(name, at_s)
         previous_was_delayed = at_s > nominal_s
         try:
             chosen = (
@@ -279,7 +280,10 @@ def _plan_occurrences(step: Step, state: _PlannerState) -> list[PlannedOccurrenc
             )
         except Undecided:
             # Only a later occurrence can be left to run time, and only if the steps it refers to are planned.
-            if not planned or not all(map(state.index.by_name, step_dependencies(state.plan)[step.name])):
+            if not planned:
+                raise
+            dependencies = step_dependencies(state.plan)[step.name]
+            if not all(state.index.by_name(dependency) for dependency in dependencies):
                 raise
             state.index.next_draws[step.name] = NextDraw(name, at_s)
             break
@@ -287,6 +291,22 @@ def _plan_occurrences(step: Step, state: _PlannerState) -> list[PlannedOccurrenc
         state.span_count += len(planned[-1].spans)
         size_limits.check_spans(step, state.span_count)
     return planned
+
+
+def _start_without_overlap(
+    previous: PlannedOccurrence, nominal_s: float, every_s: float, *, was_delayed: bool
+) -> float:
+    """Return the start of a repeat: ``nominal_s``, or the end of the ``previous`` occurrence if later.
+
+    Only a previous occurrence that itself ``was_delayed`` may postpone the repeat. Any other overlap means
+    that the interval ``every_s`` is too short, and raises TimeError.
+    """
+    if previous.end_s is None or (previous.end_s > nominal_s and not was_delayed):
+        raise times.TimeError(
+            f"the step repeats every {every_s:g}s, but each occurrence lasts longer than that;"
+            " increase 'every' or shorten 'for'"
+        )
+    return max(nominal_s, previous.end_s)
 
 
 def _start_time(step: Step, state: _PlannerState) -> float:
@@ -321,8 +341,10 @@ def _choose_targets(
     """
     plan = state.plan
     # The step's own earlier occurrences are not indexed yet, so find the nodes that they started or removed.
-    started_at = OccurrenceIndex(earlier if "started" in step.fault.claims() else ()).up_from
+    earlier_starts = earlier if "started" in step.fault.claims() else ()
+    started_at = OccurrenceIndex(earlier_starts).up_from  # node → when a step first starts it
     started_nodes = {node for node, since in started_at.items() if since <= at_s}
+    # Only faults with their own schedule (``timed``), such as churn, remove nodes permanently.
     departed = departed_nodes(
         [*state.timed, *(occurrence for occurrence in earlier if occurrence.fault.timed)], at_s
     )
@@ -353,6 +375,7 @@ def _choose_targets(
         raise ChoiceError(
             f"the replayed run targeted {', '.join(sorted(missing))}, which this network does not have"
         )
+    # Replayed targets may lack the fault's per-node random values (``draws``).
     return reused if reused.draws else _with_draws(step, reused, pool)
 
 
@@ -382,23 +405,24 @@ def _schedule_occurrence(
 
     ``name`` is the occurrence's name, ``number`` its index in the step, and ``chosen`` its targets.
     """
-    units, plan = state.units, state.plan
+    protocol_units, plan = state.units, state.plan
     # A persistent fault, such as an upgrade, is never reverted unless the step has a ``for``.
     stays = step.fault.stays and step.lasting is None
-    duration_s = None if stays else _duration_s(step, units)
+    duration_s = None if stays else _duration_s(step, protocol_units)
     chosen = replace(chosen, participants=plan.participants)
-    # Nodes or links are scheduled individually only if the step staggers them. Those of one participant
-    # change together.
+    # A fault's units are its nodes or links. They are scheduled individually only if the step staggers them.
+    # Those of one participant change together.
     staggered = step.fault.units(chosen) if step.onset or step.heal or step.roll else ()
     unit_groups = spans.group_units(staggered, plan.participants)
     unit_names = tuple(unit_groups)
 
     def spread(phase: str, spec: Spread | None) -> spans.UnitSpread | None:
+        """Return the duration of a gradual onset or heal, and the units' order; None if it is sudden."""
         if spec is None:
             return None
         rng = random.Random(f"{plan.seed}/{step.name}/{number}/{phase}")
         return spans.UnitSpread(
-            times.seconds(spec.over, units), spans.order_units(unit_names, spec.order, rng)
+            times.seconds(spec.over, protocol_units), spans.order_units(unit_names, spec.order, rng)
         )
 
     timing = spans.Timing(
@@ -407,11 +431,16 @@ def _schedule_occurrence(
         momentary=step.fault.momentary,
         onset=spread("onset", step.onset),
         heal=spread("heal", step.heal),
-        roll_every_s=times.seconds(step.roll.every, units) if step.roll and step.roll.every else None,
+        roll_every_s=times.seconds(step.roll.every, protocol_units)
+        if step.roll and step.roll.every
+        else None,
         roll_next=step.roll is not None and step.roll.every is None,
         roll_batch=step.roll.batch if step.roll else 1,
         batches=plan.batches.get(name, ()),
-        flap=(times.seconds(step.flap.every, units), times.seconds(step.flap.lasting, units))
+        flap=(
+            times.seconds(step.flap.every, protocol_units),
+            times.seconds(step.flap.lasting, protocol_units),
+        )
         if step.flap
         else None,
         stop_s=plan.finished.get(name),

@@ -33,23 +33,28 @@ def conjunction(parts: Sequence[Finding]) -> Finding:
             if node not in nodes or SEVERITY[answer] < SEVERITY[nodes[node][0]]:
                 nodes[node] = answer, text
     poll_times = [part.polled for part in worst if part.polled is not None]
-    # The first of the worst findings that has a distance gives the fields that are not merged here.
+    # Unmerged fields come from one of the worst findings, if possible one with a distance from its bound.
     base = next((part for part in worst if part.distance is not None), worst[0])
     return base._replace(
         reason="; ".join(dict.fromkeys(part.reason for part in worst if part.reason)),
         nodes=nodes,
         causes=tuple(cause for part in worst for cause in part.causes),
+        # The result is about the whole run, rather than this instant, only if all the worst ones are.
         overall=all(part.overall for part in worst),
         coverage=tuple(dict.fromkeys(item for part in parts for item in part.coverage)),
         caveats=tuple(dict.fromkeys(text for part in parts for text in part.caveats)),
+        # The start of the earliest node silence on which the result depends.
         silent_since=min(
             (part.silent_since for part in worst if part.silent_since is not None), default=None
         ),
+        # For progress: the time up to which every part's observed rises confirm it.
         confirmed=min((part.confirmed for part in parts if part.confirmed is not None), default=None),
+        # For rates: the latest start of a measuring period.
         measured_from=max(
             (part.measured_from for part in parts if part.measured_from is not None), default=None
         ),
         error=next((part.error for part in parts if part.error), ""),
+        # The request time of rarely polled facts applies only if all the worst findings have one.
         polled=max(poll_times) if len(poll_times) == len(worst) else None,
     )
 
@@ -57,14 +62,17 @@ def conjunction(parts: Sequence[Finding]) -> Finding:
 def applicable(parts: Sequence[Finding]) -> Sequence[Finding]:
     """Drop the results of conditions that have no running target node, unless no others exist.
 
-    Such a result is ``neutral``. So is one that is only too ``early`` to decide, which is kept.
+    ``neutral`` marks an unknown result with one of two causes: no target is running, or it is too ``early``
+    to decide. Only the first kind is dropped.
     """
-    return [part for part in parts if part.early or not part.neutral] or parts
+    with_targets = [part for part in parts if part.early or not part.neutral]
+    return with_targets or parts
 
 
 def _rank(finding: Finding) -> tuple[int, bool, bool]:
     """Return a sort key that puts the worst finding first.
 
-    Among unknown results, a coverage gap precedes "too early", which precedes "no running target".
+    Findings sort by the severity of their result. Unknown results then sort by their cause: first a coverage
+    gap (not ``neutral``), then "too early" (``neutral`` and ``early``), then "no running target".
     """
     return SEVERITY[finding.answer], finding.neutral, not finding.early

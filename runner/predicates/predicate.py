@@ -87,24 +87,27 @@ class Predicate(Values):
         """Return the result. Predicates of early releases override this instead of ``examine``."""
         from runner.predicates import logic, soundness
 
-        view = getattr(view, "_view", view)  # such a predicate may pass its own view to ``super().judge``
+        # Such a predicate gets a wrapper around the view, and may pass it to ``super().judge``. Unwrap it.
+        view = getattr(view, "_view", view)
         evidence = self.examine(view)
+        # ``examine`` returns one piece of evidence or several. An empty sequence counts as one empty piece.
         parts = [evidence] if isinstance(evidence, Evidence) else evidence or [Evidence()]
         return logic.conjunction([soundness.decide(part, view, self.needs()) for part in parts])
 
     def needs(self) -> Needs:
         """Return the observations that the evidence depends on: by default, the fields ``fact`` and ``per``.
 
-        A cumulative predicate needs their whole history, and any other only their current values. The last
-        argument of ``Needs`` is the result that idle nodes produce, which a lost host could therefore cause.
+        Both fields name a fact, if the predicate has them. A cumulative predicate needs the whole history of
+        these facts, and any other only their current values. ``when_idle`` is the result that nodes produce
+        by doing nothing, which a lost host could therefore cause.
         """
         facts = tuple(fact for name in ("fact", "per") if (fact := vars(self).get(name)))
         if facts and self.cumulative:
-            return Needs(facts, "history", "neither")
+            return Needs(facts, kind="history", when_idle="neither")
         idle_results = type(self).idle
         if Answer.HELD in idle_results:
-            return Needs(facts, "current", "holds")
-        return Needs(facts, "current", "fails" if idle_results else "neither")
+            return Needs(facts, kind="current", when_idle="holds")
+        return Needs(facts, kind="current", when_idle="fails" if idle_results else "neither")
 
     def declared_facts(self) -> tuple[str, ...]:
         """Return the facts that an observer must provide, although no field names them."""
@@ -179,6 +182,11 @@ class Predicate(Values):
         raise PluginError(_NOT_CUSTOM)
 
     def __init_subclass__(cls, name: str = "", short: str | None = None, **rest: Any) -> None:
+        """Register a subclass under ``name``, its key in scenarios, if it has one.
+
+        ``short`` is the field that a scalar sets, as in ``agree: head``. Only the same module may register a
+        name again.
+        """
         super().__init_subclass__(**rest)
         if name:
             if name in _names and _names[name].__module__ != cls.__module__:

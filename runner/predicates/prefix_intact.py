@@ -64,6 +64,7 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
         # The anchors are those of the latest fault, so make it the window's fault (``begun``).
         view = replace(view, begun=fault_times[-1])
         summary = "the blocks finalized before the fault are unchanged"
+        # A node's refutation is a mismatch (it lost or replaced a block), a gap (it reports none), or None.
         refutations = {node: self._refute(view, ledger, node, fault_times) for node in self.judged(view)}
         # No anchors are read again in an old journal without audits, or in a window without a fault.
         if not view.memory.has_final_audit or view.phase in ("before", "trigger"):
@@ -85,7 +86,9 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
         }
         return Evidence(
             summary=summary,
-            nodes={node: outcome for node, outcome in outcomes.items() if outcome},
+            nodes={
+                node: outcome for node, outcome in outcomes.items() if outcome
+            },  # None: the node is exempt
             share=self.share,
             coverage=(Coverage("nodes with a pre-fault block read again", len(confirmed), minimum=0),),
             remedy=f"query {self.fact} by $height in 'observe', so that old blocks can be read again",
@@ -99,22 +102,27 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
         """
         if view.phase == "always":
             return fault_starts(view, view.now.t)
-        # A head block that one fault produced may be replaced when that fault ends.
-        return (
-            fault_starts(view, view.since) if view.phase == "after" and self.fact != "head" else [view.begun]
-        )
+        # Other faults do not count for ``head``: a head block that one produced may be replaced when it ends.
+        if view.phase == "after" and self.fact != "head":
+            window_opened_at = view.since
+            return fault_starts(view, window_opened_at)
+        return [view.begun]
 
     def _anchor(self, view: View, node: str) -> float | None:
-        """Return the last height that the node reported before the fault, even if it was wiped since."""
+        """Return the last height that the node reported before the fault, even if it was wiped since.
+
+        ``view.begun`` is the start of the fault. Return None if the node reported no height by then.
+        """
         height = view.memory.number(self.fact, node, view.begun)
         if height is not None:
             return height
         # A wipe resets the series that ``number`` reads. ``values`` spans wipes, and begins with the last
         # value up to the given time, if there is one.
         last_report = view.memory.values(self.fact, node, view.begun)[:1]
-        return next(
-            (float(value) for t, value in last_report if t <= view.begun and not isinstance(value, str)), None
-        )
+        for reported_at, value in last_report:
+            if reported_at <= view.begun and not isinstance(value, str):
+                return float(value)
+        return None
 
     def _refute(self, view: View, ledger: Ledger, node: str, fault_times: list[float]) -> NodeEvidence | None:
         """Return a mismatch if a node lost or replaced a finalized block, or a gap if it reports none.
@@ -175,9 +183,9 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
         # ``view.begun`` is the start of the fault, and ``reports`` has the time of each first report.
         if tip_height >= anchor and ledger.reports[tip_height][tip_hash][node] <= view.begun:
             return True  # the node reported its present tip before the fault, so the tip is the anchor
-        confirmed_until = view.memory.confirmations[self.fact, node].intact_until(
-            node, anchor, view.begun, ledger
-        )
+        # The blocks that the node returned again show until when its anchor was certainly intact.
+        rereads = view.memory.confirmations[self.fact, node]
+        confirmed_until = rereads.intact_until(node, anchor, view.begun, ledger)
         if self._decreased_after(view, node, confirmed_until):
             return False  # the node has replaced blocks since, to an unknown depth
         # The confirmation must be from inside the window, after any restart, and within the last few samples.
@@ -186,8 +194,9 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
     def _unconfirmed(self, view: View, ledger: Ledger, node: str, confirmed: set[str]) -> NodeEvidence | None:
         """Examine a node whose last pre-fault block was not read again; return None if the node is exempt.
 
-        The node is pending while the first re-read is not due yet. After that, it passes only if it shares a
-        recent block with one of the ``confirmed`` nodes.
+        That block is the node's anchor. A node below its anchor's height is exempt, except in an ``after``
+        window. Any other node is pending while the first re-read is not due yet. After that, it passes only
+        if it shares a recent block with one of the ``confirmed`` nodes, whose anchors were read again.
         """
         anchor = self._anchor(view, node)
         height, digest = ledger.tip.get(node, (-1, ""))
@@ -195,12 +204,14 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
             behind_text = f"{self.fact} is at {height}, at {anchor:g} before"
             return (Observed.MISMATCH, behind_text) if view.phase == "after" else None
         text = f"did not return its {self.fact} block from before the fault again"
-        if anchor is not None and view.now.t - self._earliest(view, node) < FIRST_SAMPLES * view.sample_s:
-            # The first re-read is not due yet. Where an intact prefix is the failure, waiting for it at the
-            # start of a window could hide that failure, so the wait is a gap.
+        # Reports count from the window's opening, the fault's start or the node's restart, whichever is last.
+        counts_from = self._earliest(view, node)
+        if anchor is not None and view.now.t - counts_from < FIRST_SAMPLES * view.sample_s:
+            # The first re-read is not due yet. Under ``not`` or a share such as "at most", an intact prefix
+            # is the failure. Waiting at the start of a window could hide that failure, so the wait is a gap.
             intact_is_failure = view.negated or parse_share(self.share).is_capped
             window_start = max(view.span_start, view.begun)
-            window_just_opened = view.phase != "after" and self._earliest(view, node) == window_start
+            window_just_opened = view.phase != "after" and counts_from == window_start
             return (Observed.GAP if intact_is_failure and window_just_opened else Observed.PENDING), text
         if self._decreased_after(view, node, view.begun):
             return Observed.GAP, text  # after a rewrite, other nodes' confirmations may be outdated too
@@ -208,8 +219,9 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
         # confirmed node has the same block.
         recent = ((height, digest), *islice(reversed(ledger.latest[node].items()), RECENT_BLOCKS))
         for block_height, block_hash in recent:
+            # Node → when it first reported this block.
             reporters = ledger.reports.get(block_height, {}).get(block_hash, {})
-            is_recent = block_height == height or reporters[node] >= self._earliest(view, node)
+            is_recent = block_height == height or reporters[node] >= counts_from
             if (
                 is_recent
                 and block_hash != EMPTY

@@ -65,7 +65,10 @@ class ReportedGraph:
 
     @cached_property
     def is_mutual(self) -> bool:
-        """Whether some nodes with a list are peers, and all such peers list each other."""
+        """Whether every listed peer lists its node in turn, and there is at least one such pair.
+
+        Peers that have no list of their own are ignored.
+        """
         lists = self.lists
         listed_back = {
             node in lists[peer] for node, peers in lists.items() for peer in peers if peer in lists

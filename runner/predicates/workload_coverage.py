@@ -77,7 +77,10 @@ def require_controls(evidence: Evidence, load: WorkloadHistory, lookup: str) -> 
 
 
 def _self_test_nodes(load: WorkloadHistory, lookup: str) -> Collection[str]:
-    """Return the nodes at which a lookup must reject a key that was never sent."""
+    """Return the nodes at which a lookup must pass the self-test of rejecting a key that was never sent.
+
+    ``lookup`` is ``read``, for the workload's reads, or ``find``, for the read-back of its writes.
+    """
     if lookup == "read":
         return load.reads.times_by_reader
     # A block scan needs no such self-test, because the key itself must appear in a block.
@@ -94,9 +97,10 @@ def value_caveats(load: WorkloadHistory, lookup: str) -> tuple[str, ...]:
 def require_audit(evidence: Evidence, load: WorkloadHistory, view: View, *, every_node: bool) -> Evidence:
     """Require the final read-back, from every node that should be running or from at least one.
 
-    With ``every_node``, unrecorded responses and blocks that may be outdated are gaps too.
+    Return ``evidence`` with that coverage added. With ``every_node``, unrecorded responses and blocks that
+    may be outdated are gaps too.
     """
-    unread = missing(load).unread
+    unread = missing(load).unread  # node → why its read-back is incomplete
     required = len(load.running_readers)
     if unread:
         reader, reason = next(iter(unread.items()))
@@ -104,9 +108,10 @@ def require_audit(evidence: Evidence, load: WorkloadHistory, view: View, *, ever
         gap = Gap(f"the final read-back from {reader} is incomplete: {reason}", remedy)
     else:  # reported only if no node is required
         gap = Gap("no node of 'find.at' was running at the end", "end the faults before the run ends")
-    # A coverage's gap is reported only if fewer nodes than its minimum were read (None: all required nodes).
+    # The gap is reported only if fewer nodes than the minimum were read. None stands for all required nodes.
+    minimum = None if every_node else 1
     node_coverage = Coverage(
-        "nodes", required - len(unread), required, minimum=None if every_node else 1, gap=gap
+        "nodes", examined=required - len(unread), required=required, minimum=minimum, gap=gap
     )
     if not every_node:
         return extended(evidence, coverage=[node_coverage])
@@ -158,13 +163,13 @@ def faults_within(view: View, span: Span) -> dict[str, Span]:
         name: (max(start, span_start), min(end, span_end))
         for name, (start, end) in view.memory.loads.faults.items()
     }
-    return {
-        name: (start, end) for name, (start, end) in parts.items() if end - start >= SHORTEST_FAULT_S - 1e-6
-    }
+    shortest_s = SHORTEST_FAULT_S - 1e-6  # allows for rounding errors
+    return {name: (start, end) for name, (start, end) in parts.items() if end - start >= shortest_s}
 
 
 def per_fault(unit: str, counts: dict[str, int]) -> list[Coverage]:
     """Describe counts by fault, such as "96 reads during split". They inform and set no threshold."""
+    # For many faults, give only the lowest count, which precedes the text: "96 or more reads during each…".
     if len(counts) > LISTED:
         return [Coverage(f"or more {unit} during each fault", min(counts.values()), minimum=0)]
     return [Coverage(f"{unit} during {fault}", count, minimum=0) for fault, count in counts.items()]

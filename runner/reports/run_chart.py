@@ -67,6 +67,7 @@ def _name(verdict: Mapping[str, Any]) -> str:
 def _extract_series(events: Iterable[Mapping[str, Any]]) -> _Series:
     """Extract the time series from the journal, with times relative to the steady state."""
     all_events = list(events)
+    # The ``steady`` event gives the timeline's zero on the run clock.
     zero = next((float(event["zero"]) for event in all_events if event["event"] == "steady"), 0.0)
     state = RunState()
     series = _Series()
@@ -76,7 +77,8 @@ def _extract_series(events: Iterable[Mapping[str, Any]]) -> _Series:
         time_s = state.now - zero
         if event["event"] in ("sample", "model"):
             _append_change(series.components, time_s, state.components())
-            # The last observed reachability applies until an event brings a new one.
+            # ``components`` counts the groups of connected peers, and ``reachable`` the groups of nodes that
+            # can reach each other. The last observed reachability applies until an event brings a new one.
             reach = event.get("reach") or reach
             if reach:
                 _append_change(series.reachable, time_s, _reachable(state, as_reach(reach)))
@@ -94,7 +96,10 @@ def _extract_series(events: Iterable[Mapping[str, Any]]) -> _Series:
 
 
 def _reachable(state: RunState, reach: Reach) -> Sequence[frozenset[str]]:
-    """Return the components of the reachability graph, without helpers."""
+    """Return the groups of running nodes that can reach each other according to ``reach``, without helpers.
+
+    If the network declares participants, the groups follow the links that carry their votes.
+    """
     if state.participants.declared:
         return Voting(state.participants, state.running(), reach).components()
     return reach_components(reach, tuple(state.running()))
@@ -187,7 +192,10 @@ def _draw_plot(canvas: Canvas, name: str, draw: Drawer | None) -> None:
 
 
 def _components_drawer(curve: _Curve, end_s: float) -> Drawer | None:
-    """Return a function that draws the number of components as a step line, or None without data."""
+    """Return a function that draws the number of network components as a step line, or None without data.
+
+    ``curve`` has a (time, number) for each change. The line continues until ``end_s``.
+    """
     if not curve:
         return None
     maximum = max(components for _, components in curve)

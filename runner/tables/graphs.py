@@ -18,11 +18,13 @@ from runner.tables.selection import SelectionError, require_known, run_time
 def graph_at(journal: Iterable[Event], at: str | float | None, kind: str) -> nx.Graph[str]:
     """Return a graph as of the last sample up to ``at``; without ``at``, as last observed.
 
-    The journal is read twice. Raises SelectionError instead of returning an unobserved graph as empty.
+    ``kind`` names a graph that Seatrial observes, such as ``reach``, or one that the nodes report. The
+    journal is read twice. Raises SelectionError instead of returning an unobserved graph as empty.
     """
     index, _ = index_of(journal)
     # ``closed`` is the end of observation.
     until = index.closed if at is None else run_time(index, at)
+    # Replay the journal. Collect the names of all graphs, and keep the last snapshot that has this one.
     history = History(index, frozenset())
     kinds = set(OBSERVED_GRAPHS)
     last_observed = None

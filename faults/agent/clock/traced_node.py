@@ -107,6 +107,7 @@ class TracedNode:
         if not os.WIFSTOPPED(status):
             self._forget_thread(tid)
             return
+        # The upper bits hold the ptrace event, which is 0 if the thread stopped to receive a signal.
         event, stop_signal = status >> 16, os.WSTOPSIG(status)
         with contextlib.suppress(ProcessLookupError):
             if event == EVENT_EXEC:
@@ -122,7 +123,8 @@ class TracedNode:
                 ptrace(CONT, tid, 0, 0 if event else stop_signal)  # deliver the signal, if it was one
 
     def _register_child(self, tid: int) -> None:
-        """Register an automatically attached thread or process at its first stop."""
+        """Register a new thread that ptrace attached automatically, and patch it if it is a new process."""
+        # The thread group ID is the thread's process ID. It is unreadable (0) if the thread has exited.
         pid = int(status_field(tid, "Tgid") or 0)
         self._pid_by_tid[tid] = pid or tid
         if pid == tid and pid not in self.processes:
@@ -157,13 +159,18 @@ class TracedNode:
             del self._pid_by_tid[tid]
 
     def _seize(self, pid: int) -> None:
-        """Attach to every thread. New threads attach automatically or are found in the next pass."""
+        """Attach to every thread of a process with ptrace. Raises ProcessGone if it has none, or Refusal.
+
+        Threads that start meanwhile attach automatically or are found in the next pass.
+        """
         while untraced := [thread for thread in tasks(pid) if self._pid_by_tid.get(thread) != pid]:
             for tid in untraced:
                 if seize(tid):
                     self._pid_by_tid[tid] = pid
                 elif status_field(tid, "State")[:1] in ("Z", "X"):
-                    self._pid_by_tid[tid] = pid  # zombie leader of a live thread group
+                    # A zombie or dead main thread cannot be traced, but stays listed while other threads
+                    # live. Record it, so that the loop ends.
+                    self._pid_by_tid[tid] = pid
         if pid not in self._pid_by_tid.values():
             raise ProcessGone
 
@@ -205,14 +212,18 @@ class TracedNode:
     def _install(self, pid: int, target: Target, skew: Line, only_thread_stopped: bool) -> None:
         """Write the skew parameters, and the injected code and entry jumps where they are missing.
 
-        ``only_thread_stopped`` means that the process's only thread is already stopped after a fork or exec,
-        so the jumps can be written at once. Raises Refusal or ProcessGone.
+        The entry jumps redirect the vDSO's clock functions to the injected code. ``only_thread_stopped``
+        means that the process's only thread is already stopped after a fork or exec, so the jumps can be
+        written at once. Raises Refusal or ProcessGone.
         """
+        # A complete patch needs only the new parameters.
         if target.patched():
             target.update(skew)
             if target.has_jumps():
                 return
-        if target.check():  # the injected code is already present
+        # Unlike ``patched``, ``check`` compares the whole vDSO, and refuses one with other modifications.
+        has_injected_code = target.check()
+        if has_injected_code:
             target.update(skew)
         else:
             target.write_blob(skew)
@@ -227,8 +238,9 @@ class TracedNode:
     def _install_jumps(self, pid: int, target: Target) -> bool:
         """Write the entry jumps if that is safe, and return whether it was.
 
-        No thread may be executing the overwritten bytes or return to them from a signal handler. Stopped
-        threads are moved to the trampoline if possible.
+        The jumps overwrite the first instructions of the vDSO's clock functions. No thread may be executing
+        those bytes, or return to them from a signal handler. A thread that is executing them is moved to the
+        relocated copy of its instruction, if there is one and ptrace has stopped (``is_held``) the thread.
         """
         # Address within the overwritten bytes → offset of its relocated instruction, or None if it has none.
         relocated_offsets = {

@@ -25,6 +25,7 @@ class CommandRun:
         """Start the command on the host, with its stdout and stderr captured in an in-memory file."""
         self._argv = argv
         self._output_fd = syscalls.memfd_create("said")
+        # The command enters the namespaces of this process. It is None if the agent is not in a container.
         host_pid = host_ancestor()
         outputs = (self._output_fd, self._output_fd)
         self._child = spawn(argv, env=_ENV, cwd="/", stdio=outputs, namespace=None, host=host_pid)
@@ -49,8 +50,10 @@ class CommandRun:
         lines = tail.decode(errors="replace").strip().splitlines()
         os.close(self._output_fd)
         self.last_line = lines[-1] if lines else ""
-        if spawn_error or not exit_code:
+        if spawn_error:
             return spawn_error
+        if exit_code == 0:
+            return None
         reason = self.last_line or f"it ended with code {exit_code}"
         return f"{' '.join(self._argv)}: {reason}"
 

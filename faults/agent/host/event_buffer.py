@@ -63,7 +63,11 @@ class EventBuffer:
 
     @classmethod
     def restored(cls, rows: Sequence[Mapping[str, Any]]) -> EventBuffer:
-        """Rebuild a buffer from ``rows``, which may be truncated. Raises KeyError."""
+        """Rebuild a saved buffer from ``rows``, which may be truncated. Raises KeyError.
+
+        The first row has the numbers of the last event and of the last acknowledged one (``forgotten``). Each
+        further row is a buffered event.
+        """
         header, *event_rows = rows
         events = cls(int(header["last"]))
         events._acknowledged_seq = int(header["forgotten"])

@@ -68,8 +68,8 @@ class Monitor:
             self._sockets,
             self._scanner,
             emit,
-            lambda: self._stream.is_backlogged,
-            self._udp,
+            behind=lambda: self._stream.is_backlogged,
+            udp=self._udp,
         )
         self._stalls = HostStallDetector(loop, self._nodes, emit)
         self._tail = Tail(loop, emit)
@@ -166,7 +166,11 @@ class Monitor:
         request.ok({"at": at, "nodes": {name: summary.state for name, summary in summaries.items()}})
 
     def _do_survey(self, request: Request) -> None:
-        """Run one step of the route survey, and end the survey after its last step."""
+        """Run one step of the route survey, which tests before any fault which probes pass between hosts.
+
+        A step sends probes for the requested node pairs. The reply lists the probes that have arrived here
+        since the previous step. The step marked ``last`` ends the survey.
+        """
         arrived = self._survey.step(request.fields["pairs"])
         if request.fields.get("last"):
             self._survey.close()
@@ -193,15 +197,18 @@ class Monitor:
 
     def _do_streams(self, request: Request) -> None:
         """Reply with the connections and UDP flows that cross a partition, or that could bypass it."""
+        # ``blocks`` lists groups of nodes. A cut is [from block, to block], optionally followed by its ports.
         partition = request.fields["of"]
         pairs = crossing(partition["blocks"], [cut_entry[:2] for cut_entry in partition["cut"]])
-        ports = ports_between(partition["blocks"], partition["cut"])
+        ports = ports_between(partition["blocks"], partition["cut"])  # by pair; empty if all are blocked
         # Only local nodes can be inspected.
         names = list({name for pair in pairs for name in pair if name not in self._nodes.remote})
 
         def scan() -> Task[dict[str, Any]]:
             table = yield from self._sockets.table(names)
+            # Pairs that share a Unix socket or a network namespace can bypass the packet filter.
             unfiltered = yield from self._sockets.unfiltered_pairs(pairs)
+            # ``streams`` are direct TCP connections, and ``relayed`` those through a proxy.
             traffic = {"streams": table.streams(pairs), "relayed": table.relayed(pairs)}
             yield from self._udp.read()
             traffic["datagrams"] = self._udp.datagrams(pairs)
@@ -215,6 +222,7 @@ class Monitor:
                 for (_, receiver), cut in ports.items()
                 for port in numbers(self._nodes.ports_of(receiver), cut)
             }
+            # An unidentified connection has a remote address that matches no node, for example after NAT.
             traffic["unidentified"] = unidentified_connections(table, blocked_ports if ports else None)
             closed = yield from self._sockets.closed_connections(names)
             # A closed connection is [node, peer, port].

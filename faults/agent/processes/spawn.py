@@ -73,6 +73,7 @@ def spawn(
     it enters. ``first`` and then ``intercept`` run in the child before the identity changes. A ``held``
     child waits before exec until a byte is written to its ``gate`` pipe.
     """
+    # The child writes any failure to the status pipe. A successful exec closes the pipe without a message.
     status_read_fd, status_write_fd = os.pipe2(os.O_CLOEXEC)
     gate_read_fd, gate_write_fd = os.pipe2(os.O_CLOEXEC) if held else (None, None)
     pid = os.fork()
@@ -86,13 +87,13 @@ def spawn(
             cwd,
             stdio,
             namespace,
-            gate_read_fd,
-            keep,
-            identity,
-            host,
-            first,
-            intercept,
-            status_write_fd,
+            gate_fd=gate_read_fd,
+            keep_fd=keep,
+            identity=identity,
+            host_pid=host,
+            set_up=first,
+            intercept=intercept,
+            result_fd=status_write_fd,
         )
     os.close(status_write_fd)
     if gate_read_fd is not None:

@@ -60,12 +60,17 @@ class Connection:
     )
 
     def __init__(self, pool: Pool, sock: socket.socket, handshake: Callable[[], int] | None = None) -> None:
+        """Take over a socket that is still connecting.
+
+        For TLS, ``handshake`` advances the handshake and returns the epoll events to await, or 0 when done.
+        """
         self._pool, self._sock, self._handshake = pool, sock, handshake
         self.send, self.recv = sock.send, sock.recv
         self._connected = False
         self._response: Response | None = None  # partially received
         self._unsent = b""
         self.token: Any = None
+        """Identifies the request in flight; None if there is none."""
         self.deadline = self.last_active_at = monotonic()
         pool.loop.watch(sock.fileno(), select.EPOLLOUT, self._on_socket_event)
 
@@ -104,7 +109,8 @@ class Connection:
         except OSError as error:
             self._pool.broken(self, reason_of(error))
             return
-        # Fast path: a complete response with cached headers needs no parsing.
+        # Fast path: if the first read for the request in flight (``token``) is a complete response with
+        # cached headers, it needs no parsing.
         if self._response is None and self.token is not None:
             header_end = data.find(b"\r\n\r\n") + 4
             cached = self._pool.header_cache.get(data[:header_end])
@@ -204,8 +210,11 @@ class Pool:
         self._idle: list[Connection] = []
         self._connecting_count = 0
         self._waiting: deque[tuple[Any, bytes, float]] = deque()
+        """The (token, request bytes, deadline) of each request that awaits a connection."""
         self._backoff_until = 0.0
+        """When to connect again after a failed attempt; 0 unless the pool is backing off."""
         self._queue_timeout_reason = _NONE_FREE
+        """The reason to report for a request that times out in the queue."""
 
     def ask(self, token: Any, data: bytes, until: float) -> None:
         """Send a request as soon as there is a connection, and give it up at ``until`` (monotonic s).

@@ -51,12 +51,14 @@ class WorkloadServer:
         name = str(request.fields["load"])
         if name in self._workloads:
             raise Refused(f"the workload {name!r} already exists")
+        # Each stream and reader has its own connections. The extra share also keeps the divisor above 0.
         transport_count = (
             len(request.fields.get("streams") or ()) + len(request.fields.get("reads") or ()) + 1
         )
         soft_limit, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
         descriptor_budget = soft_limit // 2
-        max_connections = max(4, min(_MAX_CONNECTIONS, descriptor_budget // transport_count))
+        min_connections = 4
+        max_connections = max(min_connections, min(_MAX_CONNECTIONS, descriptor_budget // transport_count))
         self._workloads[name] = Workload(
             self._loop, self._nodes, self._scheduler, self._link.send, request, max_connections
         )
@@ -94,7 +96,7 @@ class WorkloadServer:
         }
         within_s = request.seconds("within", 30.0)
         self._workload_of(request).read_back(
-            keys_by_stream, within_s, request.fields.get("streams") or (), request.ok
+            keys_by_stream, within_s, lookup_specs=request.fields.get("streams") or (), done=request.ok
         )
 
     def _do_drop(self, request: Request) -> None:

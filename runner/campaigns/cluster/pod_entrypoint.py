@@ -184,10 +184,11 @@ def _run_from_stdin() -> None:
     _extract_files(trial)
     argv = _command(trial)
     with open(OUTPUT, "wb") as log:
+        # With this variable, the trial ends if this process exits.
         environment = {**os.environ, LEADER: str(os.getpid())}
         child = subprocess.Popen(argv, stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=environment)
     PID.write_text(str(child.pid))
-    if cancelled:
+    if cancelled:  # further input arrived together with the first line
         child.send_signal(signal.SIGTERM)
     stdin_fd, stdout_fd = 0, 1
     poll, pidfd = select.poll(), syscalls.pidfd_open(child.pid)

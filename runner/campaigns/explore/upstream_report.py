@@ -52,7 +52,8 @@ def error_lines(run: Path) -> dict[str, list[str]]:
         elif warnings:
             nodes_with_warnings[node] = list(warnings)
     by_severity = nodes_with_fatal | nodes_with_errors | nodes_with_warnings
-    return {node: by_severity[node] for node in _crashed(run) if node in by_severity} | by_severity
+    crashed = {node: by_severity[node] for node in _crashed(run) if node in by_severity}
+    return crashed | by_severity  # the keys of the left operand come first
 
 
 def _crashed(run: Path) -> Iterator[str]:

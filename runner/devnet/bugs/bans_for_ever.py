@@ -27,7 +27,8 @@ class BansForEver(Core):
         super().__init__(config, records)
 
     def drop(self, link: PeerLink, now: Now, *, why: str = "", quiet: bool = False) -> None:
-        """Close a link, and ban its peer if it timed out."""
+        """Close a link. If it was established and timed out, count an offence, which bans its peer."""
+        # The reason for a timeout is "silent for N s".
         if link.up and why.startswith("silent"):
             self._offences[link.name] += 1
         super().drop(link, now, why=why, quiet=quiet)

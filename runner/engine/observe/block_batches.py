@@ -27,14 +27,18 @@ class BlockBatches:
         self._first_tip: int | None = None
         """The first tip of the running process. A snapshot sync may have left a gap below it."""
         self._height_below_recent = 0
+        """The height of a former tip that is read with the recent heights, as the block below them."""
         self._recent_heights: list[int] = []
+        """The unread heights that the tip passed in its last advance."""
         self._old_heights: list[int] | None = None
+        """The unread heights of a sample of blocks from before the run; None until the first tip."""
 
     def saw_tip(self, height: int) -> None:
-        """Record that the node's tip has moved to a height."""
+        """Record that the node's tip has moved to ``height``, and queue the heights to read because of it."""
         # At the first tip, choose a sample of older blocks, which a deep reorg would replace.
         if self._old_heights is None:
-            top = (height - 1) // STRIDE * STRIDE  # nodes that start at similar heights read the same ones
+            # Round down to a multiple of STRIDE, so that nodes at similar heights read the same blocks.
+            top = (height - 1) // STRIDE * STRIDE
             self._old_heights = [top - offset for offset in OLD_OFFSETS if top > offset]
         if self._first_tip is None:
             self._first_tip = height

@@ -18,6 +18,11 @@ class NodeChain:
     """Tracks a node's chain from the responses to its block queries."""
 
     def __init__(self, fact: str, queries: Sequence[QueryState], watched: WatchedFacts) -> None:
+        """Track ``fact``, whose value is a block, through the node's ``queries``.
+
+        ``watched`` names the facts that predicates check for an intact prefix or for reorgs. A lookup is a
+        query for the block at a given height. An anchor is a block saved before a fault, to be read again.
+        """
         self.fact = fact
         self._block_queries = [query for query in queries if fact in query.definition.observer.points]
         self.layer = next((query.definition.spec.layer for query in self._block_queries), "")
@@ -33,10 +38,13 @@ class NodeChain:
         # Without a query by height, overlapping lists of recent blocks link the tip to the anchors.
         needs_tracer = fact in watched.reorgs or (fact in watched.prefixes and self.lookup is None)
         self._tracer = ReorgTracer() if needs_tracer else None
+        """Reads former tips again, to find out whether a reorg has replaced them."""
         is_batched = fact in watched.reorgs and self._has_tip_query
         self._batch_lookups = [query for query in self._lookups if is_batched and query.definition.batched]
+        """The lookups that are sent in the same sample, to measure the depth of reorgs exactly."""
         self._batches = BlockBatches()
         self._anchors_first = False
+        """Whether it is the anchors' turn to be read again, rather than that of the former tips."""
         self.slots = EmptySlots()
         self.tip: int | None = None
         """The node's height in the latest sample; None if it is unknown."""
@@ -64,7 +72,7 @@ class NodeChain:
         self._correct_lookups()
 
     def _update_tip(self, facts: Mapping[str, Any], t: float) -> None:
-        """Take the node's latest block and height from its facts."""
+        """Take the node's latest block and height from its facts at ``t``, and pass on a changed tip."""
         point = facts.get(self.fact)  # [height, hash]
         block_height = None
         if isinstance(point, list):
@@ -72,6 +80,7 @@ class NodeChain:
             block_height = point[0]
             if self._tracer is not None:
                 self._tracer.saw_tip((block_height, point[1]), t)
+        # Without a query for the tip block, the fact has only a block read by height, which may be older.
         tip = block_height if self._has_tip_query else facts.get("height")
         self.tip = tip if isinstance(tip, int) else None
         if self.tip is not None and self.tip != self.last_height:
@@ -83,7 +92,12 @@ class NodeChain:
                 self._batches.saw_tip(self.tip)
 
     def _correct_lookups(self) -> None:
-        """Add proven empty slots to the blocks that were read by height, and drop blocks above the tip."""
+        """Correct the new blocks of each lookup (query by height): add empty slots, drop those above the tip.
+
+        An empty slot is a height that the chain skipped; it is added with the hash ``EMPTY``. A batch of
+        lookups proves one at once, by the blocks around it. A single lookup needs several control queries, so
+        its result may complete the proof for another height.
+        """
         batch = {
             query.requested_height: query.result(self.fact)
             for query in self._batch_lookups
@@ -113,15 +127,16 @@ class NodeChain:
     def confirmed(self, t: float) -> list[Point]:
         """Return the blocks that the sample at ``t`` read again and found unchanged.
 
-        Both the reorg tracer (former tips) and the anchors (pre-fault blocks) check the responses. Responses
-        that were requested as one batch go to the tracer together.
+        The reorg tracer compares the responses with the node's former tips, and the anchors compare them with
+        its pre-fault blocks. Responses that were requested as one batch go only to the tracer, together.
         """
         confirmed: set[Point] = set()
-        if self._tracer and (
-            batch := [query for query in self._batch_lookups if query.requested_height is not None]
-        ):
-            points = [point for query in batch for point in query.points(self.fact)]
-            confirmed.update(self._tracer.check(points, min(query.sent for query in batch), rereads=True))
+        if self._tracer:
+            batch = [query for query in self._batch_lookups if query.requested_height is not None]
+            if batch:
+                points = [point for query in batch for point in query.points(self.fact)]
+                first_sent = min(query.sent for query in batch)
+                confirmed.update(self._tracer.check(points, first_sent, rereads=True))
         for query in self._block_queries:
             if not query.has_new_response or query.definition.batched:
                 continue
@@ -134,8 +149,8 @@ class NodeChain:
     def reread_height(self, t: float) -> int | None:
         """Choose a known block to read again, alternating between former tips and pre-fault blocks.
 
-        Return its height, or None. A pre-fault block that is unconfirmed since a fault or restart comes
-        first.
+        Return its height, or None. The tracer chooses among former tips, and the anchors among pre-fault
+        blocks. An anchor that is unconfirmed since a fault or restart is urgent, and comes out of turn.
         """
         if self.tip is None:
             return None

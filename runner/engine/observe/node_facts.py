@@ -85,9 +85,12 @@ class QueryState:
     def update(self, sample: Mapping[str, Any], t: float, wall_of: WallOf) -> bool:
         """Update this query's state from the sample at ``t``, and return whether anything changed.
 
-        ``wall_of`` converts a timestamp to the true wall-clock time on a node's host.
+        The sample has several mappings by query key: ``answers`` (outcomes), ``bodies`` (omitted if
+        unchanged), ``sent`` (request times) and ``asked`` (requested heights). ``wall_of`` converts a
+        timestamp to the true wall-clock time on a node's host.
         """
         key = self.definition.key
+        # An on-demand query that has no response now, and had none last time, has nothing to update.
         if (
             self.definition.on_demand
             and self.requested_height is None
@@ -107,16 +110,18 @@ class QueryState:
         self._unanswered_samples = 0
         self.has_completed = True
         # A response that is older than the sample carries its own send time, which the journal must state.
+        # That time is on the clock of ``sample["at"]``, so convert it to the run's clock by way of its age.
         sent_at = sample["sent"].get(key) if "sent" in sample else None
         self.sent = t if sent_at is None else round(t - (sample["at"] - sent_at), 6)
         self.predates_sample = self.always_predates_sample or sent_at is not None
         if self.definition.is_by_height:
             self.requested_height = _height_as_int(sample.get("asked", {}).get(key))
-            self._absent = outcome == "status 404"
+            self._absent = outcome == "status 404"  # the node says that it has no block at this height
         # A failure caused by Seatrial's own limits leaves it unknown whether the node responds.
         if outcome is not True and (limit_reason := self._observer_limit_reason(outcome)):
             self._set_status(None, limit_reason)
         elif outcome is True or (self.definition.observer.tells_errors and outcome.startswith("status")):
+            # With ``tells_errors``, the body is worth parsing even after an HTTP error status.
             self._parse_response(sample, outcome, wall_of)
         else:
             self._set_status(False, str(outcome))
@@ -132,9 +137,10 @@ class QueryState:
         return not self.is_responsive or bool(self._read and self._read.reading.error)
 
     def points(self, fact: str) -> list[Point]:
-        """Return all (height, hash) pairs of a fact in the latest sample's response, changed or not."""
+        """Return all blocks, as (height, hash), of a fact in the latest sample's response, new or not."""
         points = self.new_points.get(fact, [])
-        # A response that was not requested by height also lists known blocks, and the tip.
+        # ``new_points`` is empty if a response repeats the previous one. So, unless a height was requested,
+        # take the recent blocks from the parsed response (``_read``), and add the fact's value, the tip.
         if self.requested_height is None and self.has_new_response and self._read is not None:
             points = [*self._read.reading.points.get(fact, ()), self.facts.get(fact)]
         return [(point[0], point[1]) for point in points if isinstance(point, list)]
@@ -167,10 +173,15 @@ class QueryState:
                 self._set_status(None, NO_RESPONSE_YET)
 
     def _observer_limit_reason(self, outcome: str) -> str:
-        """Return the reason if the failure is a limit of Seatrial's polling and not the node's fault."""
+        """Return the reason to report if a query failed through Seatrial's own limits, not through the node.
+
+        ``outcome`` is the text of the failure. Return an empty string if the failure is the node's.
+        """
         if self.definition.spec.command and outcome == "timeout":
             return "the observer command timed out; increase 'timeout'"
-        return outcome if outcome.startswith((INVALID_CALL, NOT_SENT)) else OWN_LIMITS.get(outcome, "")
+        if outcome.startswith((INVALID_CALL, NOT_SENT)):  # these texts already give the reason
+            return outcome
+        return OWN_LIMITS.get(outcome, "")
 
     def _parse_response(self, sample: Mapping[str, Any], outcome: bool | str, wall_of: WallOf) -> None:
         """Extract the facts and blocks from a response body, and set the query's status.
@@ -187,7 +198,7 @@ class QueryState:
             self.response = "invalid" if outcome is True else "error"
             return
         self.has_new_response = True
-        # A repeated body has the same timestamp, so its clock offset must be recomputed.
+        # The clock offset depends on the time of the response, so recompute it even for an unchanged body.
         timestamp = sample.get("stamps", {}).get(key, sample.get("at"))
         facts = facts_at(reading, self.definition.node, timestamp, wall_of)
         # Ignore jitter in the clock offset, which would otherwise be journalled with every sample.
@@ -198,17 +209,23 @@ class QueryState:
             and abs(new_offset - old_offset) < CLOCK_JITTER_S
         ):
             facts["clock_error"] = old_offset
-        # Blocks count as new if the response has changed, or was requested by height.
+        # Blocks count as new if they were requested by height, or if the response has changed. An unchanged
+        # response reuses the cached reading, so its ``points`` are the same object.
         if reading.points is not old_points or self.requested_height is not None:
             self.new_points = {name: list(points) for name, points in reading.points.items()}
-        # A query by height: a success or a "no such block" error means that a missing block does not exist.
+        # If the response lacks the requested block, that block counts as nonexistent (``_absent``) only after
+        # a success or a "no such block" error.
         if self.requested_height is not None:
             self._absent = bool(_NO_BLOCK.search(reading.error)) if reading.error else outcome is True
             facts = self._record_history(facts)
         self._set_status(True, reading.why, facts)
 
     def add_log_line(self, line: str, t: float, wall_of: WallOf) -> Mapping[str, Any]:
-        """Extract facts from a matching log line. Return those that are not derived from timestamps."""
+        """Update the facts from a matching log line of the time ``t``, and return the facts that it states.
+
+        The clock offset and ages, which are computed from the line's timestamps, are stored but not returned.
+        ``wall_of`` converts ``t`` to the true wall-clock time on the node's host.
+        """
         reading = self.definition.observer.reading(line)
         facts = facts_at(reading, self.definition.node, t, wall_of)
         self.facts |= facts
@@ -287,28 +304,23 @@ def facts_at(reading: Reading, node: str, stamp: float | None, wall_of: WallOf) 
 
 
 def initial_states(queries: Sequence[NodeQuery], round_s: float) -> list[QueryState]:
-    """Create the initial state of each query; ``round_s`` is the sampling interval."""
+    """Create the initial state of each query. A round is one sample, and ``round_s`` their interval."""
     states = []
     for query in queries:
         rounds_per_poll = max(1, round(query.every_s / round_s))
         # Facts expire after this many samples without a response: the tolerated polls, plus the timeout.
         max_missed_rounds = MAX_MISSED_POLLS * rounds_per_poll + math.ceil((query.timeout_s or 0.0) / round_s)
-        states.append(
-            QueryState(
-                query,
-                max_missed_rounds,
-                always_predates_sample=query.every_s > round_s or query.timeout_s is not None,
-            )
-        )
+        # Facts are normally older than the sample if they are polled less often or have their own timeout.
+        predates_sample = query.every_s > round_s or query.timeout_s is not None
+        states.append(QueryState(query, max_missed_rounds, always_predates_sample=predates_sample))
     return states
 
 
 def incomplete_reason(states: Sequence[QueryState]) -> str:
-    """Return why a node's facts are incomplete; a failure of its first query takes precedence.
+    """Return why a node's facts are incomplete, or an empty string if no query failed.
 
-    Failures of on-demand queries, and of queries that provide only peer facts, are ignored.
-
-    Return an empty string if nothing failed. A query's ``why`` is its error text.
+    The first query decides whether the node counts as responding, so its error text (``why``) takes
+    precedence. Among the others, on-demand queries and those that provide only peer facts are ignored.
     """
     first = states[0]
     if first.is_responsive is not True or first.why:
@@ -358,8 +370,9 @@ def event_times(states: Sequence[QueryState]) -> dict[str, float]:
 
     A derived fact is as old as its oldest input, including an input that a response lacked.
     """
-    # An infinite time stands for "as recent as the sample". The query with precedence wins.
-    times: dict[str, float] = {}
+    # An infinite time stands for "as recent as the sample". Existing entries are never overwritten (they are
+    # on the right of each ``|``), so the query with precedence wins.
+    times: dict[str, float] = {}  # of the reported facts
     declared_times: dict[str, float] = {}  # of every fact that a query declares, whether reported or not
     for state in by_precedence(states):
         if state.definition.spec.is_derived:
@@ -377,9 +390,14 @@ def event_times(states: Sequence[QueryState]) -> dict[str, float]:
 def _derive_facts(
     query: QueryState, facts: Mapping[str, Any], queries: Sequence[QueryState]
 ) -> dict[str, Any]:
-    """Derive facts from others. The fact of a failed query is unknown, which is not the same as ``null``."""
+    """Compute the facts that ``query`` derives from the node's other ``facts``.
+
+    ``queries`` are all of the node's queries. A derived fact is omitted if one of its inputs is missing
+    because a query failed: such an input is unknown, which is not the same as ``null``.
+    """
     failed = (other for other in queries if other.definition.is_polled and other.failed)
     unknown = {name for other in failed for name in other.definition.observer.facts} - facts.keys()
+    # The observer reads the other facts as if they were a JSON response.
     derived = query.definition.observer.reading(json.dumps(facts)).facts
     return {
         name: value
@@ -389,7 +407,11 @@ def _derive_facts(
 
 
 def _drop_outranked_blocks(state: QueryState, states: Sequence[QueryState], tip_height: object) -> None:
-    """Remove from a query by height the facts that a tip query provides, and blocks above the tip."""
+    """Remove the facts of ``state``, a query by height, that must not be reported as the node's own.
+
+    These are the block facts that another of the node's queries (``states``) is meant to provide, and blocks
+    above ``tip_height`` if that is known.
+    """
     # An old block must not stand in for a tip whose own query failed.
     tip_facts = {
         fact
@@ -410,8 +432,8 @@ def _drop_outranked_blocks(state: QueryState, states: Sequence[QueryState], tip_
 def merge_facts(states: Sequence[QueryState]) -> dict[str, Any]:
     """Merge the facts of all queries; the first query that reports a fact wins.
 
-    Points fetched by height rank below the node's own report of its tip. A point above that tip belongs to an
-    abandoned fork and is dropped.
+    Blocks fetched by height rank below the node's own report of its tip. A block above that tip belongs to an
+    abandoned fork and is dropped. This also updates the ``facts`` of queries by height and derived queries.
     """
     merged: dict[str, Any] = {}
     for state in by_precedence(states):
@@ -421,7 +443,8 @@ def merge_facts(states: Sequence[QueryState]) -> dict[str, Any]:
             state.facts = _derive_facts(state, merged, states)
         for name, value in state.facts.items():
             merged.setdefault(name, value)
-        # Report the query's error in place of each peer-graph fact that it failed to provide.
+        # For each peer list (a fact named PREFIX + graph) that the query failed to provide, report its error
+        # as the fact ERROR_PREFIX + graph.
         if state.why:
             missing_graph_facts = (
                 fact

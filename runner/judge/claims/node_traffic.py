@@ -48,7 +48,11 @@ class TrafficMeasurement(Measurement):
             self._finish(self._searches.pop(occurrence))
 
     def begun(self, phase: Phase) -> None:
-        """Start, update or end the polling for node traffic of each fault occurrence that needs some."""
+        """Start, update or end the search for traffic of each fault that has no effect without any.
+
+        ``phase`` is the period that has just begun with a change of the active faults.
+        """
+        # Once the run is over and all faults are ``healed``, none is active.
         active = {occurrence.name: occurrence for occurrence in phase.present if not phase.healed}
         for name, occurrence in active.items():
             links, required = _links(phase, occurrence)
@@ -74,8 +78,9 @@ class TrafficMeasurement(Measurement):
     def _received(self, search: _Search, was_last: bool, reply: Mapping[str, Any]) -> None:
         """Journal new senders or a first error, then finish the search or schedule the next poll.
 
-        ``was_last`` means that the request was sent after the fault had ended. The search also finishes once
-        all required nodes have sent traffic, or any node if none is required.
+        ``reply`` lists the nodes that sent traffic on the search's links. ``was_last`` means that the request
+        was sent after the fault had ended. The search also finishes once all required nodes have sent
+        traffic, or any node if none is required.
         """
         search.is_pending = False
         new_senders = set(reply.get("senders", ())) - search.senders
@@ -86,12 +91,14 @@ class TrafficMeasurement(Measurement):
         elif errors and not search.has_error:
             search.has_error = True
             emit(self._run.write, TrafficEvent, trial=search.occurrence, senders=[], problem=errors[0])
-        if was_last or search.is_done or (search.senders and search.required <= search.senders):
+        has_found_traffic = bool(search.senders) and search.required <= search.senders
+        if was_last or search.is_done or has_found_traffic:  # ``is_done``: it was stopped in the meantime
             self._finish(search)
-        elif search.is_over:
+        elif search.is_over:  # the fault ended while the request was pending, so poll a last time now
             self._poll(search)
         else:
-            self._run.look(self._run.timeline() + POLL_S, partial(self._poll, search))
+            next_poll_s = self._run.timeline() + POLL_S
+            self._run.look(next_poll_s, partial(self._poll, search))
 
     def _finish(self, search: _Search) -> None:
         """End a search, and tell the hosts to stop watching its links."""
@@ -100,7 +107,11 @@ class TrafficMeasurement(Measurement):
 
 
 def _links(phase: Phase, occurrence: PlannedOccurrence) -> tuple[Mapping[str, Any] | None, frozenset[str]]:
-    """Return the links that must carry traffic in this phase, if any, and the nodes that must all send."""
+    """Return the links on which a fault needs traffic to have an effect, and the nodes that must all send.
+
+    The links are None if the fault needs no traffic. For blocked ports, any sender is enough, so the set of
+    nodes is empty.
+    """
     if required := occurrence.fault.required_traffic(occurrence.chosen):
         senders, receivers = required
         # In the format of a cut, [0, 1] selects the links from the first block of nodes to the second.

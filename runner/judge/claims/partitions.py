@@ -37,6 +37,7 @@ def cut_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -
     fault_midpoint = active_midpoint(index, occurrence, interval, end)
     monitored = _pairs(index, occurrence, interval.start, end, fault_midpoint)
     # The heartbeats of a step that is scheduled at run time may begin after the step was due.
+    # So a pair is usable if its heartbeats passed at any time before the partition was actually injected.
     change = index.model_timeline.near(interval.start)
     injected_at = max(interval.start, change.at) if change else interval.start
     usable = [heartbeats for heartbeats in monitored if heartbeats.passed_before(injected_at)]
@@ -52,26 +53,29 @@ def cut_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -
                 interval.start,
             )
         )
+    # Look for counterexamples: heartbeats, scans and connections that crossed the partition.
     leaks = [
         item for heartbeats in usable for item in heartbeats.passed(occurrence.name, interval.start, end)
     ]
     scan_times, scan_leaks = _scan_evidence(index, occurrence, interval.start, end)
     traffic, saw_connections = traffic_across(index, occurrence, interval.start, end)
     evidence += leaks + scan_leaks + traffic
+    # Look for confirmation: heartbeats that stopped. Their ``state`` is False while they are dropped.
     cut_at_start = _cut_at_once(index, interval, usable)
-    stop_times = [
-        t for heartbeats in cut_at_start if (t := heartbeats.first(False, interval.start, end)) is not None
-    ]
+    first_drops = (
+        heartbeats.first(through=False, start=interval.start, end=end) for heartbeats in cut_at_start
+    )
+    stop_times = [t for t in first_drops if t is not None]
     stopped = [heartbeats for heartbeats in usable if heartbeats.state(fault_midpoint) is False]
     if stopped:
         text = f"heartbeats stopped on {len(stopped)} of {len(usable)} monitored node pairs"
-        evidence.append(Evidence("heartbeats", "none pass", text, min(stop_times, default=None), not leaks))
+        first_stop = min(stop_times, default=None)
+        evidence.append(Evidence("heartbeats", "none pass", text, at_s=first_stop, agrees=not leaks))
     healed, healed_at, heal_problem = verify_heal(index, usable, end)
     if heal_problem:
+        agrees = False if healed is False else None
         evidence.append(
-            Evidence(
-                "heartbeats after the heal", "all pass", heal_problem, end, False if healed is False else None
-            )
+            Evidence("heartbeats after the heal", "all pass", heal_problem, at_s=end, agrees=agrees)
         )
     if not usable and not scan_times and not saw_connections:
         reason = (
@@ -79,7 +83,9 @@ def cut_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -
             if not monitored
             else "the node pairs were already unreachable before the fault"
         )
-        return ClaimResult(None, healed, evidence=tuple(evidence), why=reason, why_left=heal_problem)
+        return ClaimResult(
+            effective=None, healed=healed, evidence=tuple(evidence), why=reason, why_left=heal_problem
+        )
     is_disproved = bool(leaks or scan_leaks or traffic)
     # Without a counterexample, one stopped pair or one scan confirms the partition, unless there is a gap in
     # the coverage.
@@ -104,18 +110,19 @@ def cut_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -
     return ClaimResult(
         effective,
         healed,
-        max(stop_times, default=first_scan_at),
-        healed_at,
-        tuple(evidence),
+        effective_at=max(stop_times, default=first_scan_at),
+        healed_at=healed_at,
+        evidence=tuple(evidence),
         why=unverified_reason if effective is None else "",
         why_left=heal_problem,
     )
 
 
 def _cut_at_once(index: JournalIndex, interval: Interval, pairs: list[Heartbeats]) -> list[Heartbeats]:
-    """Return the pairs that are cut as soon as this interval of a gradual fault is applied.
+    """Return the heartbeats, out of ``pairs``, whose link is cut as soon as this interval is applied.
 
-    Return all pairs if the fault is not gradual, or if none of them is cut by then.
+    A gradual fault reaches its nodes or links (``interval.units``) one after another, so it cuts some pairs
+    only later. Return all of ``pairs`` if the fault is not gradual, or if none is cut at once.
     """
     is_gradual = interval.units is not None
     change = index.model_timeline.near(interval.start) if is_gradual else None
@@ -178,7 +185,8 @@ def _unmonitored_link(index: JournalIndex, occurrence: Occurrence, t: float, obs
 def _never_reachable(index: JournalIndex, occurrence: Occurrence, t: float, pairs: list[Heartbeats]) -> str:
     """Describe a link cut at ``t`` whose probes never passed in the whole run, or return an empty string.
 
-    A firewall may block the probes but pass the nodes' traffic, so their silence is no evidence.
+    ``pairs`` has the heartbeat probes of each monitored node pair. A firewall may block the probes but pass
+    the nodes' traffic, so the silence of probes that never passed is no evidence of the cut.
     """
     for senders, receivers in _cut_links(index, occurrence, t):
         watched = [probe for probe in pairs if probe.pair[0] in senders and probe.pair[1] in receivers]
@@ -193,7 +201,8 @@ def _never_reachable(index: JournalIndex, occurrence: Occurrence, t: float, pair
 def _cut_links(
     index: JournalIndex, occurrence: Occurrence, t: float
 ) -> Iterator[tuple[frozenset[str], frozenset[str]]]:
-    """Yield the (senders, receivers) blocks that are cut at ``t`` and involve the fault occurrence."""
+    """Yield the (senders, receivers) of each cut at ``t`` that involves a node of the fault occurrence."""
+    # ``blocks`` lists groups of nodes. Each (i, j) in ``cut`` drops the packets from block i to block j.
     cuts = index.model_timeline.state(t).get("cuts") or {}
     blocks = [frozenset(members) for members in cuts.get("blocks", ())]
     for i, j in cuts.get("cut", ()):
@@ -205,8 +214,9 @@ def _cut_links(
 def bypass_reason(index: JournalIndex, occurrence: Occurrence, start: float = -inf, end: float = inf) -> str:
     """Describe why traffic could have bypassed the partition, or return an empty string.
 
-    Dropped heartbeats do not prove that the nodes were isolated. A path exists with or without the
-    partition, so by default it counts whenever it was seen.
+    Dropped heartbeats do not prove isolation if the nodes have another path, such as a Unix socket. Only
+    connection samples (``index.streams``) between ``start`` and ``end`` count. By default all do, because
+    such a path exists with or without the partition.
     """
     for event in index.streams:
         is_in_range = start <= float(event["from"]) and float(event["to"]) <= end + TOLERANCE_S
@@ -220,7 +230,10 @@ def bypass_reason(index: JournalIndex, occurrence: Occurrence, start: float = -i
 def _scan_evidence(
     index: JournalIndex, occurrence: Occurrence, start: float, end: float
 ) -> tuple[list[float], list[Evidence]]:
-    """Return the times of usable reachability scans and up to three counterexamples from them."""
+    """Return the times of the reachability scans that tested a partition, and up to three counterexamples.
+
+    Only scans between ``start`` and ``end`` count. A counterexample is a scan in which packets crossed a cut.
+    """
     scan_times, counterexamples = [], []
     involved = occurrence.involved_nodes
     node_names = [node.name for node in index.nodes]
@@ -232,6 +245,7 @@ def _scan_evidence(
             or len(index.model_timeline.between(t - margin_s, t + margin_s)) > 1
         ):
             continue
+        # A scan groups nodes with equal reachability into blocks, and lists the unreachable pairs of blocks.
         block_index = block_of(reach)
         _, cut_blocks = reach
         # Nodes that briefly escaped the partition are reported separately.
@@ -255,7 +269,9 @@ def _scan_evidence(
             suffix = f"while '{occurrence.name}' should have been active"
             finding = f"at {t - index.start:.2f} s packets passed {text} {suffix}"
             counterexamples.append(
-                Evidence("reachability scan", "no packet crosses the partition", finding, t, False)
+                Evidence(
+                    "reachability scan", "no packet crosses the partition", finding, at_s=t, agrees=False
+                )
             )
     return scan_times, counterexamples[:3]
 
@@ -275,7 +291,13 @@ def traffic_across(
         if leaking:
             text = f"data was transferred on {names(leaking, 5)} {format_span(since, until, index.start)}"
             counterexamples.append(
-                Evidence("connections across the partition", "no byte is acknowledged", text, since, False)
+                Evidence(
+                    "connections across the partition",
+                    "no byte is acknowledged",
+                    text,
+                    at_s=since,
+                    agrees=False,
+                )
             )
     return counterexamples, saw_connections
 

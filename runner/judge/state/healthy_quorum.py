@@ -27,23 +27,26 @@ class HealthyQuorums:
     """Finds the healthy quorum at any time of a run. ``timeline`` and ``line`` may still grow."""
 
     def __init__(self, header: RunEvent, timeline: Timeline, line: ModelTimeline) -> None:
+        """``timeline`` has the run's fault occurrences, and ``line`` the states that they command."""
         self._timeline, self._model_timeline = timeline, line
         self._participants = participants_of(header)
         self._nodes = [node["name"] for node in header.get("nodes", ()) if not node.get("helper")]
         self._quorum = float(header.get("quorum") or 2 / 3)
         self._periods: dict[object, QuorumPeriod] = {}
+        """The cache of ``at``."""
         self._longest_s_by_span: dict[tuple[float, float], float] = {}
 
     def at(self, t: float) -> QuorumPeriod:
         """Return the period that contains ``t``, with its healthy quorum if there is one.
 
-        A ``request`` step impairs its targets while it runs. The model does not describe what a Chaos Toolkit
-        activity does, so no quorum is claimed during one.
+        A period ends when the fault model or the membership changes, and when an activity begins or ends. An
+        activity is a ``request`` step, which impairs its targets while it runs, or a Chaos Toolkit activity.
+        The model does not describe the effect of the latter, so no quorum is claimed during one.
         """
         membership = self._model_timeline.membership
         busy_nodes = frozenset[str]()
         start = membership.since(t)
-        # An activity that has begun also begins a new period, and so does its end.
+        # Move ``start`` to the latest start or end of an activity. ``membership`` covers its own requests.
         for occurrence in self._timeline.occurrences.values():
             if (
                 "activity" in occurrence.claims
@@ -73,21 +76,23 @@ class HealthyQuorums:
             busy_nodes,
         )
         if key not in self._periods:
-            changes, possible = self._model_timeline.changes[: change_index + 1], membership.at(t)
-            period = self._period(changes, possible, busy_nodes)
+            changes, possible_members = self._model_timeline.changes[: change_index + 1], membership.at(t)
+            period = self._period(changes, possible_members, busy_nodes)
             # Also note which nodes would be a quorum without the faults that only slow nodes down.
             if changes and not period.healthy:
                 unslowed = [*changes[:-1], self._without_slowdowns(changes)]
-                period = period._replace(slowed=self._period(unslowed, possible, busy_nodes).healthy)
+                period = period._replace(slowed=self._period(unslowed, possible_members, busy_nodes).healthy)
             self._periods[key] = period
         period = self._periods[key]
+        # The previous period ended (``since``) when the last change began. This one starts once it is done.
         since = max(start, self._model_timeline.changes[change_index].at) if change_index >= 0 else start
         return period._replace(start=max(period.start, start), since=since)
 
     def by_fault(self, start: float, end: float) -> dict[str, float]:
-        """Return the longest period with a healthy quorum, in seconds, of each fault in a time range.
+        """Return, for each fault that starts in a time range, its longest period with a healthy quorum.
 
-        A fault that is still going on is omitted, unless it lasts until the end of the run.
+        The periods are in seconds. A fault without an end is measured until ``end``. A fault that ends after
+        ``end`` is omitted.
         """
         longest_s = {}
         for occurrence in self._timeline.occurrences.values():
@@ -115,14 +120,15 @@ class HealthyQuorums:
     ) -> QuorumPeriod:
         """Find the running, unimpaired and fully connected nodes that hold a quorum after ``changes``.
 
-        While membership requests are pending, several stakes are ``possible``. The result is certain if the
-        nodes are a quorum with all of them. ``busy`` nodes are handling a request and count as impaired.
-        Without a quorum, the returned period has no healthy nodes.
+        An unconfirmed membership request leaves a node's stake uncertain, so ``possible`` has its lowest and
+        highest value. The result is certain if the nodes are a quorum whatever the stakes are. ``busy`` nodes
+        are handling a request and count as impaired. Without a quorum, the period has no healthy nodes.
         """
         last_change = changes[-1] if changes else AppliedState(-inf, -inf, -inf, {})
         join_times = self._model_timeline.joins()
         state = last_change.state
         started = [node for node in self._nodes if join_times.get(node, -inf) <= last_change.at]
+        # The total stake is that of the started nodes and of those that a membership request has touched.
         members = [*started, *(node for node in self._nodes if node in possible.highest)]
         # ``status()`` has only the nodes that are not running.
         running = [node for node in started if node not in last_change.status()]
@@ -130,14 +136,15 @@ class HealthyQuorums:
         impaired = _impaired(state) | busy | {node for change in changes for node in _lost_data(change)}
         # ``away`` nodes may have left. Those without any possible stake have certainly left.
         gone = {node for node in possible.away if not possible.highest[node]}
-        # First assume the stakes that are worst for a candidate quorum, then those that are best for it.
+        # First assume the worst case for a candidate quorum: its voters have their lowest stakes, all others
+        # their highest, and every node that may have left has left. Then assume the best case.
         assumptions = [(True, possible.away, possible.lowest, possible.highest)]
         if possible.lowest != possible.highest:
             assumptions.append((False, frozenset(gone), possible.highest, possible.lowest))
         for is_certain, away, voter_stakes, other_stakes in assumptions:
-            for clique in links.cliques(
-                [member for member in running if member not in impaired and member not in away]
-            ):
+            candidates = [member for member in running if member not in impaired and member not in away]
+            for clique in links.cliques(candidates):
+                # The voters are all clients of the clique's participants.
                 voting = {*self._participants.whole(clique)}
                 stakes = {
                     node: (voter_stakes if node in voting else other_stakes)[node] for node in voter_stakes
@@ -151,7 +158,7 @@ class HealthyQuorums:
                         member for member in running if member in clique or links.reaches(member, clique)
                     )
                     serving = tuple(member for member in connected if member not in gone)
-                    return QuorumPeriod(last_change.done, healthy, serving, is_certain)
+                    return QuorumPeriod(last_change.done, healthy, connected=serving, is_certain=is_certain)
         return QuorumPeriod(last_change.done)
 
     def _without_slowdowns(self, changes: Sequence[AppliedState]) -> AppliedState:
@@ -160,13 +167,13 @@ class HealthyQuorums:
         return replace(changes[-1], state={**state, "links": self._baseline(changes).get("links")})
 
     def _baseline(self, changes: Sequence[AppliedState]) -> State:
-        """Return the state before the timeline, which has the network's own ``links``."""
+        """Return the last state before the first fault, which has only the network's own link conditions."""
         first_fault = min(
             (occurrence.start for occurrence in self._timeline.occurrences.values()), default=inf
         )
-        return next(
-            (change.state for change in reversed(changes) if change.scheduled_at < first_fault - 1e-3), {}
-        )
+        # The margin excludes the first fault's own change, even if its time is rounded differently.
+        cutoff = first_fault - 1e-3
+        return next((change.state for change in reversed(changes) if change.scheduled_at < cutoff), {})
 
 
 def _impaired(state: State) -> set[str]:
@@ -189,10 +196,16 @@ class _Section:
     """One kind of link condition, as blocks of nodes and the conditions between them."""
 
     def __init__(self, state: State, kind: str) -> None:
+        """Index the link conditions of one ``kind`` in ``state``.
+
+        The state groups nodes with the same conditions into blocks, and has a row for each affected pair of
+        blocks: their two indices, followed by the condition.
+        """
         described = state.get(kind) or {}
         self.block = {
             node: index for index, block in enumerate(described.get("blocks", ())) for node in block
         }
+        """Node → the index of its block."""
         pair_rows = described.get(link_condition_kinds()[kind].pairs, ())
         self._pairs = {(block_a, block_b): condition for block_a, block_b, *condition in pair_rows}
 
@@ -224,14 +237,16 @@ class _Links:
     def cliques(self, nodes: Sequence[str]) -> list[frozenset[str]]:
         """Return sets of nodes between which no link has a fault, largest first.
 
-        The search is greedy, from each class of equivalent nodes. It may miss a set, and then claims less.
+        The search is greedy: it starts from each group of nodes with the same links, and adds every group
+        that fits. It may miss a set, which can only hide a quorum.
         """
+        # Each section (a kind of link condition, now or before the faults) divides the nodes into blocks.
+        # Nodes that share their block in every section have the same links, so one can stand for all.
         classes: dict[tuple[int | None, ...], list[str]] = {}
         for node in nodes:
             key = tuple(section.block.get(node) for pair in self._sections.values() for section in pair)
             classes.setdefault(key, []).append(node)
-        # Nodes in the same blocks have the same links. If the links among them have a fault, keep only one
-        # node.
+        # If the links within a class have a fault, only one of its nodes can be in a clique.
         groups = [
             members if self._is_unchanged(members[0], members[-1], self._sections) else members[:1]
             for members in classes.values()

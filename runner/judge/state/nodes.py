@@ -57,16 +57,23 @@ class ParsedEntry(NamedTuple):
 
     @classmethod
     def of(cls, before: Mapping[str, Any], entry: NodeEntry, *, key: bool) -> ParsedEntry:
-        """Apply an entry to the facts in ``before``. ``key`` marks a keyframe, which has all facts."""
+        """Apply a node's entry of a sample to its previous facts, ``before``.
+
+        An entry has only the changed facts, with None for a fact that disappeared. ``key`` marks a keyframe,
+        which has all facts.
+        """
         changed, points = entry.get("facts"), entry.get("points")
         if key and "facts" in entry:
             # A fact absent from a keyframe is no longer reported.
             removed = {name: None for name in before if name not in (changed or ())}
             changed = {**removed, **(changed or NOTHING)}
         facts = {**before, **changed} if changed else before
+        # The reason for a failure is None if the entry changes neither it nor the node's responsiveness.
         reason = str(entry.get("why") or "") if "answers" in entry or "why" in entry else None
         clock_error = facts.get("clock_error")
+        # Fact → the time of its request, for facts that are polled less often than the samples.
         requested = entry.get("observed") or NOTHING
+        # The facts that have appeared or disappeared.
         toggled = [
             name for name, value in (changed or NOTHING).items() if value is None or before.get(name) is None
         ]
@@ -77,26 +84,28 @@ class ParsedEntry(NamedTuple):
                 toggled += ["height"] if "head" in toggled else []
             if "head" in requested:
                 requested = {**requested, "height": requested["head"]}
-        # A routine entry only updates values, so that ``apply_sample`` can take its fast path.
-        is_routine = (changed or points) and reason is None and not (toggled or requested)
         clock_error = clock_error if isinstance(clock_error, NUMBERS) else None
-        # At a node whose usual clock offset exceeds this limit, the response may be stale.
+        # A routine entry only updates values. ``apply_sample`` takes its fast path for it at nodes whose
+        # usual clock offset is at most ``routine_up_to``. At other nodes, the response may be stale.
+        is_routine = (changed or points) and reason is None and not (toggled or requested)
         routine_up_to = -inf
         if is_routine:
             routine_up_to = inf if clock_error is None else clock_error + STALE_S
+        # Positional arguments are faster, and this runs for every distinct entry of every sample.
+        is_new, confirms = bool(changed or points), "confirmed" in entry
         return cls(
             facts,
             changed or NOTHING,
             points or NOTHING,
-            bool(changed or points),
-            entry.get("answers", ...),
+            is_new,
+            entry.get("answers", ...),  # ``...`` means that the responsiveness is unchanged
             reason,
             entry.get("response", "none"),
             clock_error,
             requested,
             routine_up_to,
             toggled,
-            "confirmed" in entry,
+            confirms,
             entry.get("fact_errors"),
         )
 
@@ -118,14 +127,22 @@ class NodeTracker:
         zero: float = -inf,
         ready_times: Mapping[str, Sequence[float]] | None = None,
     ) -> None:
+        """Track nodes against ``line``, the states that faults command, and store their facts in ``memory``.
+
+        ``zero`` is the end of the steady state. ``ready_times`` has the times at which each node's readiness
+        check passed. Both are given only if they are known ahead.
+        """
         self._grace = StartupGrace(memory, ready_times)
         self._steady_state_end = zero
         """The end of the steady state, if known ahead. No fault can show in a sample up to then."""
         self._reported: set[tuple[str, str]] = set()
+        """The (node, fact) pairs that have had a value at least once."""
         self._model_timeline = line
         self._memory = memory
         self._starting: dict[str, float] = {}
+        """Node → when its start-up grace began: the time in which it need not respond yet."""
         self._replacing: set[str] = set()
+        """Nodes whose container Seatrial is replacing."""
         self._awaiting_exit: set[str] = set()
         """Nodes due for a restart that have not exited yet. Their responses come from the old process."""
         self._just_restarted: set[str] = set()
@@ -138,7 +155,9 @@ class NodeTracker:
         self._wiped: dict[str, float] = {}
         """Node → when a fault wiped its disk, until its first response after that."""
         self._started: dict[str, float] = {}
+        """Node → when its first process started."""
         self._answered: set[str] = set()
+        """Nodes that have responded at least once."""
         self._settled: set[str] = set()
         """Nodes that were running from the beginning, or have completed their first start."""
         self._failure_reasons: dict[str, str] = {}
@@ -191,6 +210,7 @@ class NodeTracker:
         self._awaiting_exit.discard(node)
         if node not in self._started:
             self._started[node] = float(event["t"])
+            # Any node's status can depend on the first starts, so make the next sample recompute them all.
             self._settled.clear()
         if event.get("why") != "first":
             self._memory.restarts.setdefault(node, []).append(float(event["t"]))
@@ -243,6 +263,7 @@ class NodeTracker:
         commanded = self._commanded_status(t)
         self._just_restarted = self._model_timeline.restarted(t - AFTERWARDS_S, self._horizon(t))
         states = self._model_timeline.states(t - STALE_S / 2, self._horizon(t))
+        # The clock faults of the recent model states, or an empty list if there are none.
         clocks = [state.get("clocks") or {} for state in states]
         clocks = clocks if any(clocks) else []
         # Statuses need updating only while some node is stopped, restarting or not ready.
@@ -259,7 +280,7 @@ class NodeTracker:
         changes: list[Change] = []
         cache: dict[tuple[int, int], ParsedEntry] = {}  # Many nodes share their entry and previous facts.
         self._record_logged_values(t, event)
-        is_quiet = not (has_transitions or clocks or self._wiped)
+        allows_fast_path = not (has_transitions or clocks or self._wiped)
         for name in names:
             view, entry = before.get(name), entries.get(name)
             if view is None:
@@ -269,8 +290,14 @@ class NodeTracker:
                 parsed = cache.get(cache_key)
                 if parsed is None:
                     parsed = cache[cache_key] = ParsedEntry.of(view.facts, entry, key=is_key_frame)
-                if is_quiet and view.answers and self._usual_offsets.get(name, inf) <= parsed.routine_up_to:
-                    # Nearly every entry only updates values; this is '_apply_entry' without its calls.
+                # Nearly every entry only updates values, and shows a clock too recent for a stale response.
+                # Both are so if the node's usual clock offset is at most ``routine_up_to``.
+                if (
+                    allows_fast_path
+                    and view.answers
+                    and self._usual_offsets.get(name, inf) <= parsed.routine_up_to
+                ):
+                    # This is '_apply_entry' without its calls.
                     changes.append((name, parsed.changed, parsed.points))
                     # Skip NodeView's slower constructor. The last fields are ``response`` and ``grace``.
                     view = tuple.__new__(
@@ -279,6 +306,7 @@ class NodeTracker:
                     )
                 else:
                     view = self._apply_entry(t, view, parsed, clocks, changes)
+            # Recompute the status unless it is sure to stay "running". A settled node has had that status.
             if (
                 has_transitions
                 or name not in self._settled
@@ -288,12 +316,12 @@ class NodeTracker:
                 view = self._with_model_status(t, view, commanded.get(name, "running"))
             views[name] = view
         self._memory.record(t, changes)
-        # Record the heights at which the sampler found block lists that hash chaining cannot explain.
+        # Record the heights at which lists of recent blocks differed, although they shared a later block.
         for fact, heights in (event.get("unchained") or {}).items():
-            for ledgers in (
-                memory.ledgers for memory in self._memory.with_layers() if fact in memory.ledgers
-            ):
-                ledgers[fact].unchained.update((height, list_length) for height, list_length in heights)
+            for memory in self._memory.with_layers():
+                if fact in memory.ledgers:
+                    unchained = memory.ledgers[fact].unchained
+                    unchained.update((height, list_length) for height, list_length in heights)
         # Record the earlier blocks that the nodes reported again.
         if any(parsed.confirms for parsed in cache.values()):
             for name, entry in entries.items():
@@ -301,7 +329,10 @@ class NodeTracker:
         return views
 
     def _with_model_status(self, t: float, view: NodeView, commanded: str) -> NodeView:
-        """Update a node's view with its commanded status and readiness."""
+        """Return a node's view with its status, readiness and start-up grace at ``t``; record its downtime.
+
+        ``commanded`` is the status that the faults give the node: running, paused or down.
+        """
         name = view.name
         status = self._status(name, t, commanded, view)
         # Open or close the node's downtime.
@@ -324,6 +355,7 @@ class NodeTracker:
         name, last_answers = old.name, self._responsive.get(old.name)
         # An entry states whether the node responds only when that changes; ``...`` means unchanged.
         answers = last_answers if parsed.answers is ... else parsed.answers
+        # There is nothing to record if the node keeps responding and no node is starting.
         if last_answers is not True or not answers or self._starting:
             self._record_responsiveness(t, name, answers)
         # After a disk wipe, the node's earlier values no longer apply, so its history starts again.
@@ -333,9 +365,10 @@ class NodeTracker:
             changes.append((name, _with_height(parsed.facts), parsed.points))
         elif parsed.is_new:
             changes.append((name, parsed.changed, parsed.points))
+        # Some facts have appeared or disappeared (``toggled``), or have a request time of their own.
         if parsed.toggled or parsed.requested:
             self._record_fact_visibility(t, name, parsed)
-        if parsed.why is not None:
+        if parsed.why is not None:  # None means that the reason for failures is unchanged
             self._failure_reasons[name] = parsed.why
             self._memory.fact_errors[name] = parsed.fact_errors
         reason = self._failure_reasons.get(name, "")
@@ -351,6 +384,7 @@ class NodeTracker:
         if answers is not old.answers:
             self._record_node_visibility(t, name, answers)
         response = old.response if parsed.why is None else parsed.response
+        # ``response`` is what the node sent instead of a usable response: "error", "invalid" or "none".
         return NodeView(name, old.status, answers, parsed.facts, reason, old.unready, response)
 
     def _has_lost_its_disk(self, node: str, t: float) -> bool:
@@ -359,7 +393,10 @@ class NodeTracker:
             return False
         if self._has_restarted_since_wipe(node, t):
             return True
-        is_from_old_process = node in self._awaiting_exit or t < self._starting.get(node, t)
+        # No start is recorded since the wipe. The response is late if the old process has yet to exit, if
+        # the sample precedes the restart, or if the node should be down.
+        precedes_restart = t < self._starting.get(node, t)
+        is_from_old_process = node in self._awaiting_exit or precedes_restart
         return not is_from_old_process and self._model_timeline.status(t, node) != "down"
 
     def _has_restarted_since_wipe(self, node: str, t: float) -> bool:
@@ -367,38 +404,46 @@ class NodeTracker:
         return any(self._wiped.get(node, inf) <= at <= t for at in self._memory.restarts.get(node, ()))
 
     def _record_logged_values(self, t: float, event: SampleEvent) -> None:
-        """Record the log lines' values that precede the sample's own facts."""
+        """Record the fact values that the nodes logged before the sample at ``t``, and any dropped lines."""
         lines = event.get("logged") or {}
-        # Around a wipe, the lines of the old process cannot be told from those of the new one.
+        # Skip a node from its restart after a wipe until its first response: the lines of its old process
+        # cannot be told from those of the new one.
         usable = {
             node: node_lines
             for node, node_lines in lines.items()
-            if not self._has_restarted_since_wipe(node, inf)
+            if not self._has_restarted_since_wipe(node, t=inf)
         }
         self._memory.record_logged(t, usable)
+        # ``skipped`` lists each node's facts of which some log lines were dropped.
         for node, facts in (event.get("skipped") or {}).items():
             self._memory.skipped_lines |= {(fact, node): t for fact in facts}
 
     def _record_fact_visibility(self, t: float, node: str, parsed: ParsedEntry) -> None:
-        """Record when facts were polled, and when they appeared or disappeared."""
+        """Record when a node's facts were polled, and open or close their observation gaps.
+
+        ``parsed.toggled`` lists the facts that appeared or disappeared in the sample at ``t``.
+        """
         visibility = self._memory.visibility
         visibility.polled(t, node, parsed.requested)
         for fact in parsed.toggled:
             # A fact that disappeared is unobserved since the previous sample.
             if parsed.changed[fact] is None:
-                visibility.interrupt(self._memory.last_two_sample_times[0], node=node, fact=fact)
+                previous_sample_at, _ = self._memory.last_two_sample_times
+                visibility.interrupt(previous_sample_at, node=node, fact=fact)
                 continue
             # A fact that first appears after the start-up grace was unobserved since the end of that grace.
             if (node, fact) not in self._reported:
                 self._reported.add((node, fact))
-                if t > (due := self._started.get(node, 0.0) + STARTUP_GRACE_S):
-                    visibility.interrupt(due, node=node, fact=fact)
+                grace_end = self._started.get(node, 0.0) + STARTUP_GRACE_S
+                if t > grace_end:
+                    visibility.interrupt(grace_end, node=node, fact=fact)
             visibility.resume(t, node=node, fact=fact)
 
     def _record_node_visibility(self, t: float, node: str, answers: bool | None) -> None:
         """Record that a node has begun or ceased to respond.
 
-        ``answers`` is None if the node was not observed. An interruption is dated to the previous sample.
+        ``answers`` is False if the node failed to respond, and None if it was not observed. Both interrupt
+        its observation as of the previous sample, but only False marks the node itself as silent.
         """
         visibility, previous_sample_at = self._memory.visibility, self._memory.last_two_sample_times[0]
         if answers:
@@ -411,23 +456,29 @@ class NodeTracker:
             visibility.silent.pop(node, None)
 
     def _record_responsiveness(self, t: float, node: str, answers: bool | None) -> None:
-        """Record whether a node responds. Its first response after a restart ends its ``starting`` status."""
+        """Record whether a node responds in the sample at ``t``; ``answers`` is None if that is unknown.
+
+        The first response after a restart ends the node's ``starting`` status, so that it is judged again.
+        """
         self._responsive[node] = answers
         if answers:
             self._answered.add(node)
             self._grace_used_s.pop(node, None)
             if node in self._starting and self._is_back(node, t):
-                self._grace.begin_judging(node, self._starting.pop(node))
+                self._grace.begin_judging(node, began=self._starting.pop(node))
 
     def _response_age_s(self, t: float, node: str, offset: float, clocks: Clocks) -> float:
         """Return the age of a response in seconds, estimated from the clock offset that it shows.
 
-        The age is how far ``offset`` lags behind the node's usual offset plus any injected skew. ``clocks``
-        has the clock faults of the recent model states; the lowest skew of the last second is assumed.
+        ``offset`` is the time in the response minus the true time, so an old response makes it smaller. The
+        age is how far it lags behind the node's usual offset plus any injected skew. ``clocks`` has the clock
+        faults of the recent model states; the lowest skew of the last second is assumed.
         """
         node_clocks = [state.get(node) for state in clocks] if clocks else ()
         if not node_clocks or not any(node_clocks):
-            return self._usual_offsets.setdefault(node, offset) - offset
+            # The first offset that the node shows without a clock fault becomes its usual offset.
+            usual_offset = self._usual_offsets.setdefault(node, offset)
+            return usual_offset - offset
         times = (t - 1.0, t - 0.5, t)
         injected_skew_s = min(
             ClockCondition.read(clock).error_at(at) if clock else 0.0 for clock in node_clocks for at in times
@@ -444,23 +495,27 @@ class NodeTracker:
 
     def _commanded_status(self, t: float) -> dict[str, str]:
         """Return the nodes that the model has paused or down around ``t``, with their status."""
-        # Combine the pauses at crash points, the nodes that may have left, and the model's statuses. "down"
-        # wins.
-        commanded = dict.fromkeys(
-            self._model_timeline.suspended(t - AFTERWARDS_S, self._horizon(t)), "paused"
-        )
-        if self._model_timeline.membership.times:
-            commanded |= dict.fromkeys(
-                self._model_timeline.membership.away(t - AFTERWARDS_S, self._horizon(t)), "down"
-            )
-        for change in self._model_timeline.between(t - AFTERWARDS_S, self._horizon(t)):
+        timeline = self._model_timeline
+        start, end = t - AFTERWARDS_S, self._horizon(t)
+        # Nodes that are suspended at a crash point count as paused.
+        commanded = dict.fromkeys(timeline.suspended(start, end), "paused")
+        # If the membership ever changes, nodes that may have left count as down.
+        if timeline.membership.times:
+            commanded |= dict.fromkeys(timeline.membership.away(start, end), "down")
+        # Add the nodes that faults stop. A node that is down at any time in the range stays "down".
+        for change in timeline.between(start, end):
             for node, status in change.state.get("status", {}).items():
                 if status and commanded.get(node) != "down":
                     commanded[node] = str(status["is"])
         return commanded
 
     def _status(self, node: str, t: float, commanded: str, view: NodeView | None) -> str:
-        """Return a node's status (running, starting, paused or down), and update its start-up grace."""
+        """Return a node's status at ``t`` (running, starting, paused or down), and update its start-up grace.
+
+        The grace is the time after a start in which the node need not respond; ``_starting`` has its
+        beginning. ``commanded`` is the status that the faults give the node. ``view`` is None if there is no
+        sample at ``t``.
+        """
         if commanded != "running":
             self._note_stop(node, t, commanded)
             return commanded
@@ -481,11 +536,12 @@ class NodeTracker:
             answers_again = view is not None and view.answers and self._is_back(node, t)
             if not answers_again and self._grace.excuses(node, self._starting[node], t):
                 return "starting"
+            # The node has responded or its grace has expired, so it counts as running from now on.
             if answers_again:
                 self._grace_used_s.pop(node, None)
-            self._grace.begin_judging(node, self._starting.pop(node))
+            self._grace.begin_judging(node, began=self._starting.pop(node))
             self._awaiting_exit.discard(node)
-        self._settled.add(node)
+        self._settled.add(node)  # later samples need not recompute the status while nothing changes
         return "running"
 
     def _note_stop(self, node: str, t: float, status: str) -> None:
@@ -497,18 +553,24 @@ class NodeTracker:
         if status != "paused":
             self._grace_used_s.pop(node, None)
         elif node not in self._stopped_by_fault and node in self._grace_used_s:
-            # The node counts as paused for a margin before and after the pause, in which its process runs.
-            self._grace_used_s[node] = t + BEFORE_S + AFTERWARDS_S - self._starting.get(node, -inf)
+            # This pause has just begun, and the node has not responded since its last stop. It has used the
+            # time since its grace began, plus the margins around the pause, in which it counts as paused
+            # although its process runs. If its grace is already over, none remains.
+            grace_began = self._starting.get(node, -inf)
+            self._grace_used_s[node] = t + BEFORE_S + AFTERWARDS_S - grace_began
         self._stopped_by_fault.add(node)
 
     def _is_back(self, node: str, t: float) -> bool:
         """Check whether a response at ``t`` shows that a node is back from its restart.
 
-        It does not if the old process has not exited yet, or if the sample was taken before the restart. In
-        journals without grace limits, the node must also have passed its readiness check.
+        It does not if the old process has not exited yet, or if the sample was taken before the restart. If
+        the journal gives no limit for the node's start-up time, the node must also be ready.
         """
         awaits_readiness = node in self._unready and node not in self._grace.limits
-        return not (awaits_readiness or node in self._awaiting_exit) and t >= self._starting.get(node, t)
+        if awaits_readiness or node in self._awaiting_exit:
+            return False
+        restarted_at = self._starting.get(node, t)
+        return t >= restarted_at
 
     def _update_downtime(self, node: str, t: float, status: str) -> None:
         """Open or close the node's interval of downtime when its status changes."""

@@ -101,6 +101,7 @@ def exclusive_resources(model: Model) -> Iterator[str]:
             subnet = pool.get("subnet", "")
             if subnet and not subnet.startswith(("0.0.0.0/", "::/")):  # these only set the prefix length
                 yield f"the fixed subnet {subnet} of network '{key}'"
+        # These options name a bridge's interface, and the parent interface of a macvlan or ipvlan network.
         for option in ("com.docker.network.bridge.name", "parent"):
             if interface := network.get("driver_opts", {}).get(option):
                 yield f"the host interface {interface} of network '{key}'"
@@ -240,19 +241,20 @@ def is_first_replica(model: Model, key: str, container: str) -> bool:
 def single_container(model: Model, key: str, container: str, image: str, volumes: Mapping[str, str]) -> Model:
     """Return a model in which one container of the service ``key`` has this image and a service to itself.
 
-    Compose cannot create or start a single replica. ``volumes`` maps mount points to the anonymous volumes
-    that the container keeps.
+    Compose cannot create or start a single replica, so a replica gets a copy of its service, named after
+    ``container``. ``volumes`` maps mount points to the anonymous volumes that the container keeps.
     """
     services, own_key = copy.deepcopy(model["services"]), own_service(model, key, container)
     services[own_key] = service = copy.deepcopy(services[key])
     service.pop("scale", None)
     service.get("deploy", {}).pop("replicas", None)
+    # Hooks that ran in the service's old image follow it to the new one.
     for hook in service.get("pre_start", ()):
         if hook.get("image") == service["image"]:
             hook["image"] = image
     labels = {**service.get("labels", {}), ORIGIN: key}
     service.update(container_name=container, image=image, pull_policy="never", labels=labels)
-    _add_aliases(service, [key])
+    _add_aliases(service, [key])  # the original service's name still resolves to this container
     service["volumes"] = [
         *(mount for mount in service.get("volumes", ()) if mount["target"] not in volumes),
         *({"type": "volume", "source": name, "target": target} for target, name in volumes.items()),
@@ -269,6 +271,7 @@ def single_container(model: Model, key: str, container: str, image: str, volumes
             )
             if key in other_service.get("depends_on", {}):
                 other_service["depends_on"][own_key] = other_service["depends_on"].pop(key)
+    # The kept volumes already exist, so declare them as external.
     declared = {**model.get("volumes", {}), **{name: {"external": True} for name in volumes.values()}}
     return {**model, "services": services, "volumes": declared}
 

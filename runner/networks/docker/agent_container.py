@@ -27,10 +27,15 @@ class AgentContainer:
     """The agent container of one run. The constructor starts it or raises NetworkError."""
 
     def __init__(self, engine: DockerEngine, image: str, *, run: str, key: str) -> None:
+        """Start a container from ``image`` for the run named ``run``, and upload the agent's code to it.
+
+        ``key`` identifies the network, and names the agent's state directory.
+        """
         self._engine, self._run = engine, run
         self._state = f"{deployment.STATE}/{key}"
         self._name = f"seatrial-{run}"
         host_access = [*deployment.DOCKER_PRIVILEGES, *(f"--volume={path}:{path}" for path in _MOUNTS)]
+        # The guard is the container's main process. It exits once no agent has run for the idle timeout.
         guard_command = deployment.guard(self._state, patience_s=IDLE_TIMEOUT_S)
         run_options = [
             "--detach",

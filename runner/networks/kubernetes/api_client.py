@@ -334,6 +334,7 @@ class Cluster:
 
     def _headers(self) -> dict[str, str]:
         """Return the authentication headers, refreshing tokens from credential plugins."""
+        # Each setting is a credential in OpenAPI form: ``in`` says where it goes, and ``key`` is its name.
         settings = self._config.auth_settings().values()
         return {
             setting["key"]: setting["value"]

@@ -36,7 +36,8 @@ class ForkTracker:
         if not heads or ledger is None:
             return {}
         reported = list(heads.values())
-        # Split only if conflicting blocks have been seen, and the nodes' heads differ now.
+        # Split only if conflicting blocks have been seen, and the nodes' heads differ now. Compare the raw
+        # values first, which is cheap, and then their (height, hash) forms.
         if ledger.forked and reported.count(reported[0]) < len(reported):
             tips = {name: point_of(head) for name, head in heads.items()}
             if len(set(tips.values())) > 1:
@@ -61,13 +62,15 @@ class ForkTracker:
         fork that has its tip; if none has, its ID is None.
         """
         top_height = max(height for height, _ in tips.values())
+        # Compare the recent blocks of the nodes that are near the top, and group those that agree.
         near_chains = {
             name: ledger.reported_chain(name, tips[name], LAG, since)
             for name, (height, _) in tips.items()
             if top_height - height <= MAX_BEHIND
         }
         main, *others = branches(near_chains)
-        # A branch without an observed conflict may be part of the main chain.
+        # A branch is a fork only if it conflicts with the main one at some height. The nodes of any other
+        # branch may be on the main chain, so they get no ID.
         forks = [main, *(branch for branch in others if main.fork(branch) is not None)]
         assigned = self._assign_ids([branch.nodes for branch in forks])
         fork_chains = [
@@ -81,7 +84,8 @@ class ForkTracker:
                     for branch, chain in zip(forks, fork_chains, strict=True)
                     if chain.at(height) == digest
                 )
-                assigned[node] = assigned.get(next(fork_representatives, ""))
+                representative = next(fork_representatives, None)
+                assigned[node] = None if representative is None else assigned.get(representative)
         return {name: assigned.get(name) for name in tips}
 
     def _assign_ids(self, forks: list[list[str]]) -> dict[str, int | None]:

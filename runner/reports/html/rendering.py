@@ -25,10 +25,12 @@ SCRIPTS = ("recording.js", "lanes.js", "graph.js", "fact_chart.js", "log_panel.j
 def render_page(template: str, **values: Any) -> str:
     """Render a complete page. Values are escaped as text."""
     style, script = _text("page.css"), "\n".join(map(_text, SCRIPTS))
+    # The page's Content-Security-Policy allows only the script with this hash.
     digest = base64.b64encode(hashlib.sha256(script.encode()).digest()).decode()
     text = _environment().get_template(template).render(
         style=Markup(style), script=Markup(script), allowed=Markup(f"'sha256-{digest}'"), **values
     )  # fmt: skip
+    # Replace lone surrogates, which cannot be written as UTF-8.
     return text.encode("utf-8", "replace").decode()
 
 

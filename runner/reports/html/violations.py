@@ -162,8 +162,9 @@ class Explainer:
     def _charts(self, leaf: Is | Named, negated: bool, violation: Violation, start: float) -> list[Chart]:
         """Return the charts that show one condition (``leaf``) of a violated expectation.
 
-        The condition is a bound on a fact (``Is``) or a named predicate. ``start`` is when the expectation's
-        window opened, in seconds since the steady state.
+        The condition is a bound on a fact (``Is``) or a named predicate; ``negated`` means that it is under
+        ``not``. ``start`` is when the expectation's window opened, in seconds since the steady state. Each
+        chart names a track: the per-node series to plot, such as a fact or ``degree`` (the number of peers).
         """
         fact = subject(leaf).fact
         prefix = "not " if negated else ""
@@ -174,7 +175,7 @@ class Explainer:
             )
             if fact in GRAPH_FACTS:
                 return [Chart("degree", expected)]
-            return [Chart(track, expected, self._limit(leaf.bound))]
+            return [Chart(track, expected, bound=self._limit(leaf.bound))]
         predicate = leaf.predicate
         if predicate.uses_workload:
             check = cast("WorkloadPredicate", predicate)
@@ -185,6 +186,7 @@ class Explainer:
         if predicate.report_chart == "degree":
             return [Chart("degree", expected)]
         # For any other predicate, plot its fact. After a fork, show the nodes' block hashes first.
+        # ``lag`` is how far a node may be below the highest one.
         lag = predicate.charted_lag(of_blocks=fact in self.blocks)
         forked = any(cause.kind == "fork" for cause in violation.causes_of(leaf))
         hashes = [Chart(f"hash:{fact}", expected)] if forked else []
@@ -230,7 +232,9 @@ class Explainer:
         Also add each chart's data to ``self.tracks``, and move the violation's time (``at_s``) to that of a
         register anomaly, or of the first lost or duplicated write.
         """
-        kind, faults = _ANOMALIES.get(predicate.name), self.verdict.get("faults", ())
+        # The kind of anomaly that the predicate looks for: lost, duplicated or stale requests, or None.
+        kind = _ANOMALIES.get(predicate.name)
+        faults = self.verdict.get("faults", ())
         # For a register workload, show the operations that cannot be linearized.
         if predicate.registers and (history := unordered_operations(self.index, causes)):
             anomaly_s, _ = history["steps"][-1]
@@ -239,6 +243,7 @@ class Explainer:
             if predicate.load not in (None, load.name):  # the predicate checks another workload
                 continue
             key = f"{kind or 'acknowledged'}:{load.name}"
+            # The keys of the requests that the verdict blames. A cause without a workload applies to all.
             request_keys = {cause.key for cause in causes if cause.workload in ("", load.name)}
             # The predicate looks for no lost, duplicated or stale request, so plot the success rate.
             if kind is None:
@@ -246,7 +251,8 @@ class Explainer:
                     self.tracks[key] = success_track(key, load, self._run_times)
                 yield Chart(key, predicate.name)
             elif request_keys and (affected := Anomalies(load, kind).by_node()):
-                # Include the unaffected readers, whose count stays 0.
+                # ``affected`` maps each node to the send times of its anomalous requests. Also include the
+                # unaffected readers, whose count stays 0.
                 counts = {
                     reader: affected.get(reader, [])
                     for reader in (*load.running_readers, *load.reads.readers, *affected)
@@ -255,6 +261,7 @@ class Explainer:
                 self.tracks[key] = count_track(key, label, counts, self._run_times)
                 for node, times in affected.items():
                     violation.nodes.setdefault(node, f"{LABELS[kind].lower()}: {len(times)}")
+                # Show the history of a request that the verdict blames, or else of the first anomaly.
                 histories = Anomalies(load, kind).histories(faults, self.index.start)
                 violation.request = next(
                     (history for history in histories if history["key"] in request_keys), histories[0]

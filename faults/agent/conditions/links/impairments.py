@@ -59,8 +59,8 @@ class Links(NamedTuple):
     @property
     def names(self) -> list[str]:
         """The nodes at either end of a shaped link, each once."""
-        # Each link starts with the indices of its sending and receiving groups of nodes (blocks).
-        used_blocks = {block for link in self.shaped for block in link[:2]}
+        # A link refers to its sending and receiving groups of nodes by their indices in ``blocks``.
+        used_blocks = {block for from_block, to_block, _ in self.shaped for block in (from_block, to_block)}
         return list(dict.fromkeys(name for block in sorted(used_blocks) for name in self.blocks[block]))
 
 
@@ -116,10 +116,14 @@ Number = Callable[[Key], int]
 def lay_out_all(links: Links, addresses: Addresses, number: Number, *, by_source: bool) -> Layout:
     """Compute the packet classification maps for the namespace that routes between all local nodes.
 
-    ``number`` returns a key's class number. With ``by_source``, each source of a rate-limited link gets its
-    own class, so that links do not share bandwidth. ``links.shaped`` holds (sender block, receiver block,
-    impairment), where a block is a group of nodes. A key is an impairment and the node that its class is
-    reserved for, if any.
+    A packet is classified in two steps: its source address gives a group number, and the group and its
+    destination address give a traffic class. ``links.shaped`` holds (sender block, receiver block,
+    impairment), where a block is a set of nodes. Normally, each sender block is one group. With
+    ``by_source``, each source of a rate-limited link gets its own group and class, so that links do not share
+    bandwidth.
+
+    ``addresses`` returns a node's packed addresses. ``number`` returns the class number for an impairment and
+    the node that the class is reserved for, if any.
     """
     groups: dict[bytes, int] = {}
     classes: dict[tuple[int | bytes, bytes], int] = {}
@@ -147,8 +151,9 @@ def lay_out_of(
 ) -> Layout:
     """Compute the classification maps for packets that the nodes ``own`` send (if ``sending``) or receive.
 
-    When sending, each destination of a rate-limited link gets its own class. ``number`` returns the class
-    number for an impairment and the node that the class is reserved for, if any.
+    The result maps each (source address, destination address) directly to a traffic class. When sending, each
+    destination of a rate-limited link gets its own class. ``addresses`` returns a node's packed addresses.
+    ``number`` returns the class number for an impairment and the node that the class is reserved for, if any.
     """
     classes: dict[tuple[int | bytes, bytes], int] = {}
     for from_block, to_block, condition in links.shaped:
@@ -173,7 +178,7 @@ def lay_out_of(
                             if len(from_address) == len(to_address)
                         }
                     )
-    return Layout({}, classes)
+    return Layout(groups={}, classes=classes)
 
 
 def pack(addresses: Iterable[str]) -> list[bytes]:
@@ -209,6 +214,7 @@ def reject_mixed_duplication(links: Links, *, by_source: bool) -> None:
 
     Some kernels forbid that. The interface is the receiver's with ``by_source``, otherwise the sender's.
     """
+    # For each block (group of nodes), the impairments on its interfaces, each with its number of netems.
     netems_by_block: dict[int, list[tuple[Impairment, int]]] = {}
     for from_block, to_block, condition in links.shaped:
         interface_block, peer_block = (to_block, from_block) if by_source else (from_block, to_block)

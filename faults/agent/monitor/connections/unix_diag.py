@@ -41,7 +41,10 @@ def connected(sock: socket.socket, buffer: bytearray) -> dict[int, int]:
 
 
 def _read(buffer: bytearray, length: int, peers: dict[int, int]) -> bool:
-    """Add one part of a Unix socket dump to ``peers`` (inode → peer inode); True if more follows."""
+    """Parse one part of a Unix socket dump, the first ``length`` bytes of ``buffer``; True if more follows.
+
+    Each connected socket that is bound to a name is added to ``peers`` (inode → peer inode).
+    """
     offset = 0
     while offset < length:
         size, kind = _HEAD.unpack_from(buffer, offset)
@@ -58,7 +61,7 @@ def _read(buffer: bytearray, length: int, peers: dict[int, int]) -> bool:
             peer = value if attribute_type == _PEER else peer
             if attribute_size < 4:
                 raise OSError(errno.EBADMSG, "the kernel's sock_diag response is malformed")
-            position += (attribute_size + 3) & ~3
+            position += (attribute_size + 3) & ~3  # round up to a multiple of 4
         if has_name and peer is not None:
             peers[inode] = peer
         offset += (size + 3) & ~3
