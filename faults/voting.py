@@ -48,18 +48,16 @@ class Voting:
     def components(self) -> list[frozenset[str]]:
         """Return the running clients of each strongly connected set of participants, largest first."""
         participant_of = self._participants.key
-        # Participants at the same position are affected by the same cuts.
+        # A position stands for all participants whose links are affected by the same cuts.
         participants_at = {
             position: set(map(participant_of, names)) for position, names in self._positions.items()
         }
+        # A participant whose consensus layer is down has no position, and is left out.
         linked = set().union(*participants_at.values())
+        running_participants = dict.fromkeys(map(participant_of, self._running))
         # Build a model with one node per participant, and cut the links that cannot carry votes.
         model = NetworkModel(
-            tuple(
-                participant
-                for participant in dict.fromkeys(map(participant_of, self._running))
-                if participant in linked
-            )
+            tuple(participant for participant in running_participants if participant in linked)
         )
         for position, sources in participants_at.items():
             unreachable = (
@@ -69,6 +67,7 @@ class Voting:
                 for participant in targets
             )
             model = model.with_cut(sources, unreachable)
+        # Expand each component from its participants to their running clients.
         running = frozenset(self._running)
         return [running.intersection(self._participants.whole(component)) for component in model.components()]
 
@@ -87,12 +86,16 @@ class Voting:
         return stake_by_node
 
     def _is_complete(self, running: Sequence[str]) -> bool:
-        """Return whether a participant runs one client of each layer, with no cut between any two of them."""
-        layer = self._participants.layer
-        layers = set(map(layer, self._participants.clients(running[0])))
-        one_client_per_layer = product(
-            *([name for name in running if layer(name) == needed_layer] for needed_layer in layers)
-        )
+        """Return whether a participant runs one client of each layer, with no cut between any two of them.
+
+        ``running`` has the running clients of that one participant.
+        """
+        layer_of = self._participants.layer
+        all_clients = self._participants.clients(running[0])
+        running_by_layer = [
+            [name for name in running if layer_of(name) == layer] for layer in set(map(layer_of, all_clients))
+        ]
+        one_client_per_layer = product(*running_by_layer)
         return any(
             all(self._reach_each_other(*pair) for pair in combinations(choice, 2))
             for choice in one_client_per_layer
@@ -101,28 +104,34 @@ class Voting:
     def _reach_each_other(self, first: str, second: str) -> bool:
         """Return whether neither direction of the link between two nodes is cut.
 
-        ``_cut`` has the cut pairs of node groups, and ``_block`` each node's group.
+        ``_block`` has the index of each node's group, and ``_cut`` the cut pairs of such indexes. A node in
+        no group gets the index -1, which is never cut.
         """
         first_block, second_block = self._block.get(first, -1), self._block.get(second, -1)
         return (first_block, second_block) not in self._cut and (second_block, first_block) not in self._cut
 
     @cached_property
     def _positions(self) -> Mapping[_Position, list[str]]:
-        """The running nodes, grouped by the layers and blocks through which their participant is linked.
+        """The running nodes, grouped by their participant's position, which decides the cuts that affect it.
 
-        A participant whose consensus layer is down is omitted.
+        A position has the layer and the block of each client through which a participant is linked to others.
+        A block is a group of equally reachable nodes; -1 stands for none. A participant whose consensus layer
+        is down is omitted.
         """
-        participants, by_position = self._participants, dict[_Position, list[str]]()
-        layer, consensus = participants.layer, participants.consensus
-        for running in participants.split(self._running):
-            clients, running_layers = participants.clients(running[0]), set(map(layer, running))
+        by_position: dict[_Position, list[str]] = {}
+        participants = self._participants
+        layer_of, consensus_layer = participants.layer, participants.consensus
+        for running in participants.split(self._running):  # the running clients of one participant
+            clients, running_layers = participants.clients(running[0]), set(map(layer_of, running))
             # A participant with consensus clients is linked only through those.
-            if consensus and consensus in map(layer, clients):
-                link_ends = [name for name in running if layer(name) == consensus]
+            if consensus_layer and consensus_layer in map(layer_of, clients):
+                link_ends = [name for name in running if layer_of(name) == consensus_layer]
             else:  # a stopped layer still counts, or its participant would bridge a cut of that layer
-                link_ends = [name for name in clients if name in running or layer(name) not in running_layers]
+                link_ends = [
+                    name for name in clients if name in running or layer_of(name) not in running_layers
+                ]
             if link_ends:
-                position = frozenset((layer(name), self._block.get(name, -1)) for name in link_ends)
+                position = frozenset((layer_of(name), self._block.get(name, -1)) for name in link_ends)
                 by_position.setdefault(position, []).extend(running)
         return by_position
 

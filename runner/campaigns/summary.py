@@ -23,7 +23,8 @@ MAX_LABEL_SETTINGS = 3
 def summarize(found: FoundRuns) -> dict[str, Any]:
     """Return the summary as plain data, with groups sorted by their parameter values."""
     groups: dict[Hashable, list[RunRecord]] = {}
-    values: dict[Hashable, dict[str, str]] = {}
+    values: dict[Hashable, dict[str, str]] = {}  # each group's labels
+    # A run's labels are its parameters, and the other settings that vary between the runs.
     labelled = list(zip(found.records, _group_labels(found.records), strict=True))
     scenarios: dict[str, list[tuple[RunRecord, dict[str, str]]]] = {}
     for record, labels in labelled:
@@ -36,7 +37,7 @@ def summarize(found: FoundRuns) -> dict[str, Any]:
         key = record.scenario, tuple(labels.items()), record.undisturbed
         groups.setdefault(key, []).append(record)
         values[key] = labels
-    factors = varied_factors(values.values())
+    factors = varied_factors(values.values())  # the labels that differ, each with its values in order
 
     def sort_key(group_key: Hashable) -> tuple[Any, ...]:
         first_record, group_labels = groups[group_key][0], values[group_key]
@@ -119,7 +120,8 @@ def _varying_paths(runs: Sequence[RunRecord]) -> list[str]:
 def _measurement_warnings(runs: Sequence[RunRecord]) -> list[str]:
     """Return warnings about one scenario's trials that ended early or have incomplete logs."""
     warnings = []
-    # Only trials that recover end early, so a group of their own would always show 100%.
+    # 'brief' trials get a warning instead of a group of their own: only trials that recover end early, so
+    # that group would always show 100% held.
     if brief_count := sum(run.is_brief for run in runs):
         warnings.append(f"'brief' ended {brief_count} of {len(runs)} trials early: {BRIEF}")
     propagation_by_trial = [run.verdict.propagation.values() for run in runs if _has_figures(run)]

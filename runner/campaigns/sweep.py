@@ -62,14 +62,19 @@ class Sweep:
 
         With a time budget the order is random, so that the completed ones are also a fair sample.
         """
-        limit = MAX_TRIALS if self.trials is None else min(self.trials, MAX_TRIALS)
-        count = min(self.combinations, max(limit // self.times, 1))
+        max_trials = MAX_TRIALS if self.trials is None else min(self.trials, MAX_TRIALS)
+        affordable_combinations = max(max_trials // self.times, 1)  # each runs ``times`` times
+        count = min(self.combinations, affordable_combinations)
         if count == self.combinations and self.time_s is None:
-            return [s.values for s in expand_sweep(Series(name="", file=""), self.values)]
+            # Expand a placeholder series, only to obtain the combinations in their usual order.
+            return [series.values for series in expand_sweep(Series(name="", file=""), self.values)]
         return _sample(self.values, count, random.Random(self.seed or 0))
 
     def gate(self) -> Gate:
-        """Express the sweep as a gate with one series per combination, which replaces inconclusive trials."""
+        """Express the sweep as a gate with one series of trials per combination of values.
+
+        The gate's only explicit rule is the number of inconclusive trials that it may replace with new ones.
+        """
         template = Series(
             self.name, self.file, self.times, self.network, self.params, self.sets, shares=self.shares
         )
@@ -116,7 +121,10 @@ class SweepFolder(GateFolder):
         self._sweep = sweep
 
     def write(self, gate: Gate, decision: Decision, results: Sequence[Result], *, is_over: bool) -> None:
-        """Write the settings and results to ``sweep.json``. Raises DirectoryError."""
+        """Write the settings and results to ``sweep.json``. Raises DirectoryError.
+
+        ``gate`` and ``decision`` are unused: only a gate's folder, which has the same method, stores them.
+        """
         data = {
             "schema": SCHEMA,
             "sweep": asdict(self._sweep),

@@ -77,8 +77,12 @@ class Identity:
         return frozenset({*files, *programs, *(self.variables or {}).values()})
 
     def is_interpreter_only(self) -> bool:
-        """Return whether the nodes' interpreter is known, but none of the code that it runs."""
+        """Return whether all known programs of the nodes are interpreters, such as Python or a shell.
+
+        The code that they run is then unknown.
+        """
         files = (self.files or {}).values()
+        # ``release`` marks the files that the nodes use, as opposed to those of the test.
         program_files = [file.path for file in files if file.release and file.kind == "program"]
         node_programs = [program.name for program in self.programs]
         return bool(node_programs) and all(map(_INTERPRETER.search, [*node_programs, *program_files]))
@@ -141,24 +145,26 @@ def _with_outputs(
 ) -> dict[str, InputFile]:
     """Return ``files``, with the files and folders that these or other trials wrote marked as outputs.
 
-    Files inside a folder that every trial changed are dropped.
+    ``files`` are one trial's referenced files by name, and ``others`` those of the other trials. A written
+    file inside a folder that every trial changed is dropped, because it is node state.
     """
-    outputs = [
+    outputs_by_trial = [
         {name: file for name, file in trial_files.items() if file.is_output}
         for trial_files in (files, *others)
     ]
     # Nodes keep state in a folder that every trial changes. Elsewhere, a changed file may be a user's edit.
-    own_outputs = outputs[0]
+    own_outputs = outputs_by_trial[0]
     state_folders = tuple(
-        f"{name}/" for name in own_outputs if all(name in trial_files for trial_files in outputs)
+        f"{name}/" for name in own_outputs if all(name in outputs for outputs in outputs_by_trial)
     )
     marked = dict(files)
-    all_outputs = [(name, file) for trial_files in outputs for name, file in trial_files.items()]
+    all_outputs = [(name, file) for outputs in outputs_by_trial for name, file in outputs.items()]
     for name, file in all_outputs:
         # A ``member`` is a file inside a referenced folder.
         if file.kind == "member" and name.startswith(state_folders):
             marked.pop(name, None)
-        # ``rewritten``: this trial wrote the file too, although its content stayed the same.
+        # A folder that any trial changed is an output. A file that another trial changed is one only if this
+        # trial wrote it too, although with the same content (``rewritten``).
         elif file.kind == "folder" or (name in files and files[name].rewritten):
             marked[name] = replace(files.get(name, file), written=True, rewritten=False)
     return marked
@@ -245,7 +251,11 @@ def _with_shared_keys(
 def _diff_variables(
     before: Mapping[str, str] | None, after: Mapping[str, str] | None
 ) -> Iterator[tuple[str, bool]]:
-    """Yield a description of each changed shell variable, with True: it is part of the release."""
+    """Yield (description, is part of the release) for each shell variable whose hash has changed.
+
+    The release is the software under test, to which every variable belongs. A side is None if its trial did
+    not record the variables.
+    """
     if before is None or after is None:
         return
     for name in sorted({*before, *after}):
@@ -255,7 +265,10 @@ def _diff_variables(
 
 
 def _diff_settings(before: Mapping[str, str], after: Mapping[str, str]) -> Iterator[tuple[str, bool]]:
-    """Yield a description of each changed setting, and whether it is part of the release."""
+    """Yield (description, is part of the release) for each scenario setting that has changed.
+
+    The release is the software under test. The mappings have each setting's value by its dotted path.
+    """
     if not before or not after or before == after:
         return
     for path in {**before, **after}:
@@ -271,8 +284,11 @@ def _diff_settings(before: Mapping[str, str], after: Mapping[str, str]) -> Itera
 def _diff_files(
     before: Mapping[str, InputFile], after: Mapping[str, InputFile]
 ) -> Iterator[tuple[str, bool]]:
-    """Yield a description of each changed input file, and whether it is part of the release."""
-    before = _with_outputs(before, [after])
+    """Yield (description, is part of the release) for each input file that has changed.
+
+    The release is the software under test. Files that the trials themselves wrote are not inputs.
+    """
+    before = _with_outputs(before, others=[after])
     for name in sorted({*before, *after}):
         present = [files[name] for files in (before, after) if name in files]
         old, new = (files[name].digest if name in files else "absent" for files in (before, after))
@@ -282,16 +298,20 @@ def _diff_files(
 
 def _is_input(versions: Sequence[InputFile]) -> bool:
     """Return whether a file counts as an input, given its records in one or both of two trials."""
+    # A ``member`` is a file inside a referenced folder, whose own hash covers added and removed files.
     if len(versions) == 1 and versions[0].kind == "member":
-        return False  # the folder's hash covers added and removed files
+        return False
     if not any(file.is_output for file in versions):
         return True
-    # One trial changed it. It still counts if it is a file that the other trial did not write.
+    # A trial changed it, so it is an output, unless it is a file that the other trial did not write.
     return versions[0].kind != "folder" and not all(file.written for file in versions)
 
 
 def _diff_programs(before: Sequence[Program], after: Sequence[Program]) -> Iterator[tuple[str, bool]]:
-    """Yield a description of the changed node programs, if any, with True: they are the release."""
+    """Yield one (description, is part of the release) pair if the node programs have changed.
+
+    The release is the software under test, to which the programs always belong.
+    """
     if not before or not after or before == after:
         return
     removed, added = _only_in(before, after), _only_in(after, before)
@@ -333,13 +353,18 @@ def _parsed(text: bytes) -> tuple[Mapping[str, str], str]:
 
 
 def _settings(document: Mapping[str, Any]) -> tuple[Mapping[str, str], str]:
-    """Return the paths and values of a resolved scenario, and the folder of its file."""
+    """Return a resolved scenario's values by dotted path, and the folder of the scenario file.
+
+    The values include the parameters and plug-ins, but not labels such as the name. Values that may be
+    credentials are hashed.
+    """
+    # The ``RESOLVED`` section has metadata: the file's folder (``home``), the parameters and the plug-ins.
     origin = document[RESOLVED] if isinstance(document.get(RESOLVED), Mapping) else {}
     home = os.path.normpath(str(origin["home"])) if origin.get("home") else ""
     settings = {k: v for k, v in document.items() if k not in _LABELS}
     for plugin in PluginUsage(origin).stored_plugins():
         settings[f"{plugin.kind} {plugin.name}"] = f"{plugin.source} {plugin.sha256}"
-    leaves = _leaves({**settings, "parameters": recorded_values(origin) or {}}, "")
+    leaves = _leaves({**settings, "parameters": recorded_values(origin) or {}}, path="")
     # Make paths relative, so that the settings do not depend on where the project is checked out.
     return {path: _masked(text.replace(f"{home}/", "./") if home else text) for path, text in leaves}, home
 

@@ -52,13 +52,15 @@ def scenario_of(
 ) -> tuple[dict[str, Any], list[str]]:
     """Return an experiment's scenario and its errors, each prefixed with the activity's name.
 
-    Steps that start when the method reaches them have no known start time. They are validated but omitted, as
-    are their dependents.
+    ``network`` has the scenario's other sections. The fault actions of the experiment's ``method`` become the
+    timeline, and the ``probes`` become the expectations. A step that starts only when the method reaches it
+    has no known start time. It is validated but omitted, as is everything that depends on it.
     """
     method = list(method)
     timeline, expectations = list(_steps(method)), list(_expectations(probes))
     # For validation only, steps without ``at`` get a placeholder time.
     timed_steps = [(name, {"at": "0s", **step}) for name, step in (*timeline, *_waits(method))]
+    # Probes inside the method are validated too, but are not part of the scenario.
     problems = _problems(network, timed_steps, [*expectations, *_expectations(method)])
     schedulable = schedulable_steps(method)
     step_names = {step["name"] for _, step in timeline if "name" in step}

@@ -125,17 +125,18 @@ def watch(
     try:
         history = History(out, shared_network)
         with open_exports(export) as exports:
+            time_limits_s = {
+                name: scenario.limits.time.seconds(scenario.network.units)
+                for name, scenario in scenarios.items()
+                if scenario.limits.time
+            }
             scheduler = WatchScheduler(
                 series,
                 history,
                 Pace(every_s, hours),
                 budgets=budgets,
                 kept=retention,
-                limits={
-                    name: scenario.limits.time.seconds(scenario.network.units)
-                    for name, scenario in scenarios.items()
-                    if scenario.limits.time
-                },
+                limits=time_limits_s,
                 options=RunOptions(early=early, allow_exec=allow_exec),
                 on_trial=_trial_reporter(
                     len(history.past_trials), shared_network, outage_reporter(exports), json=json, quiet=quiet

@@ -123,14 +123,15 @@ class RequestSteps:
         undo.first, undo.due = reply, self._live.clock.now() + undo.after_s
 
     def _on_undo_result(self, undo: _Undo, reply: Reply) -> None:
-        """Retry a failed undo after a second, or finish the step and pass on its result."""
+        """Retry a failed undo after a second, or finish the step and pass its result to ``undo.then``."""
         is_undone = reply["status"] == "succeeded"
         if not is_undone and undo.attempts < UNDO_ATTEMPTS:
             undo.due = self._live.clock.now() + 1.0
             return
         self._pending_undos.remove(undo)
         if is_undone:
-            undo.then(undo.first or reply)  # the step's result is that of the original request
+            # The step's result is the reply to the original request (``first``), not that to its undo.
+            undo.then(undo.first or reply)
         else:
             self._failed_undos.append(undo)
             undo.then({"status": "failed", "why": f"its undo failed: {reply['why']}"})

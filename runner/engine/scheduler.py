@@ -48,6 +48,7 @@ class Scheduler:
         self._lease_s = lease_s
         self._write = write
         self._generation = 0
+        """The number of the last list of changes sent to the agents. Each list replaces the previous one."""
         self._sent: dict[str, PlannedChange] = {}
         self._correction_times: tuple[float, ...] = ()
         """Times of corrective changes, needed when a just-cancelled change was applied anyway."""
@@ -56,14 +57,19 @@ class Scheduler:
         self._received_keys: frozenset[str] = frozenset()
         """Keys that the agents are known to have received; an interrupted request may be lost."""
         self._started: set[str] = set()
+        """Keys of the changes that the agents have applied."""
         self._started_until = float("-inf")
+        """The latest timeline time of an applied change."""
         self._latest: tuple[PlannedChange, float] | None = None
         """The change that started last, and its start. An earlier, slower change may be reported after it."""
         self._last_message: list[Any] = []
+        """The (key, time, state, events) of each pending change as last sent, to avoid sending it again."""
         self.model = NetworkModel(tuple(node.name for node in plan.nodes))
         self.on_begun: list[Callable[[PlannedChange, float], None]] = []
         self._pending_callbacks: list[Callable[[float], None]] = []
+        """The callbacks of ``resend_state`` whose resend has not been sent yet."""
         self._resend_callbacks: dict[str, list[Callable[[float], None]]] = {}
+        """The key of a sent resend → the callbacks that wait for it to be applied."""
 
     def set_plan(self, plan: Plan) -> None:
         """Switch to a new plan; changes already applied are unaffected."""
@@ -79,7 +85,7 @@ class Scheduler:
         """
         start = self._clock.now() + DRY_RUN_LEAD_S
         messages = [
-            {**self._message(change, 0.0), "at": self._clock.to_monotonic(start)}
+            {**self._message(change, zero=0.0), "at": self._clock.to_monotonic(start)}
             for change in changes(self.plan)
         ]
         try:
@@ -107,19 +113,24 @@ class Scheduler:
         prepared = self._upcoming(now + self._lease_s / 2)
         upcoming = [change for change, _ in prepared]
         message = [entry for _, entry in prepared]
-        if message == self._last_message and not self._pending_callbacks:
+        is_resend_requested = bool(self._pending_callbacks)
+        if message == self._last_message and not is_resend_requested:
             return
+        # The changes that the agents have received but not applied yet.
         pending = [self._sent[key] for key in self._received_keys - self._started]
         # Replacing a change that is about to start could apply it twice.
         if any(change.at_s <= now + GUARD_S for change in pending):
             return
         # A change that is due carries the full state, so no resend is needed then.
-        if self._pending_callbacks and not any(change.at_s <= now for change in upcoming):
+        if is_resend_requested and not any(change.at_s <= now for change in upcoming):
+            # A change at the time -inf is applied on arrival.
             resends = [PlannedChange(float("-inf"), f"again-{self._generation + 1}", self.model)]
         self._send(upcoming, resends)
         self._last_message = message
         if resends:
-            self._resend_callbacks[resends[0].key], self._pending_callbacks = self._pending_callbacks, []
+            # The callbacks now wait for the report that this change was applied.
+            self._resend_callbacks[resends[0].key] = self._pending_callbacks
+            self._pending_callbacks = []
 
     def _upcoming(self, until_s: float) -> list[tuple[PlannedChange, tuple[Any, ...]]]:
         """Return the pending changes that start by ``until_s``, each with its (key, time, state, events).
@@ -189,7 +200,10 @@ class Scheduler:
         return key in self._started
 
     def on_reconnect(self, generation: int | None) -> None:
-        """Handle an agent's reconnection; ``generation`` is the last one that it received."""
+        """Confirm that a reconnected agent has the latest changes, or else have them and the state resent.
+
+        The lists of changes are numbered, and ``generation`` is the last number that the agent received.
+        """
         if generation == self._generation:
             self._received_keys = self._latest_keys
         else:  # the agent may have missed the current state
@@ -250,13 +264,16 @@ class Scheduler:
                 listener(*self._latest)
 
     def _send(self, upcoming: list[PlannedChange], repeated: Sequence[PlannedChange] = ()) -> None:
-        """Replace the pending changes; ``repeated`` only repeats the current state. Raises LinkError."""
+        """Send ``upcoming`` to the agents, where it replaces all pending changes. Raises LinkError.
+
+        The changes in ``repeated`` are sent too. They only restate the current state, and are not tracked.
+        """
         zero = self._clock.zero or 0.0
         for change in upcoming:
             self._sent[change.key] = change
         self._latest_keys = frozenset(change.key for change in upcoming)
         self._reconcile([self._message(change, zero) for change in (*repeated, *upcoming)])
-        self._received_keys = self._latest_keys
+        self._received_keys = self._latest_keys  # only now, because a failed request may have been lost
 
     def _message(self, change: PlannedChange, zero: float) -> dict[str, Any]:
         """Serialize a change for the agents, with times on the runner's monotonic clock.

@@ -43,18 +43,22 @@ def check_status(scenario: Scenario, journal: Iterable[Event]) -> CheckStatus:
     index, _ = index_of(journal)  # first, so that the verdict has seen at least as much of the journal
     (result,) = judge(scenario, journal).expectations
     expectation = as_checked(scenario.expect[0], index)
-    (frame,) = frames_of(expectation, index, prove(index), scenario.network.units)
-    called_at = index.checks[expectation.name]
-    remaining_s = max(frame.closes, called_at) + index.every() + SETTLE_S - index.last_t
+    (window,) = frames_of(expectation, index, prove(index), scenario.network.units)
+    called_at = index.checks[expectation.name]  # when the client requested the check
+    sampling_interval_s = index.every()
+    observations_due_at = max(window.closes, called_at) + sampling_interval_s + SETTLE_S
+    remaining_s = observations_due_at - index.last_t
     if result.verdict == "held" and (gaps := evidence_gaps(index)):
         result = replace(result, verdict="unknown", reason="; ".join(gaps.values()), remedy=UNVERIFIED)
-    allowance_s = max(LATE_EVIDENCE_S, EXTRA_HOLDS * float(index.learnt.get("hold_s") or HOLD_S))
+    # A hold is the time for which a recovery must persist to count.
+    default_hold_s = float(index.learnt.get("hold_s") or HOLD_S)
+    allowance_s = max(LATE_EVIDENCE_S, EXTRA_HOLDS * default_hold_s)
     # An unknown result stays provisional for longer, because late evidence may still decide it.
     extra_wait_s = allowance_s if result.verdict == "unknown" else 0.0
     is_final = remaining_s <= -extra_wait_s
     # A recovery counts only once the samples cover a whole hold after the call.
     last_sample_at = index.samples[-1] if index.samples else called_at
-    has_watched_hold = last_sample_at >= called_at + frame.hold_s
+    has_watched_hold = last_sample_at >= called_at + window.hold_s
     has_recovered = has_watched_hold and (result.phase, result.verdict) == ("after", "held")
     return CheckStatus(result, remaining_s, is_final, has_recovered)
 

@@ -150,8 +150,9 @@ class Available(Predicate, name="available", short="within"):
     def _outage(
         self, load: WorkloadHistory, period: QuorumPeriod, span: tuple[float, float], view: View
     ) -> Evidence:
-        """Return a violation for an outage during ``span``, or a gap if the load generator or its host can
-        explain the outage.
+        """Return the evidence for a workload's outage during ``span``, which is (start, end).
+
+        The outage is a violation, or only a coverage gap if the load generator or its host can explain it.
         """
         start, end = span
         requests = tally((load.streams[node], start, end) for node in period.healthy if node in load.streams)
@@ -161,10 +162,11 @@ class Available(Predicate, name="available", short="within"):
             return _gap(f"{load.name}: nothing was ever acknowledged", CHECK_SEND)
         # An outage is proved only if several requests, and at least half of those due, were actually sent.
         sent = requests.due - requests.missed
-        if sent < max(MIN_FAILURES, requests.missed):
+        if sent < MIN_FAILURES or sent < requests.missed:
             return _gap(f"{text}; only {sent} were sent and recorded", sending_remedy(load))
         # CPU pressure explains timeouts, but not an outage in which half of the requests were rejected.
-        if (cpu_pressure := load.busy_share(start, end)) > BUSY and 2 * requests.rejected < requests.due:
+        cpu_pressure = load.busy_share(start, end)
+        if cpu_pressure > BUSY and 2 * requests.rejected < requests.due:
             text += (
                 f"; but the load generator's host was short of CPU (CPU pressure {in_percent(cpu_pressure)})"
             )
@@ -191,10 +193,12 @@ class Available(Predicate, name="available", short="within"):
             interval = view.memory.interval(fact)
             last_rise = max(node_rise.paused_since for node_rise in new_maxima)
             usual_pause_s = observation_delay_s + INTERVALS * (interval.rise_s if interval else 0.0)
-            if self._ends_undecided(period, now - last_rise - usual_pause_s, view):
+            overdue_s = now - last_rise - usual_pause_s
+            if self._ends_undecided(period, overdue_s, view):
                 return self._pending_evidence(f"{fact} has not risen", last_rise, view)
             return self._passing_evidence(f"{fact} rose", (), view)
-        # The quorum has not been healthy for long enough to require a rise.
+        # The quorum has not been healthy for long enough to require a rise. The outage may have begun in
+        # earlier periods, though: it is long if no node rose in the last ``CHAINED`` times ``within``.
         if now - baseline_time < within_s:
             long_outage_start = now - CHAINED * within_s
             earlier_rises = (rise(series.get(node), now, long_outage_start) for node in period.connected)

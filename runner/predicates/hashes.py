@@ -34,14 +34,18 @@ def short(value: Any, others: Iterable[Any] = ()) -> str:
         return f"a set of {len(items)}"
     text = str(value)
     shown_indexes = set(range(SHOWN_CHARS))
+    # If another hash has the same start, also show the characters around the first difference.
     for other in map(str, others):
         if other != text and other[:SHOWN_CHARS] == text[:SHOWN_CHARS]:
             first_difference = next(i for i, (a, b) in enumerate(zip_longest(text, other)) if a != b)
             shown_indexes.update(
                 range(first_difference - SHOWN_CHARS // 2, first_difference + SHOWN_CHARS // 2)
             )
-    parts = groupby(range(len(text)), key=shown_indexes.__contains__)
-    return "".join("".join(text[i] for i in part) if is_shown else "…" for is_shown, part in parts)
+    # Replace each run of hidden characters by one ellipsis.
+    parts = []
+    for is_shown, indexes in groupby(range(len(text)), key=shown_indexes.__contains__):
+        parts.append("".join(text[i] for i in indexes) if is_shown else "…")
+    return "".join(parts)
 
 
 def contrast(value: str, common: str, *others: str) -> str:

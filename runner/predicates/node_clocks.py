@@ -59,13 +59,14 @@ class NodeClocks:
     ) -> LineTime | None:
         """Convert a log line's timestamp to the run's clock, undoing the node's injected clock skew.
 
-        The line appeared between ``start`` and ``end``, and its timestamp reads ``stamp_s`` later than
-        ``end``. Return None if the timestamp is implausible, or if the clock changed, strobes or is frozen.
+        The line appeared between ``start`` and ``end``. Its timestamp is given as ``stamp_s`` seconds after
+        ``end``, and has the precision ``resolution_s``. The result is the line's time and its uncertainty.
+        Return None if the timestamp is implausible, or if the clock changed, strobes or is frozen.
         """
         skew = self._steady_skew(node, start - MAX_WRITE_DELAY_S, end)
         if skew is None or skew.strobes or skew.frozen_since is not None:
             return None
-        rate = 1 + sum(ppm for _, ppm in skew.drifts) * 1e-6
+        rate = 1 + sum(ppm for _, ppm in skew.drifts) * 1e-6  # the node's seconds per real second
         # A clock at less than half speed is too slow to date a line.
         if rate < 0.5:
             return None
@@ -73,7 +74,8 @@ class NodeClocks:
         t = end + nearest(stamp_s - skew.error_at(end)) / rate
         if not start - MAX_WRITE_DELAY_S <= t <= end + resolution_s + _SLACK_S:
             return None
-        return LineTime(t, resolution_s / rate + max(self._host_errors_s.values(), default=0.0))
+        uncertainty_s = resolution_s / rate + max(self._host_errors_s.values(), default=0.0)
+        return LineTime(t, uncertainty_s)
 
     def _steady_skew(self, node: str, start: float, end: float) -> ClockCondition | None:
         """Return a node's skew in a period, or None if it changed in that period."""

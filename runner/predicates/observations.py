@@ -75,7 +75,10 @@ def last_polled(view: Instant, facts: Sequence[str], nodes: Iterable[str]) -> fl
 
 
 def history_gaps(view: Instant, node: str, fact: str) -> list[Span]:
-    """Return the times in the window, longer than the resolution, in which a running node was unobserved."""
+    """Return the periods of the window in which a running node's fact was unobserved.
+
+    The node's downtimes and start-up times are subtracted, and periods within the resolution are omitted.
+    """
     spans = view.memory.visibility.interruptions(node, fact)
     if not spans:
         return []
@@ -93,24 +96,25 @@ def history_gaps(view: Instant, node: str, fact: str) -> list[Span]:
 
 
 def _excused(view: Instant, node: str, interrupted: float) -> Iterator[Span]:
-    """Yield the periods in which a node need not be observed: its downtimes, in order.
+    """Yield the periods in which a node need not be observed: its downtimes and start-ups, in order.
 
-    ``interrupted`` is when observation of the node ceased. A downtime is extended by the start-up grace after
-    a restart, and by a slow start. One that ended before ``interrupted`` is left out, because the node has
-    responded since.
+    After a restart, the node has ``STARTUP_GRACE_S`` to respond. In a slow start, its ``ready.within`` gave
+    it more time. ``interrupted`` is when observation of the node ceased. A downtime that ended before then is
+    left out, because the node has responded since.
     """
     for start, end in view.memory.down.get(node, ()):
-        if end is None:
+        if end is None:  # the node is still down
             yield start, inf
         elif interrupted < end:
             slow_start_ends = (
                 until for began, until in view.memory.slow_starts.get(node, ()) if began <= end
             )
-            yield start, max(end, _started(view, node, start, end) + STARTUP_GRACE_S, *slow_start_ends)
+            grace_end = _started(view, node, start, end) + STARTUP_GRACE_S
+            yield start, max(end, grace_end, *slow_start_ends)
 
 
 def _started(view: Instant, node: str, start: float, end: float) -> float:
-    """Return the node's last restart in a period of downtime.
+    """Return the time of the node's last restart in the downtime from ``start`` to ``end``.
 
     A restart up to one second before ``start`` counts. Return -inf if there is none.
     """
@@ -130,8 +134,11 @@ def incomplete_history(view: Instant, node: str, fact: str) -> NodeEvidence | No
     """
     if view.is_running(node) and is_never_observed(view, node, fact):
         return Observed.GAP, f"did not report {fact} at any time in the window"
-    if (skipped := view.memory.skipped_lines.get((fact, node), -inf)) > view.since and not view.missing:
-        return Observed.GAP, f"logged {fact} too often for every value to be kept, last at {view.at(skipped)}"
+    # Dropped log lines in the window are a gap too, unless the expectation excuses any gaps.
+    skipped_at = view.memory.skipped_lines.get((fact, node), -inf)
+    if skipped_at > view.since and not view.missing:
+        text = f"logged {fact} too often for every value to be kept, last at {view.at(skipped_at)}"
+        return Observed.GAP, text
     gaps = history_gaps(view, node, fact)
     # The gaps are excused if together they fit into that fraction of the window so far.
     if not gaps or sum(end - start for start, end in gaps) <= view.missing * (view.now.t - view.since):

@@ -65,6 +65,7 @@ def rise(series: Series[float] | None, now: float, base: float, start: float = -
         return None
     measured_from, base_value = series.first(min(base, now)) or (now, value)
     start_index = max(0, bisect_right(series.times, start) - 1)
+    # Only the first ``KEPT`` changes are inspected, which bounds the work for a long series.
     distinct_values = set(series.values[start_index : start_index + KEPT]) - {None}
     changed_at = series.unchanged_since()
     return Rise(
@@ -127,7 +128,10 @@ class IntervalPredicate(NodePredicate):
         )
 
     def rise_interval_s(self, memory: FactHistory, units: Mapping[str, float]) -> float:
-        """Return the declared or learned interval."""
+        """Return the usual seconds between two rises: as declared, else as learned; 0 if unknown.
+
+        ``units`` has the lengths of the network's time units, in which ``interval`` may be written.
+        """
         learned = memory.interval(self.fact)
         if self.interval:
             return self.interval.seconds(units)
@@ -166,12 +170,18 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         return self
 
     def timing(self, view: View) -> Timing:
-        """Return the interval, and a stall time that allows for slots that a fault leaves empty."""
+        """Return the block interval, and a stall time that allows for slots that a fault leaves empty.
+
+        A slot stays empty if its proposer is stopped or unreachable. ``random: false`` disables this
+        allowance.
+        """
         timing = super().timing(view)
         if timing.interval_s is None or self.random is False or self.fact not in ("height", "head"):
             return timing
-        gap_s = slot_timing.longest_gap(view, self.judged(view)) * timing.interval_s
-        # Such gaps occur only in 'during', which allows twice the stall time. Half of the gap is thus enough.
+        gap_slots = slot_timing.longest_gap(view, self.judged(view))
+        gap_s = gap_slots * timing.interval_s
+        # Such gaps occur only in 'during', where a pause may last twice the stall time. A stall time of half
+        # the gap therefore allows the whole gap.
         if gap_s <= 2 * timing.stall_s:
             return timing
         return Timing(timing.interval_s, stall_s=gap_s / 2, possible_gap_s=max(gap_s, timing.possible_gap_s))
@@ -192,6 +202,7 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         """Return the fact whose block interval must be learned before the faults, or an empty string.
 
         Nothing needs to be learned if ``interval`` is declared, or if only a total ``gain`` is required.
+        ``throughout`` (the expectation is an ``always``) makes no difference to this predicate.
         """
         return "" if self.interval or self.gain else self.fact
 
@@ -218,9 +229,11 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         }
         if self.gain is not None:
             nodes |= self._undated_gains(view, nodes)
+        # In a recovery: for each node, the latest start of the recovery that its rises confirm.
         confirmations = self._confirmations(view, rises, timing)
         failed = (node_rise for node_rise, (outcome, _) in outcomes.items() if outcome is Observed.MISMATCH)
         shortfalls = (self._shortfall(node_rise, required_speed) for node_rise in failed)
+        # With ``rate``, report the start of the shortest period over which a node's speed was measured.
         measured_from = None
         if required_speed and outcomes:
             measured_from = view.now.t - min(node_rise.measured_s for node_rise in outcomes)
@@ -277,8 +290,8 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
     def _rises(self, view: View, timing: Timing, required_speed: float) -> dict[str, Rise | None]:
         """Measure the fact's recent increase at each target; None for a node that does not report the fact.
 
-        Each measurement looks back ``lookback_s``, but not beyond ``earliest``. Except in ``after`` and
-        ``before``, which have a deadline, recently stopped nodes are left out.
+        ``required_speed`` is in units per second, or 0 if none is required. Recently stopped nodes are left
+        out, except in ``after`` and ``before``, which have a deadline.
         """
         now, series = view.now.t, view.memory.series(self.fact)
         max_pause_s = self._max_pause_s(view, timing, required_speed)
@@ -286,26 +299,29 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         rises: dict[str, Rise | None] = {}
         cache: dict[tuple[int, float], Rise | None] = {}  # many nodes share one series
         for node in self.judged(view):
-            start = earliest
-            if not view.has_deadline and view.memory.was_down(node, max(start, now - max_pause_s)):
+            if not view.has_deadline and view.memory.was_down(node, max(earliest, now - max_pause_s)):
                 # A recently stopped node is exempt, unless it has stalled across several stops.
                 if self.gain is None and (stall := self._stall_across_stops(view, node, max_pause_s)):
                     rises[node] = stall
                 continue
-            # Do not measure from a value that is left over from an earlier poll.
+            start = earliest  # the time from which this node's rises count
+            # Under a fault, and for the gain of a node that kept running, skip ahead to the first up-to-date
+            # value. A value that is left over from an earlier poll would make an old rise look new.
             if view.phase == "during" or (self.gain and not view.memory.was_down(node, start)):
                 start = view.memory.visibility.first_current(node, self.fact, start)
+            # Measure the speed after a recovery from the node's next change on, which leaves out the stall
+            # and the catch-up jump that ends it.
             measures_recovered_speed = required_speed and view.phase == "after"
             if measures_recovered_speed and node in series and not _only_fell(series[node], start):
-                # The stall and the catch-up jump that ends it are not part of the speed after the recovery.
-                times = series[node].times
-                next_change = bisect_right(times, start)
-                if next_change < len(times):
-                    start = times[next_change]
-            key = id(series.get(node)), start
-            if key not in cache:
-                cache[key] = rise(series.get(node), now, max(start, now - lookback_s), start)
-            rises[node] = cache[key]
+                change_times = series[node].times
+                next_change = bisect_right(change_times, start)
+                if next_change < len(change_times):
+                    start = change_times[next_change]
+            cache_key = id(series.get(node)), start
+            if cache_key not in cache:
+                baseline_time = max(start, now - lookback_s)
+                cache[cache_key] = rise(series.get(node), now, baseline_time, start)
+            rises[node] = cache[cache_key]
             # A flapping fault reopens the window, which must not restart the measurement of a stall.
             if view.reopened is not None and self.gain is None:
                 rises[node] = self._stall_across_flaps(view, node, max_pause_s) or rises[node]
@@ -314,7 +330,7 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
     def _measured_period(
         self, view: View, timing: Timing, required_speed: float, max_pause_s: float
     ) -> tuple[float, float]:
-        """Return the earliest time from which a rise counts, and how far back a measurement looks.
+        """Return the earliest time from which a rise counts, and the most seconds to look back from now.
 
         ``required_speed`` is in units per second, or 0 if none is required. ``max_pause_s`` is the longest
         time that the fact may go without a rise.
@@ -324,7 +340,12 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
             return view.effect(first=True), inf
         # A rise before the fault is no progress during it, and a rise before its end is no recovery.
         fault_visible_from = view.effect()
-        earliest = {"after": view.since, "during": fault_visible_from}.get(view.phase, -inf)
+        if view.phase == "during":
+            earliest = fault_visible_from
+        elif view.phase == "after":
+            earliest = view.since  # the opening of the window
+        else:
+            earliest = -inf
         # A speed is measured inside the window, but may reach back one stall time while the window is young.
         if required_speed and view.phase in ("during", "always"):
             earliest = max(earliest, min(view.span_start, view.now.t - timing.stall_s))
@@ -345,7 +366,9 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         series, now = view.memory.series(self.fact).get(node), view.now.t
         if series is None or series.at(now) is None:
             return None
+        # The pause counts from the fault's first visible effect or, outside 'during', the window's start.
         pause_start = max(series.unchanged_since(), view.effect(first=True))
+        # The node's downtimes within the pause. ``down_to`` is None while the node is still down.
         stops = [
             (max(down_from, pause_start), down_to or now)
             for down_from, down_to in view.memory.down.get(node, ())
@@ -359,11 +382,11 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         return rise(series, now, pause_start)
 
     def _stall_across_flaps(self, view: View, node: str, allowance_s: float) -> Rise | None:
-        """Return the node's measurement if the fact has not risen in the last ``allowance_s``; otherwise
-        None.
+        """Return the node's measurement if the fact has stalled under a flapping fault; otherwise None.
 
-        This time may span several activations of a flapping fault. It must lie after the first activation,
-        and the node must have been running and observed throughout, give or take half a sample.
+        It is a stall if the fact has not risen in the last ``allowance_s``. That time may span several
+        activations of the fault, but must lie after the first. The node must have been running and observed
+        throughout, give or take half a sample.
         """
         baseline_time = view.now.t - allowance_s
         if baseline_time < view.effect(first=True) or view.memory.was_down(node, baseline_time):
@@ -390,7 +413,11 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         return max(timing.stall_s + extra_s, block_overdue_s)
 
     def _outcome(self, view: View, node_rise: Rise, timing: Timing, required_speed: float) -> NodeEvidence:
-        """Classify one node's rise by ``gain``, else by its pause and, with ``rate``, by its speed."""
+        """Classify one node's rise as a match, a mismatch, a coverage gap or still pending, with a reason.
+
+        With ``gain``, only the total increase counts. Otherwise the node must not have stalled, must have
+        risen and, with ``rate``, must have reached ``required_speed`` (units per second; 0 if unknown).
+        """
         if self.gain is not None:
             since = view.at(view.now.t - node_rise.measured_s)
             return observed(
@@ -403,18 +430,22 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         paused_s = view.now.t - node_rise.paused_since if node_rise.increase > 0 else node_rise.measured_s
         if self._has_stalled(view, node_rise, paused_s, timing, required_speed):
             text = f"{self.fact} did not rise in {paused_s:.1f} s"
+            # On a chain with irregular intervals, a pause shorter than ``possible_gap_s`` may be natural.
             if view.now.t - node_rise.changed < timing.possible_gap_s:
                 return Observed.GAP, f"{text}, but its intervals are irregular"
             return Observed.MISMATCH, text
+        # When the window has closed, a single rise followed by a long pause does not prove progress.
         rose_only_once = view.window_has_closed and node_rise.increase > 0 and not node_rise.repeated
         required_interval_s = 1 / required_speed if required_speed else 0.0
         if rose_only_once and paused_s >= max(timing.stall_s, required_interval_s):
             return Observed.PENDING, f"{self.fact} rose only once, and not in the last {paused_s:.1f} s"
         if self.rate and not required_speed:
             return Observed.GAP, f"has no steady-state growth rate of {self.fact} to compare with"
-        # Repeated rises under the fault bridge a window that is too short to contain another one.
-        is_bridged = view.phase == "during" and node_rise.repeated
-        if view.phase in ("during", "always") and node_rise.paused_since <= view.since and not is_bridged:
+        # The last rise must lie inside the window, unless the fact has risen repeatedly under the fault. The
+        # window may then just be too short to contain another rise.
+        lacks_rise_in_window = view.phase in ("during", "always") and node_rise.paused_since <= view.since
+        rose_repeatedly_under_fault = view.phase == "during" and node_rise.repeated
+        if lacks_rise_in_window and not rose_repeatedly_under_fault:
             return (
                 Observed.PENDING,
                 f"{self.fact} has not risen in the window, which is too short to prove a stall",
@@ -475,10 +506,11 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         return gaps
 
     def _confirmations(self, view: View, rises: dict[str, Rise | None], timing: Timing) -> dict[str, float]:
-        """Return, by node, the latest recovery time that its rises confirm; -inf if it has not risen.
+        """Return, by node, the latest time at which a recovery may have begun and still count as confirmed.
 
-        A recovery counts only if the fact rose again well after it began, so this is ``DUE`` intervals before
-        the node's last rise. The result is empty outside ``after``, and with ``gain``.
+        A recovery is confirmed by a rise at least ``DUE`` block intervals after its start. The time is thus
+        that long before the node's last rise (``paused_since``), or -inf if the node has not risen. The
+        result is empty outside ``after``, and with ``gain``.
         """
         if view.phase != "after" or self.gain is not None:
             return {}
@@ -494,11 +526,12 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         If no node had enough rises then, the speed follows from the declared or learned block interval.
         """
         memory = view.memory
-        if self.fact in memory.rates:
+        if self.fact in memory.rates:  # cached by an earlier call
             return memory.rates[self.fact]
         until = min(view.now.t, memory.first_fault)
         # Measure from some time before the timeline's zero, at which the steady state was reached.
-        since = min(until, view.zero or until) - max(BASELINE_S, 2 * timing.stall_s)
+        steady_at = min(until, view.zero or until)
+        since = steady_at - max(BASELINE_S, 2 * timing.stall_s)
         speeds = [
             speed
             for series in memory.series(self.fact).values()
@@ -577,13 +610,15 @@ class Stalled(IntervalPredicate, name="stalled", short="fact"):
         timing, series = self.timing(view), view.memory.series(self.fact)
         spans_window = view.phase in ("during", "always")
         nodes: dict[str, NodeEvidence] = {}
-        # Where a stall is the failure, one early rise must not rule it out for the rest of the window.
+        # Under ``not``, or if ``share`` limits the number of stalled nodes, a stall fails the expectation.
         stall_is_failure = view.negated or parse_share(self.share).is_capped
         # An epoch count rises at fixed times, so fewer intervals prove that it has stalled.
         if timing.interval_s and not stall_is_failure and slot_timing.counts_epochs(view, self.fact):
             timing = timing._replace(stall_s=max(MIN_STALL_S, slot_timing.STALL_EPOCHS * timing.interval_s))
+        # A required stall must span the whole window. A forbidden one is sought in the last stall time only,
+        # so that one early rise does not rule it out for the rest of the window.
         lookback_s = inf if spans_window and not stall_is_failure else timing.stall_s
-        excess = 0.0
+        excess = 0.0  # the most by which a node's increase exceeds the allowed ``gain``
         for node in self.judged(view):
             # Measure from the start of the window or of the last stall time, but not from a value that is
             # left over from an earlier poll.
@@ -613,14 +648,14 @@ class Stalled(IntervalPredicate, name="stalled", short="fact"):
         # claims that the fact never rises.
         if timing.interval_s is None and view.phase != "always":
             return Observed.GAP, f"{node_rise.describe(self.fact)}, {UNKNOWN_INTERVAL}"
-        # The earliest time from which the pause counts.
+        # The earliest time from which the pause counts. ``effect()`` is when the fault became visible.
         if view.phase == "during":
             earliest = min(measured_from, view.effect())
         elif view.phase == "always" or self.gain:
             earliest = measured_from
         else:
             earliest = 0.0  # the start of the run
-        # Small rises that ``gain`` allows do not end the pause.
+        # Small rises that ``gain`` allows do not end the pause, which then begins with the first report.
         pause_start = series.times[0] if self.gain else series.unchanged_since()
         paused_s = view.now.t - max(earliest, pause_start)
         if paused_s >= timing.stall_s - view.sample_s:

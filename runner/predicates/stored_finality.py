@@ -22,16 +22,24 @@ def lost_only_unstored(view: View, fact: str, node: str, since: float, t: float)
     memory, declared = view.memory, view.memory.layers.of(node)
     checkpoint = fact.rpartition("_")[0]  # "finalized" for "finalized_slot"
     restarts = [restart for restart in memory.restarts.get(node, ()) if since <= restart <= t]
+    # ``fact`` must be the checkpoint's equivalent in the unit of ``head``, such as slots instead of epochs.
     if not restarts or not checkpoint or declared.in_head_units(checkpoint) != fact:
         return False
     blocks, checkpoints = memory.ledgers.get(fact), memory.ledgers.get(checkpoint)
     if blocks is None or checkpoints is None:
         return False
-    reports = (report for hashes in checkpoints.reports.values() for report in hashes.items())
-    # The default ``t`` is never before the restart, so it excludes hashes that the node did not report.
-    stored_hashes = {root for root, reporters in reports if reporters.get(node, t) < restarts[-1]}
+    # ``reports`` maps height → hash → reporting node → the time of its first report.
+    stored_hashes = {
+        digest
+        for reports_by_hash in checkpoints.reports.values()
+        for digest, report_times in reports_by_hash.items()
+        if node in report_times and report_times[node] < restarts[-1]
+    }
     stored_height = max(
         (height for height, hashes in blocks.reports.items() if not stored_hashes.isdisjoint(hashes)),
         default=None,
     )
-    return stored_height is not None and (memory.number(fact, node, t) or 0.0) >= stored_height
+    if stored_height is None:
+        return False
+    height_after_restart = memory.number(fact, node, t) or 0.0
+    return height_after_restart >= stored_height

@@ -35,6 +35,7 @@ class CommandFiles:
     """The ``files`` and ``folders`` of a command that runs in ``folder``. ``search``: also look in PATH."""
 
     def __init__(self, words: list[str], folder: str, *, search: bool, python_path: Sequence[str]) -> None:
+        """Scan the command line ``words``. ``python_path`` has the initial import path of Python scripts."""
         self.files: set[str] = set()
         self.folders: set[str] = set()
         self._folder, self._search = folder, search
@@ -43,9 +44,10 @@ class CommandFiles:
         self._python_path = list(python_path)
         self._sourced: set[str] = set()
         self._modules: set[str] = set()
-        size = -1
-        while size != self._search_state_size():  # one script can extend the search paths of another
-            size = self._search_state_size()
+        # One script can extend the search paths of another, so scan again until the paths stop growing.
+        previous_size = -1
+        while previous_size != self._search_state_size():
+            previous_size = self._search_state_size()
             self._follow(words)
 
     def _search_state_size(self) -> int:

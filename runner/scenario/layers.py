@@ -21,10 +21,10 @@ def declarations(network: Network) -> dict[str, Declaration]:
 
 def _declaration(queries: Sequence[Observe]) -> Declaration:
     """Combine the layer, facts and fact units that one group's queries declare."""
-    # The facts of queries that declare a layer are compared only within that layer.
+    # Collect the facts of the queries that declare a layer. These are compared only within that layer.
     layered = {fact for query in queries if query.layer for fact in _facts([query])}
     units: dict[str, str] = {}
-    for query in reversed(queries):  # The first query that reports a fact provides it.
+    for query in reversed(queries):  # reversed, so that the first query's unit for a fact wins
         units |= query.units
     if "head" in layered:  # the height of ``head`` stands in for ``height``
         layered.add("height")
@@ -39,6 +39,7 @@ def _facts(queries: Sequence[Observe]) -> frozenset[str]:
 def unit_conflicts(network: Network) -> Iterator[str]:
     """Yield a problem for each fact that groups of one layer report in different units."""
     groups = [(group.name, queries_of(network, group)) for group in network.groups if not group.helper]
+    # One entry for each distinct (fact, unit) of each group. Each entry is compared with the earlier ones.
     units = [
         (fact, unit, name, layer_of(queries))
         for name, queries in groups

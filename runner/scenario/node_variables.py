@@ -33,6 +33,7 @@ _TOKEN = re.compile(
 
 def check_node_variables(network: Network, groups: Sequence[ParsedGroup], context: Context) -> None:
     """Report the first node of each group for which a list, a partner or an expression is undefined."""
+    # Selectors choose from this pool of nodes. The fixed seed makes the check repeatable.
     pool = Pool(describe_nodes(network), random.Random(0))
     group_by_node = {name: group for group in network.groups for name in group.members}
     # Values that exist only at run time get placeholders. Saved values may be used in arithmetic.
@@ -59,7 +60,10 @@ def check_node_variables(network: Network, groups: Sequence[ParsedGroup], contex
 
 
 def check_templates(network: Network, groups: Sequence[ParsedGroup], context: Context) -> None:
-    """Report the first missing template of each entry of ``files``. Set-up steps may still create one."""
+    """Report the first missing template file of each entry of a group's ``files``.
+
+    Nothing is checked if the scenario already has problems, or has set-up steps, which may create templates.
+    """
     if context.report.found or network.setup or not any(group.files for group in network.groups):
         return
     all_nodes = {
@@ -73,9 +77,8 @@ def check_templates(network: Network, groups: Sequence[ParsedGroup], context: Co
         for name, source in group.files.items():
             with suppress(UnknownVariable):  # the path is known only during the run
                 paths = (substitute(source, all_nodes[node], all_nodes) for node in group.members)
-                if missing := next(
-                    (path for path in paths if not os.path.exists(context.folder / path)), None
-                ):
+                missing_paths = (path for path in paths if not os.path.exists(context.folder / path))
+                if missing := next(missing_paths, None):
                     text = f"there is no template {format_value(missing)}: give the path of a file"
                     context.report.add((*parsed.loc, "files", name), f"{text}, not its content")
 

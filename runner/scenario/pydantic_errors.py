@@ -143,7 +143,11 @@ def _missing_message(cls: type[BaseModel], error_loc: tuple[Any, ...], subject: 
 def _missing_tag_problem(
     cls: type[BaseModel], error_loc: tuple[Any, ...], path: Loc, value: Any
 ) -> tuple[Loc, bool, str]:
-    """Return (path, is a key, message) for a tagged union member that lacks its ``type``."""
+    """Return (document path, whether it points at a key, message) for a mapping that lacks its ``type``.
+
+    ``value`` is that mapping. It is at ``path`` in the document, and at pydantic's ``error_loc`` in ``cls``.
+    A key that looks like a misspelling of ``type`` is reported as unknown instead.
+    """
     kinds = ", ".join(str(tag) for model in _models_at(cls, error_loc) for tag in _tags(model))
     allowed_keys = _allowed_keys(cls, error_loc)
     typo = (
@@ -207,7 +211,8 @@ def _pattern_error(value: str, pattern: str) -> str:
     punctuation = [character for character in "._-" if re.search(pattern, f"ab{character}ab")]
     digits = ["digits"] if re.search(pattern, "ab1") else []
     letters = "letters" if re.search(pattern, "Ab") else "lowercase letters"
-    *allowed, last = letters, *digits, *punctuation
+    *allowed, last = [letters, *digits, *punctuation]
+    # Suggest the name in lower case, with each run of other characters replaced by an allowed separator.
     separator = punctuation[-1] if punctuation else ""
     slug = re.sub(r"[^a-z0-9]+", separator, value.lower()).strip("_-")
     hint = f"; did you mean '{slug}'?" if re.search(pattern, slug) else ""

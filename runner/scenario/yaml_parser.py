@@ -267,7 +267,8 @@ class _Builder:
 
     def _add_value(self, value: Any, event: yaml.Event) -> Loc | None:
         """Add a scalar to the open container, and return its path; None if it is discarded."""
-        if self._awaits_key():  # an alias as a key
+        # Only an alias gets here in the place of a key. It is invalid, so the value after it is dropped.
+        if self._awaits_key():
             self.stack[-1].key, self.stack[-1].dropped = "", True
             return None
         loc = self.stack[-1].next_loc() if self.stack else ()

@@ -43,7 +43,9 @@ class Inclusion:
 
         Returns (acknowledged, certainly included in time, possibly included in time, without a response).
         """
-        first, last = (min(max(second, 0), len(self.maybe) - 1) for second in (start, end))
+        # Clamp both seconds to the recorded range. All four sequences have the same length.
+        last_second = len(self.maybe) - 1
+        first, last = (min(max(second, 0), last_second) for second in (start, end))
         return (
             self.acknowledged[last] - self.acknowledged[first],
             self.surely[last] - self.surely[first],

@@ -42,16 +42,18 @@ def run_restart_command(
 ) -> None:
     """Restart a node by running its ``back`` command on the host.
 
-    If the node exits before any of its processes is seen, ``crashed`` receives the exit code instead.
-    ``overdue`` is called if the commands still hold up the start after several seconds.
+    The stages are: poll the node's supervisor, if it has a ``state`` command, until it reports the node as
+    stopped; run the command; wait for the node's process. With ``delegate``, the runner performs the start
+    instead of the command.
 
-    ``awaited`` receives (pid, error). It is stored in ``node.on_external_start`` during this start.
-    With ``delegate``, the runner performs the start instead of the command.
+    ``awaited`` receives the result as (pid, error). It is stored in ``node.on_external_start`` for as long as
+    this start is pending. If the node exits before any of its processes is seen, ``crashed`` receives the
+    exit code instead. ``overdue`` is called if the commands still hold up the start after several seconds.
     """
     # ``start_if_stopped`` sets these two when it queues the command.
     state_before_start = SupervisorState()
     exit_count = 0
-    deadline = now() + _POLICY_S
+    deadline = now() + _POLICY_S  # until then, the supervisor's restart policy may restart the node itself
 
     def finish(error: str, error_type: type[str] = str) -> None:
         """Fail the start, unless the wait has already ended."""

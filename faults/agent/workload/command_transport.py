@@ -31,7 +31,11 @@ class CommandTransport:
         done: Callable[[Key, float, Outcome], None],
         compare: Callable[[Key, bytes], Outcome],
     ) -> None:
-        """Prepare the command in the settings ``described``. ``compare`` judges a successful run's output."""
+        """Prepare the command that the request stream's settings (``described``) define.
+
+        ``words`` supplies the random words for its placeholders. ``compare`` judges the output of a
+        successful command, and ``done`` receives each request's key, end time and outcome.
+        """
         self._compare = compare
         self._command = read_command(str(described["node"]), described)
         self._commands, self._random_words, self._done = Commands(loop, nodes), words, done
@@ -54,7 +58,8 @@ class CommandTransport:
         while self._waiting and self._running < _MAX_CONCURRENT:
             key, command, deadline = self._waiting.popleft()
             self._running += 1
-            self._commands.ask(command, max(0.01, deadline - monotonic()), self._exit_callback(key))
+            timeout_s = max(0.01, deadline - monotonic())  # positive even if the deadline has just passed
+            self._commands.ask(command, timeout_s, self._exit_callback(key))
 
     def _exit_callback(self, key: Key) -> Callable[[QueryResult], None]:
         """Return the callback that reports the outcome of a request's command and starts the next one."""

@@ -58,10 +58,14 @@ class GeneratedStep:
     """The tag of a long outage in progress, whose targets this step does not hit."""
 
     def may_share_target(self, other: GeneratedStep) -> bool:
-        """Return whether two steps may hit the same node, which is unknown until a role is resolved."""
-        # Nothing is unknown for the same step, or if a step shares or spares the other step's target.
-        is_settled = other.tag in (self.tag, self.same_as, self.spares) or self.tag == other.same_as
-        return bool(self.role or other.role) and not is_settled
+        """Return whether only the run can show if two steps hit the same node.
+
+        That is the case if one of them targets a role, such as the leader, and their tags do not relate them.
+        """
+        # A tag identifies a step. ``same_as`` names the step whose target is shared, and ``spares`` the step
+        # whose targets are avoided.
+        are_related = other.tag in (self.tag, self.same_as, self.spares) or self.tag == other.same_as
+        return bool(self.role or other.role) and not are_related
 
 
 Schedule = tuple[GeneratedStep, ...]
@@ -88,14 +92,14 @@ class SearchSpace:
     ) -> Schedule:
         """Generate a random schedule, sorted by start time, from the templates not in ``without``.
 
-        ``first`` fixes the template of the first step. An outage then runs alone, because any other step
-        would restart the time in which the quorum must become available.
+        Templates are given by index. ``first`` fixes the template of the first step. If that is a long
+        outage, it runs alone, because any other step would restart the time in which the quorum must become
+        available. Otherwise, an outage is only ever generated as the first step.
         """
         outages = sorted(self.outages.difference(without))
         usable = [n for n in range(len(self.templates)) if n not in without and n not in outages]
-        crashes = [n for n in usable if kind_of(self.templates[n]) in CRASHES]
         sizes = range(1, self.most_steps + 1)
-        # Every schedule costs one recovery, so long schedules test more in the same time.
+        # Strongly prefer long schedules: each costs one recovery, so they test more in the same time.
         (size,) = rng.choices(sizes, [n**4 for n in sizes])
         steps: list[GeneratedStep] = []
         step_count = 1 if first in outages or not usable else size
@@ -116,23 +120,41 @@ class SearchSpace:
                 at_s = round(self._end_s(steps[-1]) + rng.choice(AFTER_HEAL_S), 3)
             else:
                 at_s = self._start_after(steps[-1], rng) if steps else 0
-            # A step that follows a heal may crash the previous victim while that node recovers.
-            follows_heal = bool(steps) and at_s > self._end_s(steps[-1])
-            hits_recovery = follows_heal and bool(crashes) and rng.random() < RECOVERY_CRASH_PROBABILITY
-            template = rng.choice(crashes if hits_recovery else usable)
-            step = GeneratedStep(template, self._picks(self.templates[template], rng), at_s, tag)
-            steps.append(self._aim(step, steps, rng, is_last=is_last, prefers_same_victim=hits_recovery))
+            steps.append(self._random_step(usable, steps, rng, at_s=at_s, tag=tag, is_last=is_last))
         return from_start(steps)
 
-    def _opening(self, template: int, tag: int, rng: random.Random) -> GeneratedStep:
-        """Generate a schedule's first step from a template.
+    def _random_step(
+        self,
+        templates: Sequence[int],
+        earlier: Sequence[GeneratedStep],
+        rng: random.Random,
+        *,
+        at_s: float,
+        tag: int,
+        is_last: bool,
+    ) -> GeneratedStep:
+        """Generate a step that starts at ``at_s``, from one of the ``templates`` (indexes).
 
-        If it can target the leader, it does so with the first option of each choice, because random
-        durations are mostly short.
+        A step that starts after the previous step's heal often crashes that step's victim while it recovers.
         """
-        step = GeneratedStep(template, self._picks(self.templates[template], rng), at_s=0, tag=tag)
-        aimed = replace(step, picks=(0,) * len(step.picks), role="leader")
-        return aimed if self.election_s is not None and self._picks_any_node(aimed) else step
+        crashes = [n for n in templates if kind_of(self.templates[n]) in CRASHES]
+        follows_heal = bool(earlier) and at_s > self._end_s(earlier[-1])
+        hits_recovery = follows_heal and bool(crashes) and rng.random() < RECOVERY_CRASH_PROBABILITY
+        template = rng.choice(crashes if hits_recovery else templates)
+        step = GeneratedStep(template, self._picks(self.templates[template], rng), at_s, tag)
+        return self._aim(step, earlier, rng, is_last=is_last, prefers_same_victim=hits_recovery)
+
+    def _opening(self, template: int, tag: int, rng: random.Random) -> GeneratedStep:
+        """Generate a schedule's first step from the template with this index. ``tag`` identifies the step.
+
+        If possible, the step targets the leader. It then takes the first option of each choice, because a
+        randomly picked duration would mostly be short. Otherwise its options are random.
+        """
+        random_step = GeneratedStep(template, self._picks(self.templates[template], rng), at_s=0, tag=tag)
+        first_options = (0,) * len(random_step.picks)
+        leader_step = replace(random_step, picks=first_options, role="leader")
+        nodes_report_leader = self.election_s is not None
+        return leader_step if nodes_report_leader and self._picks_any_node(leader_step) else random_step
 
     def _picks(self, template: Mapping[str, Any], rng: random.Random) -> tuple[int, ...]:
         """Pick an option of each choice. Durations are weighted so that each gets the same total time."""
@@ -165,8 +187,10 @@ class SearchSpace:
     ) -> GeneratedStep:
         """Refine the target of a step that picks one arbitrary node; return any other step unchanged.
 
-        The step may get the previous step's victim or a role, such as the leader.
-        Otherwise it only avoids the targets of an outage in progress (``spares``).
+        The step may share the previous step's victim (``same_as``), by chance or if ``prefers_same_victim``.
+        Failing that, the first or last step of a schedule may get a ``role``, such as the leader. Otherwise
+        the step only avoids the targets of a long outage in progress (``spares``). ``same_as`` and ``spares``
+        hold the other step's tag, or 0 for none.
         """
         if not self._picks_any_node(step):
             return step
@@ -181,7 +205,8 @@ class SearchSpace:
             if victim and (prefers_same_victim or rng.random() < SAME_VICTIM_PROBABILITY):
                 return replace(step, same_as=previous.tag, role=previous.role, spares=previous.spares)
         # Waiting for an election takes an unknown time, which would reorder a step in the middle.
-        if self.election_s is None or (earlier and not is_last):
+        nodes_report_leader = self.election_s is not None
+        if not nodes_report_leader or (earlier and not is_last):
             return step
         role = rng.choice(_LAST_ROLES if earlier else _FIRST_ROLES)
         return replace(step, role=role, spares=0) if role else step
@@ -189,8 +214,9 @@ class SearchSpace:
     def aimed_at_leader(self, schedule: Schedule) -> Schedule:
         """Aim the first step, and the steps with the same single victim, at the leader instead of that node.
 
-        The victim may have been the leader in the failed trial. Return the schedule unchanged if the nodes
-        report no leader (``election_s`` is None), or if the first step did not pick one node at random.
+        ``victims`` are the nodes that a step hit in the failed trial, where the victim may have been the
+        leader. Return the schedule unchanged if the nodes report no leader (``election_s`` is None), or if
+        the first step already has a role or did not pick one node at random.
         """
         first = schedule[0]
         if (
@@ -203,6 +229,7 @@ class SearchSpace:
 
         def aimed(step: GeneratedStep) -> GeneratedStep:
             if step.victims == first.victims and self._selects_freely(step):
+                # Later steps share the first step's target, even if the leader changes. 0 refers to no step.
                 return replace(step, role="leader", same_as=0 if step is first else first.tag)
             return step
 
@@ -211,8 +238,9 @@ class SearchSpace:
     def _victim_of(self, step: GeneratedStep) -> dict[str, Any]:
         """Return a selector for one node that a step harms; empty if the step does not choose at random."""
         if self._selects_freely(step):
-            is_single = step.role or self._picks_any_node(step)
-            return {"of": self.name(step)} | ({} if is_single else {"pick": 1})
+            # A step's name selects its targets. If it may have several, pick one of them.
+            has_one_target = step.role or self._picks_any_node(step)
+            return {"of": self.name(step)} if has_one_target else {"of": self.name(step), "pick": 1}
         # The victim of a partition is a node on its smallest side.
         side = _SMALLEST_SIDE.get(str(self.written(step).get("partition")))
         return {"of": f"{self.name(step)}.{side}", "pick": 1} if side else {}
@@ -264,7 +292,11 @@ class SearchSpace:
         return str(self.written(step).get("name") or f"{self.kind(step)}-{step.tag}")
 
     def timeline(self, schedule: Schedule) -> list[dict[str, Any]]:
-        """Convert a schedule to a scenario's ``timeline``."""
+        """Convert a schedule to a scenario's ``timeline``.
+
+        The schedule may have several rounds, each of which waits for the recovery from the previous one.
+        A step's ``scale`` stretches its times for a slow network, and ``aged`` delays it by a warm-up.
+        """
         timeline = []
         for round_index, steps in enumerate(rounds_of(schedule)):
             is_later_round = round_index > 0
@@ -281,7 +313,8 @@ class SearchSpace:
                 elif is_later_round:
                     start["after_recovery"] = True
                 name = {"name": self.name(step)} if step.tag else {}
-                timeline.append({**start, **self._scaled(self._targeted(step, steps), step.scale), **name})
+                fields = self._scaled(self._targeted(step, steps), step.scale)
+                timeline.append({**start, **fields, **name})
         return timeline
 
     def _after_heal(self, step: GeneratedStep, steps: Schedule) -> str:

@@ -47,10 +47,11 @@ def blind_spots(results: Iterable[Result]) -> list[dict[str, Any]]:
         for spot in result.blind_spots or ():
             entry = {"scenario": result.trial.series, **asdict(spot), "nodes": list(spot.nodes)}
             merged_entry = merged.setdefault((result.trial.series, spot.defect, spot.period), entry)
-            # An empty list of nodes means all nodes.
-            merged_entry["nodes"] = (
-                sorted({*merged_entry["nodes"], *spot.nodes}) if merged_entry["nodes"] and spot.nodes else []
-            )
+            # Take the union of the nodes. An empty list means all nodes, so it absorbs any other list.
+            if merged_entry["nodes"] and spot.nodes:
+                merged_entry["nodes"] = sorted({*merged_entry["nodes"], *spot.nodes})
+            else:
+                merged_entry["nodes"] = []
     # A blind spot at all times and nodes makes the narrower ones of that scenario and defect redundant.
     always_blind = {
         (series, defect)
@@ -65,7 +66,11 @@ def blind_spots(results: Iterable[Result]) -> list[dict[str, Any]]:
 
 
 def to_json(results: Sequence[Result]) -> dict[str, Any]:
-    """Return the keys of ``gate.json`` on blind spots, and on incidents that no verdict counted."""
+    """Return the fields of ``gate.json`` that show what the trials' verdicts may have missed.
+
+    ``not_analysed`` names the series with a held trial whose blind spots are unknown. ``incidents`` are the
+    crashes, finality conflicts and container failures in the trials that were not violated.
+    """
     return {
         "blind_spots": blind_spots(results),
         "not_analysed": [

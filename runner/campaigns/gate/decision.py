@@ -46,14 +46,16 @@ def decide(
 ) -> Decision:
     """Evaluate every rule, and return the gate's decision.
 
-    ``problems`` describe started trials that are not accounted for.
+    ``baseline`` has the earlier recovery times for the ``slower`` rule. ``problems`` describe started trials
+    that are not accounted for. The ``interrupted`` trials count only for the ``never`` rules, and for failed
+    containers and unreadable journals.
     """
     by_series = defaultdict[str, list[Result]](list)
     for result in results:
         by_series[result.trial.series].append(result)
     tallies = tuple(tally(gate, series, by_series[series.name], baseline) for series in gate.series)
-    # No allowance excuses a failed container or an unreadable journal. These rules are listed only if they
-    # found such a gap.
+    # The gate's allowance of inconclusive trials does not excuse a failed container or an unreadable journal.
+    # These two rules are listed only if they found one.
     inexcusable = (rules.containers(results, interrupted), rules.journals([*results, *interrupted]))
     checked_rules = (
         *(rule for rule in inexcusable if rule.gaps),

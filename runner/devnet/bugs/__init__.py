@@ -42,7 +42,8 @@ _declared: dict[str, Bug] = {}
 def bug(*, name: str, about: str, caught_by: str, expectation: str, reason_has: str) -> Callable[[_T], _T]:
     """Register the decorated subclass of ``Core`` as a planted bug.
 
-    Raises ``BadConfig`` for a duplicate name.
+    ``about`` describes the bug. In the scenario ``caught_by``, it must violate the named ``expectation``,
+    with a reason that contains ``reason_has``. Raises ``BadConfig`` for a duplicate name.
     """
 
     def declare(core: _T) -> _T:

@@ -22,7 +22,9 @@ class LoggedValues:
         }
         """Fact → the query whose value takes precedence."""
         self._lines: list[dict[str, Any]] = []
+        """The facts of each log line since the previous sample."""
         self._skipped: set[str] = set()
+        """Facts for which the agent dropped log lines."""
         self._differs_from_sample: set[str] = set()
         """Facts whose last logged value is not the one in the node's sampled facts."""
 
@@ -42,12 +44,16 @@ class LoggedValues:
             self._lines.append(values)
 
     def _add_derived_facts(self, values: dict[str, Any]) -> None:
-        """Add to one line's ``values`` the facts that can be derived from that line alone."""
+        """Add to one line's ``values`` the facts that can be derived from that line alone.
+
+        Inputs from different lines may belong to different blocks, so a fact is skipped if the line lacks one
+        of its inputs. It is also skipped if another query takes precedence for it (``_source``).
+        """
         for derived_query in self._derived:
-            # Inputs from different lines may belong to different blocks, so only whole lines are used.
-            absent = self._source.keys() - values.keys()
-            for name, value in derived_query.definition.observer.reading(json.dumps(values)).facts.items():
-                missing_inputs = inputs_of(derived_query.definition.spec.facts[name], absent)
+            absent_facts = self._source.keys() - values.keys()
+            derived_facts = derived_query.definition.observer.reading(json.dumps(values)).facts
+            for name, value in derived_facts.items():
+                missing_inputs = inputs_of(derived_query.definition.spec.facts[name], absent_facts)
                 if value is not None and self._source[name] is derived_query and not missing_inputs:
                     values[name] = value
 

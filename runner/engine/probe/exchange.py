@@ -59,11 +59,12 @@ def exchange_of(role: str, request: Mapping[str, Any], reply: Mapping[str, Any])
 
 
 def _describe(request: Mapping[str, Any]) -> str:
-    """Format a request on one line. Header values may be credentials, even if they are written inline."""
+    """Format a request on one line. Header values may be credentials, so all but public ones are masked."""
     if arguments := request.get("command") or request.get("program"):
         return f"run {shlex.join(map(str, arguments))}"
     body = json.dumps(request["post"]) if "post" in request else request.get("body")
-    method = "gRPC" if "grpc" in request else request.get("method") or ("GET" if body is None else "POST")
+    default_method = "GET" if body is None else "POST"
+    method = "gRPC" if "grpc" in request else (request.get("method") or default_method)
     scheme = "https" if request.get("tls") else "http"
     url = f"{scheme}://{request.get('host', 'localhost')}:{request['port']}{request['path']}"
     headers = [

@@ -152,7 +152,11 @@ class WorkloadProbe:
             yield replace(exchange, outcome=f"a key that was never sent is not found ({reason})")
 
     def _find_in_blocks(self, request: Request, number: int) -> Iterator[Exchange]:
-        """Search the blocks for a write, and show the request for the first block."""
+        """Search the chain's blocks for the write with this ``number``; yield the result as one exchange.
+
+        The load generator does the search, but reports only its outcome. The request for the first block is
+        therefore sent again, so that the exchange can show a request and its response.
+        """
         kind, reason = self._find_with_generator(
             number, self._within_s, walks=[{**request, "from": self._first_height}]
         )
@@ -171,16 +175,21 @@ class WorkloadProbe:
             yield replace(exchange, error=f"the write was not found {searched_range}: {reason}")
 
     def _send(self, step: str, request: Request, number: int) -> tuple[Exchange, Outcome]:
-        """Send one request for the key with this number, and classify the response."""
+        """Send one request for the key with this number; return the exchange and its (kind, reason) outcome.
+
+        ``step`` is "send" for a write, and otherwise names the read. A client program runs in the load
+        generator; any other request is sent directly.
+        """
         role = f"{self._load.name} {step}"
         is_write = step == "send"
         if "program" in request:
             outcome = (
                 self._send_with_generator(request, number)
                 if is_write
-                else self._find_with_generator(number, _RETRY_S, [request])
+                else self._find_with_generator(number, within_s=_RETRY_S, lookups=[request])
             )
             return exchange_of(role, request, {}), outcome
+        # Fill in the request's placeholders. A probe has only one request stream, which has the number 0.
         key = key_text(self._prefix, (0, number))
         fill = partial(substitute, key=key, number=number, word=self._words.of(0, number))
         query = {
@@ -201,7 +210,8 @@ class WorkloadProbe:
         else:
             classifier = ResponseClassifier(request, finding=not is_write)
             kind, reason = classifier.judge(reply["status"], reply["body"].encode(), fill)
-        return exchange_of(role, query, reply), (kind, reason.partition(CUT)[0])
+        shown_reason, _, _ = reason.partition(CUT)  # ``CUT`` marks where a long excerpt is cut off
+        return exchange_of(role, query, reply), (kind, shown_reason)
 
     @contextmanager
     def _generator(self, **fields: Any) -> Iterator[None]:
@@ -214,11 +224,12 @@ class WorkloadProbe:
 
     def _send_with_generator(self, request: Request, number: int) -> Outcome:
         """Send one write through the load generator, and return its outcome."""
-        # The phase cancels out the generator's interval of 1e6 s, so this write is due at once.
+        # Request n is due after ``phase`` plus n intervals of 1e6 s, so this write is due at once.
         with self._generator(streams=[{**request, "stream": 0, "number": number, "phase": -number * 1e6}]):
             while not self._events:
                 self._client.pause(0.1)
-            self._client.request("unload", self._timeout_s, load=self._prefix)
+            self._client.request("unload", self._timeout_s, load=self._prefix)  # stop sending
+        # Each result lists the requests by outcome, and the failed ones further by reason.
         results = [event["nodes"][request["node"]] for event in self._events]
         reasons = [
             reason for result in results for kind in (REFUSED, UNKNOWN) for reason in result.get(kind, ())
@@ -228,9 +239,14 @@ class WorkloadProbe:
     def _find_with_generator(
         self, number: int, within_s: float, lookups: Sequence[Request] = (), walks: Sequence[Request] = ()
     ) -> Outcome:
-        """Make the load generator search for one write, by key (``lookups``) or in blocks (``walks``)."""
+        """Make the load generator search for one write, by key (``lookups``) or in blocks (``walks``).
+
+        ``number`` identifies the write, and ``within_s`` limits the search. Return ``DONE`` if the write is
+        found, and otherwise the kind of failure and its reason.
+        """
         with self._generator(walks=walks):
-            fields = {"load": self._prefix, "of": {"0": str(number)}, "within": within_s, "streams": lookups}
+            numbers_by_stream = {"0": str(number)}  # a probe has only the stream 0
+            fields = {"load": self._prefix, "of": numbers_by_stream, "within": within_s, "streams": lookups}
             [result] = self._client.request("seek", 2 * within_s, **fields)["nodes"].values()
         # Events list the writes that were found in ``of``, and those with another value in ``wrong``.
         if any(event.get("wrong") for event in self._events):

@@ -65,7 +65,11 @@ def with_blind_spots(
 
 
 def _read(journal: Iterable[Event], limit: float) -> tuple[Events, float]:
-    """Return the events up to the end of the run, and their size. Raise OverBudgetError above ``limit``."""
+    """Return the events up to the end of the run, and their size. Raise OverBudgetError above ``limit``.
+
+    The size estimates the work of one replay. It counts one unit for each event, for each node in a sample,
+    and for every ``REQUESTS_PER_UNIT`` requests of a workload.
+    """
     events, size, node_count = [], 0.0, 0
     for event in journal:
         events.append(event)
@@ -103,6 +107,7 @@ class Analysis:
     """The search for the blind spots of one run. Its methods raise OverBudgetError."""
 
     def __init__(self, scenario: Scenario, events: Events, budget: float) -> None:
+        """Index a run's events. ``budget`` is the most replays of the journal that the analysis may make."""
         self._index, _ = index_of(events)
         # Sampling goes on during the final read-back, when a defect would be too late for any window.
         events = [
@@ -112,9 +117,11 @@ class Analysis:
         ]
         self._periods = periods_of(self._index)
         self._classes = node_classes(scenario, self._index)
+        """The groups of nodes that the scenario treats alike."""
         if REPLAYS_PER_CLASS * len(self._classes) > budget:
             raise OverBudgetError
         self._lasting = lasting_nodes(self._index)
+        """The nodes that should be running at the end of the run."""
         self._stall_s = stall_time_s(scenario, self._index, events)
         self._replays = Replays(scenario, events, budget)
         self._has_height = any("height" in facts for facts in _sampled_facts(events))
@@ -124,6 +131,7 @@ class Analysis:
             for fact, value in facts.items()
             if isinstance(value, list | tuple)
         }
+        """The sampled facts whose values are blocks, that is, [height, hash] pairs."""
 
     def examine(self, defect: Defect) -> list[BlindSpot | CaughtDefect]:
         """Plant a defect in each period of the run, and report where it is caught and where it is missed.
@@ -135,18 +143,21 @@ class Analysis:
         if attempts and not uncaught:
             return [CaughtDefect(defect, ALWAYS)]
         missed = [attempt for attempt in uncaught if attempt.outcome.result == "missed"]
-        # The defect was either planted and missed, or nothing in the run observes it.
+        # Build the entry for the whole run, from which those for single periods are derived below. The defect
+        # was either planted and missed, or nothing in the run observes it.
         if missed:
             latest_miss = max(missed, key=lambda attempt: attempt.onset.at)
             blind_spot = BlindSpot(defect, ALWAYS, self._remedy(defect, latest_miss))
         else:
+            # Without any attempt, the defect could not be planted even in the blocks or heights that the
+            # nodes do report, which needs a different remedy.
             remedy = remedies.for_unobserved(
                 defect,
                 self._index,
                 has_chain=not attempts and bool(self._block_facts),
                 has_height=not attempts and self._has_height,
             )
-            blind_spot = BlindSpot(defect, ALWAYS, remedy, "unobserved")
+            blind_spot = BlindSpot(defect, ALWAYS, remedy, cause="unobserved")
         period_names = dict.fromkeys(
             attempt.onset.period.name for attempt in sorted(attempts, key=_period_start)
         )
@@ -178,7 +189,7 @@ class Analysis:
         return tuple(node.name for node in self._index.nodes if node.name in blind)
 
     def _attempts(self, defect: Defect) -> Iterator[Attempt]:
-        """Plant a defect at one node of each class, and yield the outcome for each onset.
+        """Plant a defect at one node of each class of equivalent nodes; yield each onset time's outcome.
 
         A lasting defect is planted only at nodes that run until the end. A lost write is tried for each
         workload that is read back. A halt affects all nodes, so one class is enough.
@@ -188,8 +199,9 @@ class Analysis:
         onsets = onsets_of(self._index, self._periods, is_permanent=not is_momentary, stall_s=stall_s)
         classes = [nodes for nodes in self._classes if is_momentary or nodes[0] in self._lasting]
         loads = [name for name, load in self._index.loads.items() if load.readers and defect == "lost_write"]
-        for load in loads or (None,):
-            search = Search(self._replays, defect, "finalized" in self._block_facts, load)
+        for load in loads or (None,):  # None: a single pass that concerns no workload
+            search = Search(self._replays, defect, has_finality="finalized" in self._block_facts, load=load)
+            # Remove the nodes that cannot have this defect from each class, and skip the emptied classes.
             exempt = self._exempt(defect, load)
             eligible_classes = (
                 members
@@ -226,7 +238,10 @@ class Analysis:
         return self._index.model_timeline.status(onset.at, node) == "running"
 
     def _remedy(self, defect: Defect, latest: Attempt) -> str:
-        """Return the remedy for a missed defect, based on its latest missed onset."""
+        """Return the advice on how to catch a defect. ``latest`` is the last-starting attempt that missed it.
+
+        The defect is planted again, because the advice is derived from the edited journal.
+        """
         result = self._replays.plant(defect, latest.nodes[0], latest.onset.at, latest.load)
         planted = result if isinstance(result, Planted) else None
         return remedies.for_missed(defect, latest.onset, planted, self._replays, self._index)

@@ -63,6 +63,7 @@ def periods_of(index: JournalIndex) -> list[Period]:
     for occurrence in occurrences:
         end = run_end if occurrence.end is None else min(occurrence.end, run_end)
         if end > occurrence.start:
+            # Name the step only if its fault is still active at the end of the run.
             open_step = occurrence.step if end == run_end else ""
             periods.append(Period(f"during {occurrence.step}", occurrence.start, end, open_step))
         if end < run_end:
@@ -70,7 +71,9 @@ def periods_of(index: JournalIndex) -> list[Period]:
                 other.start for other in occurrences if other is not occurrence and other.start > end
             ]
             periods.append(Period(f"after {occurrence.step}", end, min([run_end, *later_starts])))
-    return sorted(periods, key=lambda period: period.start) or [Period(ALWAYS, observed_from, run_end)]
+    if not periods:
+        return [Period(ALWAYS, observed_from, run_end)]
+    return sorted(periods, key=lambda period: period.start)
 
 
 def onsets_of(
@@ -80,9 +83,10 @@ def onsets_of(
 
     An onset is a time at which a defect is planted. A momentary defect keeps a distance from the period's
     edges. A permanent one must begin early enough to show before the period ends, which takes the stall time
-    ``stall_s`` and a few holds.
+    ``stall_s`` and a few holds. A hold is the time for which a recovery must persist to count.
     """
-    time_to_show_s = stall_s + HOLDS_TO_SHOW * float(index.learnt.get("hold_s") or HOLD_S)
+    hold_s = float(index.learnt.get("hold_s") or HOLD_S)  # a run may lengthen it for slow blocks
+    time_to_show_s = stall_s + HOLDS_TO_SHOW * hold_s
     onsets = []
     for period in periods:
         if is_permanent:
@@ -129,8 +133,12 @@ def progress_checks(scenario: Scenario) -> list[Progress]:
 
 
 def node_classes(scenario: Scenario, index: JournalIndex) -> list[tuple[str, ...]]:
-    """Group the nodes that no step, expectation or workload distinguishes. One node stands for its class."""
-    targets_by_name: dict[str, tuple[str, ...]] = {}
+    """Group the nodes that no step, expectation, layer or workload distinguishes into classes.
+
+    Each of these selects sets of nodes, and the nodes of a class belong to exactly the same selections. A
+    defect therefore needs to be planted at only one node of each class.
+    """
+    targets_by_name: dict[str, tuple[str, ...]] = {}  # a name that expectations can select → its nodes
     targets_by_step: dict[str, set[str]] = {}
     for occurrence in index.occurrences.values():
         # The targets of all faults that leave nodes running form one selection; other steps have their own.
@@ -139,7 +147,8 @@ def node_classes(scenario: Scenario, index: JournalIndex) -> list[tuple[str, ...
         targets_by_name |= targets_of(occurrence)
     roster = Roster(index.nodes, targets_by_name)
     selections = [*targets_by_step.values(), *_selections(scenario, roster), set(lasting_nodes(index))]
-    # A repeated step selects other nodes in each of its occurrences.
+    # A repeated step may have other targets each time, but ``targets_by_name`` has only the last ones. Add
+    # what the expectations select with the targets of each other occurrence.
     for occurrence in index.occurrences.values():
         if any(targets_by_name[name] != nodes for name, nodes in targets_of(occurrence).items()):
             selections += _selections(scenario, Roster(index.nodes, targets_by_name | targets_of(occurrence)))
@@ -149,8 +158,8 @@ def node_classes(scenario: Scenario, index: JournalIndex) -> list[tuple[str, ...
         selections += [set(load.readers), set(load.streams)]
     classes: dict[Hashable, list[str]] = {}
     for node in roster.members:
-        # Nodes are equivalent if they belong to exactly the same selections.
-        classes.setdefault(tuple(node in selection for selection in selections), []).append(node)
+        memberships = tuple(node in selection for selection in selections)
+        classes.setdefault(memberships, []).append(node)
     return [tuple(nodes) for nodes in classes.values()]
 
 

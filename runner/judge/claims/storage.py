@@ -44,6 +44,8 @@ def _result(by_node: Mapping[str, Sequence[StorageEvent]], expected: str, absent
     """Require at least one event from each node, and that all events are verified.
 
     ``expected`` describes the fault's effect, and ``absent`` is the reason to give for a node without events.
+    An event's ``verified`` is True, False (which disproves the effect) or None (which leaves it unverified).
+    The result says nothing about the heal.
     """
     evidence = tuple(
         Evidence(f"disk of {node}", expected, event["why"], float(event["t"]), event["verified"])
@@ -55,7 +57,7 @@ def _result(by_node: Mapping[str, Sequence[StorageEvent]], expected: str, absent
     disproved = any(item.agrees is False for item in evidence)
     effective = three_valued(disproved=disproved, unverified=bool(unverified_reasons))
     return ClaimResult(
-        effective, None, evidence=evidence, why=unverified_reasons[0] if unverified_reasons else ""
+        effective, healed=None, evidence=evidence, why=unverified_reasons[0] if unverified_reasons else ""
     )
 
 
@@ -69,7 +71,11 @@ def _lifecycle_times(index: JournalIndex, kind: str, node: str) -> list[float]:
 
 
 def _starts_around(index: JournalIndex, node: str, interval: Interval) -> tuple[float, float]:
-    """Return the node's last start before the middle of a fault's interval, and its first start after it."""
+    """Return the times of the node's starts that enclose the downtime that a fault causes.
+
+    These are its last start before the middle of the fault's interval (-inf if none), and its first start
+    from then on (inf if none).
+    """
     start_times = _lifecycle_times(index, "started", node)
     fault_midpoint = (interval.start + (index.closed if interval.end is None else interval.end)) / 2
     previous_start = max((t for t in start_times if t < fault_midpoint), default=-inf)
@@ -103,21 +109,26 @@ def _hits_and_removal(
 
 
 def _prove_rule(kind: str, index: JournalIndex, occurrence: Occurrence, interval: Interval) -> ClaimResult:
-    """Verify a system call fault: it affected a call on every target, and its rule was removed."""
+    """Verify a system call fault: it affected a call on every target, and its rule was removed.
+
+    ``kind`` names the storage events that report the affected calls, the *hits*.
+    """
     events_by_node = {
         node: _hits_and_removal(index, kind, node, interval) for node in _targets(occurrence, interval)
     }
+    # For a target without hits, the event of the rule's removal gives the reason.
     miss_reason = next(
         (removal["why"] for hits, removal in events_by_node.values() if removal and not hits),
         "no call was reported",
     )
     absent = f"the fault was not triggered ({miss_reason}); check the pattern and 'nth', or lengthen the step"
-    result = _result(
-        {node: hits for node, (hits, _) in events_by_node.items()}, "the fault is triggered", absent
-    )
+    hits_by_node = {node: hits for node, (hits, _) in events_by_node.items()}
+    result = _result(hits_by_node, expected="the fault is triggered", absent=absent)
     removal_times = [float(removal["t"]) for _, removal in events_by_node.values() if removal]
-    result = replace(result, healed=True if len(removal_times) == len(events_by_node) else None)
-    # Date the fault and its heal by the kernel changes. An open-ended fault lasts until observation ends.
+    is_removed_everywhere = len(removal_times) == len(events_by_node)
+    result = replace(result, healed=True if is_removed_everywhere else None)
+    # Add the times at which the agents applied and removed the fault. An open-ended fault lasts until
+    # observation ends.
     end = index.closed if interval.end is None else interval.end
     return as_commanded(index, interval, end, result)
 
@@ -160,12 +171,14 @@ def _prove_crash_power_loss(index: JournalIndex, occurrence: Occurrence, interva
 
 
 def _prove_crash_pause(index: JournalIndex, occurrence: Occurrence, interval: Interval) -> ClaimResult:
-    """Verify each target like a ``pause`` that begins at its crash point."""
+    """Verify that each target that reached its crash point was paused from then on, and later resumed."""
+    verify_pause = process_claim("paused")
     results = [
-        process_claim("paused")(index, occurrence, replace(interval, start=t, units=frozenset({node})))
-        for node, t, _ in _crashes(index, occurrence, interval)
+        # Narrow the interval to this one node, and to the time from its crash point on.
+        verify_pause(index, occurrence, replace(interval, start=crashed_at, units=frozenset({node})))
+        for node, crashed_at, _ in _crashes(index, occurrence, interval)
     ]
-    if not results:
+    if not results:  # no target reached the crash point: report why
         return _prove_rule("crash_point", index, occurrence, interval)
     # Disproved is worse than unverified, which is worse than confirmed.
     worst = min(results, key=lambda result: (False, None, True).index(result.effective))

@@ -16,12 +16,17 @@ _AFTER_START_S = 0.05
 
 
 def silence(events: Events, node: str, at: float) -> Planted | NotPlanted:
-    """Edit a journal so that a node stops responding from ``at`` on. Its process and connections stay."""
+    """Edit a journal so that a node stops responding from ``at`` on. Its process and connections stay.
+
+    Return ``NO_EFFECT`` if the node responded with facts only before ``at``, and ``UNOBSERVED`` if it never
+    did.
+    """
     states = [(t, bool(state.answers and state.facts)) for t, state in samples.replay(events, [node])]
     began = next((t for t, responds in states if responds and t >= at), None)
     if began is None:
         return NO_EFFECT if any(responds for _, responds in states) else UNOBSERVED
-    changed = _unresponsive(events, node, at, inf, "timeout")
+    changed = _unresponsive(events, node, start=at, end=inf, error="timeout")
+    # A silent node does not pass its readiness check either.
     kept = [
         event
         for event in changed
@@ -49,13 +54,9 @@ def crash(events: Events, node: str, at: float, *, is_permanent: bool) -> Plante
         if _is_start(later) and later["node"] == node and later["t"] > crashed_at
     )
     restarted_at = next(later_starts, inf)
-    changed = _unresponsive(
-        connections.disconnect(events, node, crashed_at, restarted_at),
-        node,
-        crashed_at,
-        restarted_at,
-        "refused",
-    )
+    # Until its restart, the node has no connections, no responses, no process and no events of a process.
+    disconnected = connections.disconnect(events, node, crashed_at, restarted_at)
+    changed = _unresponsive(disconnected, node, start=crashed_at, end=restarted_at, error="refused")
     kept = [
         event
         for event in _without_process(changed, node, crashed_at, restarted_at)
@@ -73,8 +74,11 @@ def _is_start(event: Event) -> bool:
 
 
 def _next_running(events: Events, node: str, at: float) -> float | None:
-    """Return the first time from ``at`` on at which a node's process runs; None if observation ends first."""
-    changes: list[tuple[float, bool]] = []
+    """Return the first time from ``at`` on at which a node's process runs; None if observation ends first.
+
+    If the process does not run at ``at``, the time is ``_AFTER_START_S`` after it next starts or resumes.
+    """
+    changes: list[tuple[float, bool]] = []  # (time, whether the process runs from then on)
     last_sample = -inf
     for event in events:
         kind = event["event"]
@@ -93,14 +97,10 @@ def _next_running(events: Events, node: str, at: float) -> float | None:
     runs_at_onset = earlier_states[-1] if earlier_states else not changes
     if runs_at_onset:
         return at if at <= last_sample else None
-    return next(
-        (
-            t + _AFTER_START_S
-            for t, is_running in changes
-            if is_running and at < t < last_sample - _AFTER_START_S
-        ),
-        None,
-    )
+    for t, is_running in changes:
+        if is_running and at < t < last_sample - _AFTER_START_S:
+            return t + _AFTER_START_S
+    return None
 
 
 def _inserted(events: Events, event: Event) -> list[Event]:
@@ -112,9 +112,12 @@ def _inserted(events: Events, event: Event) -> list[Event]:
 
 
 def _unresponsive(events: Events, node: str, start: float, end: float, error: str) -> list[Event]:
-    """Replace a node's responses in ``[start, end)`` by an error."""
+    """Return the events with a node's responses in ``[start, end)`` replaced by ``error``.
+
+    This changes the samples, the final audit and the workloads' requests.
+    """
     result = list(events)
-    state = samples.RecordedNode(node)
+    state = samples.RecordedNode(node)  # the node's state according to the original samples
     was_in_outage = False
     for index, event in enumerate(events):
         in_outage = start <= event["t"] < end
@@ -130,7 +133,7 @@ def _unresponsive(events: Events, node: str, start: float, end: float, error: st
             continue
         entries = {name: entry for name, entry in (event.get("nodes") or {}).items() if name != node}
         # Samples record only changes: restore the full state after the outage, and write the error at its
-        # start and in keyframes.
+        # start and in keyframes (``key``), which are the samples that repeat the full state.
         if not in_outage:
             entries[node] = {
                 **state.entry,
@@ -151,22 +154,22 @@ def _without_process(events: Events, node: str, start: float, end: float) -> lis
     The node's clock and usage measurements in that time are dropped.
     """
     result = list(events)
-    recorded: dict[str, Any] = {}
-    was_gone = False
+    recorded: dict[str, Any] = {}  # the node's latest original value of each sample field
+    was_in_outage = False
     for index, event in enumerate(events):
         kind = event["event"]
         in_outage = start <= event["t"] < end
         if kind == "sample":
             # ``processes`` has each node's process state, and ``born`` its start time.
-            keys = [key for key in ("processes", "born") if node in (event.get(key) or ())]
-            recorded |= {key: event[key][node] for key in keys}
+            changed_keys = [key for key in ("processes", "born") if node in (event.get(key) or ())]
+            recorded |= {key: event[key][node] for key in changed_keys}
             # Samples record only changes: write one when the outage begins or ends, and override those during
             # it.
-            if in_outage != was_gone or (in_outage and keys):
+            if in_outage != was_in_outage or (in_outage and changed_keys):
                 values = {"processes": "none", "born": None} if in_outage else recorded
                 states = {key: {**(event.get(key) or {}), node: values[key]} for key in recorded}
                 result[index] = {**event, **states}
-                was_gone = in_outage
+                was_in_outage = in_outage
         elif in_outage and kind == "processes" and node in event["nodes"]:
             result[index] = {**event, "nodes": {**event["nodes"], node: "none"}}
         elif in_outage and kind in ("clock_check", "usage_check") and node in event["nodes"]:

@@ -27,10 +27,8 @@ def _expand_ranges(text: str | None) -> list[int]:
 def _format_ranges(numbers: Iterable[int]) -> str:
     """Format numbers as ranges such as ``0-2,5``."""
     # Consecutive numbers have the same difference from their index.
-    runs = (
-        [number for _, number in run]
-        for _, run in groupby(enumerate(sorted(numbers)), lambda indexed: indexed[1] - indexed[0])
-    )
+    groups = groupby(enumerate(sorted(numbers)), key=lambda indexed: indexed[1] - indexed[0])
+    runs = ([number for _, number in group] for _, group in groups)
     return ",".join(str(run[0]) if len(run) == 1 else f"{run[0]}-{run[-1]}" for run in runs)
 
 
@@ -58,8 +56,8 @@ def _fail_requests(
 ) -> list[Event]:
     """Fail the requests that the nodes acknowledged in a period, and drop the reads that those caused.
 
-    The period is ``span``. The requests become refused if ``error`` is "refused"; otherwise their outcome
-    becomes unknown.
+    The period is ``span``, and ``loads`` has the affected workloads by name. The requests become refused if
+    ``error`` is "refused"; otherwise their outcome becomes unknown.
     """
     result = list(events)
     start, end = span
@@ -71,9 +69,11 @@ def _fail_requests(
         outcomes = dict(event["nodes"])
         for node in outcomes.keys() & nodes:
             recorded = outcomes[node]
+            # ``acked`` has the numbers of the acknowledged requests, and ``ms`` their latencies.
             latencies_ms = dict(
                 zip(_expand_ranges(recorded.get("acked")), recorded.get("ms") or (), strict=True)
             )
+            # A request fails if its response arrived in the period.
             failing = {
                 number
                 for number, ms in latencies_ms.items()
@@ -83,6 +83,7 @@ def _fail_requests(
                 stream = _stream_of(workload, node)
                 failed[event["load"]].setdefault(stream, set()).update(failing)
                 outcome_key = "refused" if error == "refused" else "unknown"
+                # Move the requests from ``acked`` to that outcome, which maps each error to request numbers.
                 errors = recorded.get(outcome_key) or {}
                 outcomes[node] = {
                     **recorded,
@@ -94,6 +95,7 @@ def _fail_requests(
                     },
                 }
                 result[index] = {**event, "nodes": outcomes}
+    # A failed write is not read back, so remove its key from every result of the later reads.
     for index, event in enumerate(result):
         if event["event"] == "read" and event["t"] >= start and failed.get(event["load"]):
             result[index] = _without_keys(event, ("there", "missing", "wrong"), failed[event["load"]])
@@ -145,7 +147,7 @@ def refuse(events: Events, node: str, start: float, end: float, why: str) -> lis
 
 
 def stall(events: Events, nodes: Collection[str], at: float) -> list[Event]:
-    """Keep the nodes from storing writes from ``at`` on.
+    """Return the events as if the nodes had stored no more writes from ``at`` on.
 
     A chain still accepts transactions, but includes none. Any other store lets its requests time out.
     """
@@ -154,6 +156,7 @@ def stall(events: Events, nodes: Collection[str], at: float) -> list[Event]:
     stores = {name: workload for name, workload in loads.items() if not workload.get("walks")}
     result = _fail_requests(events, stores, nodes, (at, inf), "timeout") if stores else list(events)
     for name, workload in loads.items():
+        # A ``found`` event lists the writes that the read-back found at a node, up to a block ``height``.
         reports = [
             (index, event)
             for index, event in enumerate(result)
@@ -176,20 +179,22 @@ def stall(events: Events, nodes: Collection[str], at: float) -> list[Event]:
 def _stored_after(workload: Event, reports: Events, at: float) -> Keys:
     """Return the keys in ``found`` events that were stored from ``at`` on.
 
-    On a chain (``walks``), those are the keys first found from ``at`` on. In any other store, they are the
-    keys whose requests were due from ``at`` on.
+    ``reports`` are those events; each lists request numbers by stream in ``of``. If the workload is read back
+    from the blocks of a chain (``walks``), the result is the keys first found from ``at`` on. In any other
+    store, it is the keys whose requests were due from ``at`` on.
     """
-    early: Keys = {}
-    late: Keys = {}
+    found_before: Keys = {}
+    found_since: Keys = {}
     for event in reports:
         for stream, text in (event.get("of") or {}).items():
-            (early if event["t"] < at else late).setdefault(stream, set()).update(_expand_ranges(text))
+            found = found_before if event["t"] < at else found_since
+            found.setdefault(stream, set()).update(_expand_ranges(text))
     if workload.get("walks"):
-        return {stream: numbers - early.get(stream, set()) for stream, numbers in late.items()}
+        return {stream: numbers - found_before.get(stream, set()) for stream, numbers in found_since.items()}
     senders = {str(stream): node for node, (stream, _) in workload["streams"].items()}
     return {
         stream: {number for number in numbers if _scheduled_at(workload, senders[stream], number) >= at}
-        for stream, numbers in late.items()
+        for stream, numbers in found_since.items()
     }
 
 
@@ -230,21 +235,25 @@ def lose_write(events: Events, node: str, at: float, load: str | None) -> Plante
 def _first_write(
     events: Events, workload: Event, reports: Events, at: float
 ) -> tuple[float, str, int] | None:
-    """Return the time, stream and number of the first acknowledged write from ``at`` on that was found."""
+    """Return the scheduled time, stream and number of the first write from ``at`` on that can be lost.
+
+    Such a write was acknowledged, and is listed in ``of`` by one of the ``found`` events in ``reports``.
+    Return None if there is no such write.
+    """
     found_ranges: dict[str, list[tuple[int, int]]] = {}
     for event in reports:
         for stream, text in (event.get("of") or {}).items():
             found_ranges.setdefault(stream, []).extend(parse_ranges(text))
     for event in events:
         if event["event"] == "load" and event["load"] == workload["load"] and event["t"] >= at:
-            writes = [
-                (due, stream, number)
-                for node, outcomes in event["nodes"].items()
-                for stream in [_stream_of(workload, node)]
-                for number in _expand_ranges(outcomes.get("acked"))
-                if (due := _scheduled_at(workload, node, number)) >= at
-                and any(first <= number <= last for first, last in found_ranges.get(stream, ()))
-            ]
+            writes: list[tuple[float, str, int]] = []
+            for node, outcomes in event["nodes"].items():
+                stream = _stream_of(workload, node)
+                ranges = found_ranges.get(stream, ())
+                for number in _expand_ranges(outcomes.get("acked")):
+                    due = _scheduled_at(workload, node, number)
+                    if due >= at and any(first <= number <= last for first, last in ranges):
+                        writes.append((due, stream, number))
             if writes:
                 return min(writes)
     return None

@@ -30,20 +30,26 @@ class StartupGrace:
     def __init__(self, memory: FactHistory, ready_times: Mapping[str, Sequence[float]] | None) -> None:
         self._memory, self._ready_times = memory, ready_times
         self.limits: dict[str, float] = {}
+        """Node with a readiness check → its longest grace, in seconds."""
         self._unready_since: dict[str, float] = {}
         """Node → when a fault stopped it, if it has not been ready since."""
         self._ready_at: dict[str, float] = {}
+        """Node → when its readiness check passed after its last planned start."""
         self.judged: dict[str, float] = {}
-        """Node → when its grace began, if it is judged already but may still become ready."""
+        """Node → when its grace began, if expectations already apply to it although it is not ready yet."""
 
     def record_header(self, event: RunEvent) -> None:
-        """Record the nodes' limits, and the nodes that a step will start."""
+        """Record each node's longest grace. Nodes that wait for a step to start them begin as not ready."""
         self.limits = grace_limits(event)
         waiting = (node["name"] for node in event.get("nodes", ()) if node.get("waits"))
         self._unready_since = {node: -inf for node in waiting if node in self.limits}
 
     def stopped(self, node: str, t: float, *, expected: bool) -> None:
-        """Record that a node's process ended. A crash ends the wait for its readiness."""
+        """Record that a node's process ended at ``t``, which ends any start-up grace in progress.
+
+        If a fault stopped it (``expected``) and it has a readiness check, the node counts as not ready until
+        that check passes. After a crash, its readiness is no longer awaited.
+        """
         self.judged.pop(node, None)
         if expected and node in self.limits:
             self._unready_since[node] = t
@@ -51,9 +57,10 @@ class StartupGrace:
             self._unready_since.pop(node, None)
 
     def ready(self, node: str, t: float) -> None:
-        """Record that a node's readiness check passed."""
+        """Record that a node's readiness check passed at ``t``, which ends the tracking of its start."""
         self.judged.pop(node, None)
-        if self._unready_since.pop(node, None) is not None:
+        was_awaited = self._unready_since.pop(node, None) is not None
+        if was_awaited:
             self._ready_at[node] = t
 
     def begin_judging(self, node: str, began: float) -> None:
@@ -64,7 +71,8 @@ class StartupGrace:
     def excuses(self, node: str, began: float, t: float) -> bool:
         """Return whether a node's start-up grace, which started at ``began``, still covers the time ``t``.
 
-        If that takes more than the default grace, record the period in ``memory.slow_starts``.
+        Every node gets ``STARTUP_GRACE_S``. A node that needs longer to become ready gets up to its own
+        limit, and such an extended grace is recorded in ``memory.slow_starts`` as (began, t).
         """
         if t - began <= STARTUP_GRACE_S:
             return True
@@ -89,8 +97,9 @@ class StartupGrace:
     def state(self, node: str, t: float) -> Grace:
         """Return whether a running node that is not ready yet is still within its start-up grace.
 
-        The result is ``granted`` if the grace excuses it at ``t``, ``unconfirmed`` if it is within its limit
-        but is not known to become ready, and ``none`` if no grace applies.
+        The result is ``granted`` if the grace covers ``t``, ``unconfirmed`` if the node is within its longest
+        grace but is not known to become ready, and ``none`` if no grace applies. An expired grace is removed
+        from ``judged``, which has the start of each grace in progress.
         """
         began = self.judged.get(node)
         if began is None:

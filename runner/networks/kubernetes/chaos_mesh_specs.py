@@ -88,7 +88,10 @@ def _endpoints(
     targets: Collection[str],
     direction: str,
 ) -> Json:
-    """Return the fields of a spec that select its source pods, target pods and direction."""
+    """Return the fields of a spec that select its source pods, target pods and direction.
+
+    ``sources`` and ``targets`` are node names, which ``selected`` converts to a pod selector.
+    """
     target = {"mode": "all", "selector": selected(targets)}
     return {"mode": "all", "selector": selected(sources), "direction": direction, "target": target}
 

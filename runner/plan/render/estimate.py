@@ -34,19 +34,26 @@ class Estimate:
 
 
 def estimate(plan: Plan) -> Estimate:
-    """Schedule every open step whose targets do not depend on observations, earliest first.
+    """Give an assumed start time to each open step, that is, each step that is scheduled only at run time.
 
-    The result also has the assumptions behind these times, and the steps that the planner rejects at them.
+    The steps are scheduled earliest first, except those whose targets depend on observations. The result also
+    has the assumptions behind these times, and the steps that the planner rejects at them.
     """
+    # The worst case is that each activity runs until its timeout. That assumption is noted whenever it
+    # changes the open steps.
     estimated = worst_case_plan(plan)
     tried = set(plan.next_draws)  # skip the open steps that have already had an occurrence
     assumptions = [WORST_CASE_NOTE] if estimated.open_steps != plan.open_steps else []
     rejected: dict[str, str] = {}
-    while start_by_step := {
-        name: at_s
-        for name in estimated.open_steps
-        if name not in tried and (at_s := _start_s(estimated, name)) is not None
-    }:
+    while True:
+        # Scheduling one step can give others a start time, so look for candidates again each time.
+        start_by_step = {
+            name: at_s
+            for name in estimated.open_steps
+            if name not in tried and (at_s := _start_s(estimated, name)) is not None
+        }
+        if not start_by_step:
+            break
         name = min(start_by_step, key=start_by_step.__getitem__)
         tried.add(name)
         try:
@@ -57,7 +64,8 @@ def estimate(plan: Plan) -> Estimate:
         if started.index.by_name(name):  # it has no occurrence yet if its targets depend on facts
             estimated = worst_case_plan(started)
             assumptions += _assumptions(estimated, name)
-            assumptions += [WORST_CASE_NOTE] if estimated.open_steps != started.open_steps else []
+            if estimated.open_steps != started.open_steps:
+                assumptions.append(WORST_CASE_NOTE)
     steps = {occurrence.step for occurrence in estimated.occurrences} - {
         occurrence.step for occurrence in plan.occurrences
     }
@@ -65,14 +73,17 @@ def estimate(plan: Plan) -> Estimate:
 
 
 def _start_s(plan: Plan, name: str) -> float | None:
-    """Return an open step's assumed start; None while it depends on another open step.
+    """Return the assumed start of an unscheduled step; None while it depends on another such step.
 
     A step with ``after_recovery`` is assumed to wait for the end of the steps listed before it, and then for
     the longest ``within`` of the ``after: faults`` expectations.
     """
+    # The step's earliest start, assuming that protocol time (such as epochs) begins at 0 s.
     opens_s = planner.opens_at(plan, name, genesis_s=0.0)
-    if opens_s is None or not plan.steps[name].after_recovery:
-        return None if opens_s is None else max(opens_s, 0.0)
+    if opens_s is None:
+        return None
+    if not plan.steps[name].after_recovery:
+        return max(opens_s, 0.0)
     earlier_steps = set(takewhile(lambda step: step != name, plan.steps))
     occurrences = [occurrence for occurrence in plan.occurrences if occurrence.step in earlier_steps]
     if earlier_steps.intersection(plan.open_steps) or any(occurrence.pending for occurrence in occurrences):

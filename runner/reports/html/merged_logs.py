@@ -79,7 +79,11 @@ class _Kind:
 
     @cached_property
     def match(self) -> Line | None:
-        """The line of this kind that violated an expectation, if any."""
+        """The line of this kind that violated an expectation, if any.
+
+        ``focus.matches`` identifies such lines by node and first characters. If several lines match, the one
+        closest to the time of the violation (``focus.at_s``) is taken.
+        """
         matches = self.focus.matches
         matching = (
             line
@@ -93,8 +97,12 @@ class _Kind:
     def example(self) -> Line:
         """The line that the report shows for this kind.
 
-        That is the line that violated an expectation, or else a failing node's line: the first for a new
-        kind, otherwise the last up to the report's focus time. Failing that, it is the kind's first line.
+        It is the first of these that exists:
+
+        - The line that violated an expectation (``match``).
+        - A line of a failing node (``focus.nodes``): the first if this kind is new since the first fault, and
+          otherwise the last one up to the time of the violation (``focus.at_s``).
+        - The kind's first line.
         """
         lines = (
             self.lines
@@ -104,8 +112,12 @@ class _Kind:
         return self.match or next((line for line in lines if line.node in self.focus.nodes), self.lines[0])
 
     def rank(self) -> tuple[float, ...]:
-        """Sort by relevance: forbidden lines, new kinds, crashes, severity on failing nodes, then time."""
-        # ``focus.nodes`` are the failing nodes. Being logged by one counts as much as one severity level.
+        """Return a sort key that puts the most relevant kinds first.
+
+        The order is: lines that violated an expectation, new kinds, crashes, a high score, an early time.
+        """
+        # The score is mainly the severity. An example from a failing node (``focus.nodes``) is worth one
+        # severity level, and being logged by failing nodes only is worth another half.
         failing = self.example.node in self.focus.nodes
         only_failing = all(line.node in self.focus.nodes for line in self.lines)
         score = 2 * self.level + 2 * failing + only_failing
@@ -118,13 +130,15 @@ def merge_logs(logs: NodeLogs, names: Sequence[str], zero: float, focus: Focus) 
     ``lines`` are [time, node, level, is new, text], and ``kinds`` are [index of a line, lines, nodes, whether
     the line violated an expectation], most relevant first.
     """
-    # Of a long log, the parts around these times are read.
-    lines, times = [], [zero + t for t in (focus.fault_s, focus.healed_s, focus.at_s)]
+    # Of a long log, the parts around the first fault, the last heal and any violation are read.
+    key_times = [zero + t for t in (focus.fault_s, focus.healed_s, focus.at_s)]
+    lines: list[Line] = []
     for node in names:
         # The failing nodes (``focus.nodes``) share the budget only with each other, so each gets more.
         limit = READ_BYTES // len(focus.nodes if node in focus.nodes else names)
-        lines += [Line(round(t - zero, 3), node, text) for t, text in logs.read(node, limit, times)]
+        lines += [Line(round(t - zero, 3), node, text) for t, text in logs.read(node, limit, key_times)]
     lines.sort(key=lambda line: line.t)
+    # Lines are of one kind if they differ only in numbers, hashes and addresses.
     templates: dict[str, list[Line]] = defaultdict(list)
     for line in lines:
         templates[log_template(line.text)].append(line)
@@ -151,6 +165,7 @@ def _is_notable(kind: _Kind) -> bool:
     """Return whether a kind of line violated an expectation, is new, or is a recurring warning."""
     # The lines of a stack trace are not listed, even if they are new.
     is_frame = kind.level == INFO and _STACK_FRAME.match(kind.lines[0].text)
+    # A warning recurs if the line that represents it was logged after the first fault began.
     recurs = kind.level >= WARNING and kind.example.t >= kind.focus.fault_s
     return bool(kind.match) or (kind.is_new and not is_frame) or recurs
 
@@ -162,16 +177,18 @@ def _most_relevant(lines: Sequence[Line], examples: set[Line], focus: Focus) -> 
     Lines of failing nodes (``focus.nodes``) count as closer, by a factor of the number of nodes.
     """
 
+    # One index for each example, even if the same line occurs several times.
+    index_by_example = {line: i for i, line in enumerate(lines) if line in examples}
+    example_indexes = set(index_by_example.values())
+    node_count = len({line.node for line in lines})
+
     def distance(i: int) -> float:
-        if i in pinned:
+        if i in example_indexes:
             return -1.0
         t, node, _ = lines[i]
         seconds = min(abs(t - focus.at_s), abs(t - focus.fault_s), abs(t - focus.healed_s))
         return seconds / node_count if node in focus.nodes else seconds
 
-    # One index for each example, even if the same line occurs several times.
-    pinned = set({line: i for i, line in enumerate(lines) if line in examples}.values())
-    node_count = len({line.node for line in lines})
     closest_indexes = sorted(range(len(lines)), key=distance)[:MAX_LINES]
     return [lines[i] for i in sorted(closest_indexes)]
 

@@ -51,6 +51,7 @@ class NodeLimits:
     ) -> None:
         self.name = name
         self.wanted: Mapping[str, Any] = {}
+        """Resource → its requested limit."""
         self._groups: dict[str, Cgroup] = {}
         """The cgroups by their hierarchy's mount point."""
         self._awaiting_removal: list[Cgroup] = []
@@ -59,14 +60,19 @@ class NodeLimits:
         self._undo = undo
         self._data_folder = data
         self._undo_records: dict[str, int] = {}
+        """A hierarchy's mount point → the number of its cgroup's record in the undo log."""
         self._written_values: dict[str, dict[str, str]] = {}
+        """Resource → cgroup control file → the value that it should have."""
         self._known_processes: set[tuple[int, int]] = set()
+        """The (pid, start time) of the node's processes when they were last listed."""
         self._memory_at_join: dict[tuple[int, int], int] = {}
         """(pid, start time) → bytes in use when it joined, which stay charged to its old cgroup."""
         self._killed: set[tuple[int, int]] = set()
         """Processes that were killed for exceeding the memory limit and are still exiting."""
         self._misplaced_pids: list[int] = []
+        """Processes that another program moved out of the node's cgroups."""
         self._device: str | None = None
+        """The block device that is throttled."""
         self._write_through_record = 0
         """The undo record of the data folder's ``sync`` remount; 0 if not remounted, -1 if unrecorded."""
 
@@ -350,15 +356,13 @@ class NodeLimits:
                     return f"{group.folder if group else resource}/{file} is {actual or 'gone'}, not {value}"
         if self._misplaced_pids:
             return f"processes {sorted(set(self._misplaced_pids))} were moved out of their cgroup"
-        # The disk limit's values above were read back, so they miss a limit that the kernel never applied.
+        # The disk's expected values came from the kernel itself, so the comparison above cannot detect a
+        # limit that the kernel never applied.
         io = self.group(IO)
         if self._device and not (io and disk_throttle.is_throttled(io, self._device)):
             return f"the bandwidth limit on device {self._device} is gone"
-        if (
-            self._write_through_record
-            and self._data_folder
-            and not disk_throttle.writes_through(self._data_folder)
-        ):
+        was_remounted = self._write_through_record != 0
+        if was_remounted and self._data_folder and not disk_throttle.writes_through(self._data_folder):
             return f"{self._data_folder} is no longer mounted with 'sync'"
         return None
 
