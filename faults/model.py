@@ -232,11 +232,12 @@ class NetworkModel:
         return tuple(frozenset(members) for members in nodes_by_signature.values())
 
     def cut_blocks(self) -> tuple[tuple[frozenset[str], ...], frozenset[tuple[int, int]]]:
-        """Return the maximal blocks with identical cuts, and the ordered index pairs that are cut.
+        """Group the nodes into the largest sets (blocks) with identical cuts; return them and their cuts.
 
-        (i, i) means that the members of block i are cut from each other; it never appears for a single node.
-        Blocks are ordered by their first node. Models that cut the same links give the same result,
-        regardless of their rules.
+        A cut (i, j) means that the nodes of ``blocks[i]`` cannot send to those of ``blocks[j]``. (i, i) means
+        that the members of a block are cut from each other; it never appears for a single node. Blocks are
+        ordered by their first node. Models that cut the same links give the same result, regardless of their
+        rules.
         """
         blocks, rows = self._cut_rows()
         pairs = frozenset((i, j) for i, row in enumerate(rows) for j in bits(row))
@@ -247,6 +248,7 @@ class NetworkModel:
 
         Bit j of bitset i is set if block i cannot send to block j.
         """
+        # Start from fine blocks, the node sets that all rules treat alike, and set the bits of their cuts.
         fine_blocks = self.blocks()
         fine_rows = [0] * len(fine_blocks)
         block_of = {node: i for i, block in enumerate(fine_blocks) for node in block}
@@ -261,6 +263,7 @@ class NetworkModel:
         blocks = tuple(frozenset().union(*(fine_blocks[i] for i in group)) for group in groups)
         merged_rows: list[int] = []
         for group, block in zip(groups, blocks, strict=True):
+            # The fine blocks of a group have identical cuts, so the first one represents them all.
             representative = group[0]
             fine_row = fine_rows[representative]
             row = mask(
@@ -268,7 +271,8 @@ class NetworkModel:
                 for merged_index, other in enumerate(representatives)
                 if other != representative and (fine_row >> other) & 1
             )
-            cut_within = (fine_row >> group[-1]) & 1  # 1 if the links within the group are cut
+            # The link from the group's first fine block to its last stands for all links within the group.
+            cut_within = (fine_row >> group[-1]) & 1
             if len(block) > 1:  # a single node has no link to itself
                 own_index = len(merged_rows)
                 row |= cut_within << own_index
@@ -276,9 +280,10 @@ class NetworkModel:
         return blocks, merged_rows
 
     def reach(self) -> nx.DiGraph[int]:
-        """Return the directed reachability graph of blocks. The attribute ``members`` holds the names.
+        """Return a directed graph of which nodes can send to which, with one vertex per block.
 
-        A block has a self-loop only if it has several members and they reach each other.
+        A block is a set of nodes with identical cuts. Its vertex is its index, and has the node names in the
+        attribute ``members``. It has a self-loop only if it has several members and they reach each other.
         """
         import networkx as nx
 
@@ -299,7 +304,8 @@ class NetworkModel:
         """
         included = frozenset(self.running() if among is None else among)
         blocks, cut_rows = self._cut_rows()
-        # Sets of blocks are bitsets: bit i stands for blocks[i].
+        # A block is a set of nodes with identical cuts. Sets of blocks are bitsets, in which bit i stands for
+        # blocks[i]. cut_rows[i] is the set of blocks to which block i cannot send.
         block_indexes = [i for i, block in enumerate(blocks) if block & included]
         all_blocks = mask(block_indexes)
         successors = {i: all_blocks & ~cut_rows[i] for i in block_indexes}
@@ -327,9 +333,10 @@ class NetworkModel:
     def describe(self) -> dict[str, Any]:
         """Serialise the model for the journal and the agents (*state* in the agent protocol).
 
-        Each kind of condition has a section under its key: ``{node: condition}`` or
-        ``{"blocks": [[names]], PAIRS: [[i, j, condition]]}``. Healthy nodes and links are omitted, so a
-        network without conditions is ``{}``.
+        Each kind of condition has a section under its key. For a node condition, that is
+        ``{node: condition}``. For a link condition, it has ``blocks``, which are lists of nodes with equal
+        links, and a list of the affected pairs of blocks. Healthy nodes and links are omitted, so a network
+        without conditions is ``{}``.
         """
         state: dict[str, Any] = {}
         for key in kinds():
@@ -364,7 +371,12 @@ class NetworkModel:
 
     @classmethod
     def from_description(cls, nodes: Iterable[str], described: Mapping[str, Any]) -> NetworkModel:
-        """Rebuild a model from ``describe()``, with one rule per source block and condition."""
+        """Rebuild a model from the result of ``describe()``.
+
+        A link condition is described by ``blocks``, which are lists of nodes, and by rows of [source block,
+        target block, *fields] under the key ``link_kind.pairs``. Rows with the same source block and fields
+        become one rule.
+        """
         model = cls(tuple(nodes))
         for key, node_kind in node_condition_kinds().items():
             for node, fields in (described.get(key) or {}).items():
@@ -374,11 +386,11 @@ class NetworkModel:
             blocks: list[list[str]] = links["blocks"]
             # (source block, condition as text) → (the condition's fields, the target nodes)
             targets_by_source: dict[tuple[int, str], tuple[list[Any], list[str]]] = {}
-            for i, j, *fields in links[link_kind.pairs]:
-                _, targets = targets_by_source.setdefault((i, repr(fields)), (fields, []))
-                targets.extend(blocks[j])
-            for (i, _), (fields, targets) in targets_by_source.items():
-                model = model.with_links(blocks[i], targets, link_kind.read(*fields))
+            for source_block, target_block, *fields in links[link_kind.pairs]:
+                _, targets = targets_by_source.setdefault((source_block, repr(fields)), (fields, []))
+                targets.extend(blocks[target_block])
+            for (source_block, _), (fields, targets) in targets_by_source.items():
+                model = model.with_links(blocks[source_block], targets, link_kind.read(*fields))
         return model
 
 

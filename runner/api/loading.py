@@ -74,7 +74,8 @@ def read(
 ) -> tuple[dict[Path, Scenario], list[Problem]]:
     """Return the valid scenarios and the problems of the others, reading each file once.
 
-    Raises NetworkError if ``survey`` does.
+    ``network``, ``params`` and ``sets`` are the values of ``--network``, ``--param`` and ``--set``.
+    ``survey`` discovers the nodes of a network defined by selectors, and may raise NetworkError.
     """
     from runner.scenario import load
 

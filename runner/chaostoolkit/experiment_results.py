@@ -145,8 +145,10 @@ def merge_outcome(
 ) -> dict[str, Any]:
     """Merge the run's ``outcome`` with extra probe ``results`` and the failures of third-party activities.
 
-    They can only make a run that held worse.
+    They count only if the run held. An activity failure then makes it inconclusive. Otherwise a violated
+    probe makes it violated, and an unknown probe inconclusive.
     """
+    # Only a run without expectations of its own has ``faults``, a summary of what it injected.
     faults = outcome.get("faults")
     outcome = {key: value for key, value in outcome.items() if key != "faults"}
     if outcome.get("verdict") == "held" and activity_failures:
@@ -174,6 +176,6 @@ def merge_outcome(
                 "exit_code": CODES[result_verdict],
                 "reasons": failures,
             }
-    # A run without expectations of its own contributes only its faults.
+    # Everything held. List the probes' reasons, then the run's own reasons or its summary of faults.
     reasons = outcome["reasons"] if faults is None else [", ".join(faults)]
     return {**outcome, "reasons": [*reasons_by_verdict["held"], *filter(None, reasons)]}

@@ -95,6 +95,7 @@ def _keep_observing(live: HealContext, since_s: float) -> bool:
     events = live.agent_events
     timeline_has_started = live.clock.zero is not None
     is_sampling = timeline_has_started and not events.drops_samples
+    # A sample shows a node's processes only if it was taken at least ``SEEN_AFTER_S`` after the node's start.
     awaits_sample_of_started_node = (
         is_sampling and events.sample_taken_at < events.node_started_at + SEEN_AFTER_S
     )

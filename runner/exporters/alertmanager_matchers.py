@@ -63,7 +63,10 @@ def _value(match: re.Match[str]) -> str:
 
 
 def _validate(matcher: Matcher) -> Matcher:
-    """Return the matcher. Raises BadTarget for a regular expression that RE2 would also reject."""
+    """Return the matcher, or raise BadTarget if its regular expression is invalid.
+
+    Alertmanager uses RE2, which accepts some syntax that Python rejects, so only errors common to both count.
+    """
     if "~" in matcher.operator:
         try:
             re.compile(matcher.value)

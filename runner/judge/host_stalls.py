@@ -100,10 +100,14 @@ class HostStalls:
         return _merged([(start, end + memory_s) for start, end in self._disruptions])
 
     def free_s(self, start: float, end: float, disruptions: Sequence[Span]) -> float:
-        """Return the time of an interval that is neither lost nor part of ``disruptions``."""
-        # Clamp the disruptions to the interval. The edges then pair up into the ranges between them.
-        edges = [start, *(min(max(t, start), end) for span in disruptions for t in span), end]
-        free = zip(edges[::2], edges[1::2], strict=True)
+        """Return for how many seconds of an interval the nodes ran undisturbed.
+
+        That is the time outside the sorted, disjoint ``disruptions``, less what milder stalls cost there.
+        """
+        # With the disruptions clamped to the interval, a free range runs from the end of one to the next.
+        clamped_starts = [min(max(disrupted_from, start), end) for disrupted_from, _ in disruptions]
+        clamped_ends = [min(max(disrupted_to, start), end) for _, disrupted_to in disruptions]
+        free = zip([start, *clamped_ends], [*clamped_starts, end], strict=True)
         return sum(
             free_to - free_from - self.lost_s(free_from, free_to)
             for free_from, free_to in free
@@ -122,7 +126,10 @@ class HostStalls:
         return next((end for begin, end in self._disruptions if begin <= extended <= end), extended)
 
     def describe(self, start: float, end: float, zero: float) -> str:
-        """Describe the stalls that can affect an interval, by the cause that lost the most time."""
+        """Describe the stalls that can affect an interval, by the cause that lost the most time.
+
+        The text gives times relative to ``zero``, the start of the timeline.
+        """
         # Prefer stalls close to the interval, then earlier ones, then any.
         stalls = self.between(start - MAX_AFTERMATH_S, end + ONSET_S) or self.between(-inf, end) or self._all
         cause = max(_CAUSES, key=lambda name: sum(stall.lost_s for stall in stalls if stall.cause == name))
@@ -131,8 +138,12 @@ class HostStalls:
 
 
 def _recorded(index: JournalIndex) -> Iterator[Stall]:
-    """Yield the recorded stalls, and the times in which the monitor or the sampling stood still."""
-    limited_intervals = [
+    """Yield the recorded stalls, and the times in which the monitor or the sampling stood still.
+
+    I/O and memory stalls are left out while a ``starve`` fault limits a node's resources. Pressure is
+    measured for the whole host, so they may be the fault's intended effect.
+    """
+    starve_intervals = [
         interval
         for occurrence in index.occurrences.values()
         if occurrence.kind == "starve"
@@ -140,14 +151,15 @@ def _recorded(index: JournalIndex) -> Iterator[Stall]:
     ]
     for event in index.stalls:
         start, end = float(event["from"]), float(event["to"])
-        # Pressure is measured for the whole host, so it includes that of a node with an injected limit.
-        overlaps_resource_limit = any(
+        overlaps_starve_fault = any(
             interval.start <= end and start <= (inf if interval.end is None else interval.end)
-            for interval in limited_intervals
+            for interval in starve_intervals
         )
-        if not (overlaps_resource_limit and event.get("cause") in ("io", "memory")):
-            yield Stall(start, end, min(float(event["lost_s"]), end - start), event.get("cause", "suspended"))
-    sample_s = index.every()
+        if overlaps_starve_fault and event.get("cause") in ("io", "memory"):
+            continue
+        lost_s = min(float(event["lost_s"]), end - start)
+        yield Stall(start, end, lost_s, cause=event.get("cause", "suspended"))
+    sample_s = index.every()  # the sampling interval
     # A gap in the samples begins when the next sample was due.
     sampling_gaps = [
         (earlier + sample_s, later)
@@ -155,7 +167,7 @@ def _recorded(index: JournalIndex) -> Iterator[Stall]:
         if exceeds_resolution(later - earlier, sample_s)
     ]
     yield from (
-        Stall(gap_from, gap_to, gap_to - gap_from, "unobserved")
+        Stall(gap_from, gap_to, lost_s=gap_to - gap_from, cause="unobserved")
         for gap_from, gap_to in _merged([*index.monitor_gaps, *sampling_gaps])
         if gap_to > gap_from
     )
@@ -164,15 +176,17 @@ def _recorded(index: JournalIndex) -> Iterator[Stall]:
 def _disjoint(stalls: Sequence[Stall]) -> Iterator[Stall]:
     """Cut stalls into consecutive pieces. Where stalls overlap, the one that loses more time counts."""
     # Sweep over all start and end times, keeping the stalls that cover the current piece.
-    upcoming = sorted(stalls, reverse=True)
+    upcoming = sorted(stalls, reverse=True)  # a stack, with the earliest stall on top
     active: list[Stall] = []
-    for start, end in pairwise(sorted({t for stall in stalls for t in (stall.start, stall.end)})):
+    boundaries = sorted({t for stall in stalls for t in (stall.start, stall.end)})
+    for start, end in pairwise(boundaries):
         while upcoming and upcoming[-1].start <= start:
             active.append(upcoming.pop())
-        if active := [stall for stall in active if stall.end >= end]:
+        active = [stall for stall in active if stall.end >= end]
+        if active:
             lost_s = max(stall.lost_in(start, end) for stall in active)
             # Prefer a measured cause to "unobserved".
-            cause = min(active, key=lambda stall: stall.cause == "unobserved").cause
+            cause = next((stall.cause for stall in active if stall.cause != "unobserved"), "unobserved")
             yield Stall(start, end, lost_s, cause)
 
 
@@ -261,26 +275,29 @@ class StallReview:
             if not any(self._is_idle_by_stall(window, track) for track in window.member_tracks):
                 return resolution
             return self._unknown(f"{resolution.reason}; but that proves nothing, because", window)
-        # Resolve a violation again without the failures that stalls explain. After a missed deadline, first
-        # check for a failure that no stall can cause, and then use the extended deadline.
-        if extended is not None and not window.hold.complete:
+        # The window is violated. Resolve it again without the failures that stalls explain.
+        has_recovered = window.hold.complete
+        if extended is not None and not has_recovered:
+            # A failure that no stall can cause stands. Otherwise the postponed deadline applies.
             if _resolve_without(window, self._liveness_failures).answer is Answer.VIOLATED:
                 return resolution
             without_stalls = _resolve_without(extended, self._explained_failures)
         else:
             without_stalls = _resolve_without(window, self._explained_failures)
         if without_stalls.answer is Answer.VIOLATED:
+            # An ``after`` window keeps its original reason. Others report the failures that remain.
             return resolution if window.phase == "after" else without_stalls
         text = f"{resolution.reason}; not counted as a violation, because"
         return self._unknown(text, window, resolution.failed_at)._replace(coverage=resolution.coverage)
 
-    def _unknown(self, text: str, window: Window, since: float | None = None) -> Resolution:
-        """Return an unknown result whose reason ends with a description of the stalls.
+    def _unknown(self, text: str, window: Window, failed_at: float | None = None) -> Resolution:
+        """Return an unknown result whose reason is ``text``, followed by a description of the stalls.
 
-        They are the stalls from the window's onset on or, under ``always``, from the failure at ``since`` on.
+        The description covers the time from when the window's fault took effect. An ``always`` window spans
+        the whole run, so there it starts at the time of the failure, ``failed_at``, if that is known.
         """
         frame = window.frame
-        start = since if since is not None and window.phase == "always" else _onset(window)
+        start = failed_at if failed_at is not None and window.phase == "always" else _onset(window)
         return unknown(f"{text} {self._stalls.describe(start, window.end, frame.zero)}", REMEDY)
 
     def _with_stall(self, resolution: Resolution, window: Window) -> Resolution:
@@ -311,24 +328,25 @@ class StallReview:
         ]
 
     def _is_counterexample(self, window: Window, track: Track, sample: SampleResult) -> bool:
-        """Return whether a liveness condition failed because of a crash or a finality conflict."""
+        """Return whether a sample failed from a crash or a finality conflict, which no stall excuses."""
         # A fork counts only among finalized blocks.
         if any(cause.kind == "fork" for cause in sample.finding.causes):
             return any(getattr(check, "fact", "") == "finalized" for check in predicates(track.that))
         # A crash counts only against a predicate that needs responses, and until the node has started again.
-        if not (predicate := _predicate(track.that)) or predicate.needs().kind != "response":
+        predicate = _predicate(track.that)
+        if not predicate or predicate.needs().kind != "response":
             return False
         starts = [
             (event["node"], event["t"])
             for event in self._index.lifecycle_events
             if event["event"] == "started"
         ]
-        return any(
-            crash.node in window.nodes
-            and crash.t <= sample.t
-            and not any(node == crash.node and crash.t < t <= sample.t for node, t in starts)
-            for crash in self._index.processes.crashes
-        )
+        for crash in self._index.processes.crashes:
+            if crash.node in window.nodes and crash.t <= sample.t:
+                has_restarted = any(node == crash.node and crash.t < t <= sample.t for node, t in starts)
+                if not has_restarted:
+                    return True
+        return False
 
     def _explained_failures(self, window: Window, track: Track) -> list[SampleResult]:
         """Return the failures of a condition that the run's stalls explain."""
@@ -336,14 +354,14 @@ class StallReview:
         predicate = _predicate(track.that)
         if not failures:
             return []
-        # Conditions on changes, totals and standstills are explained as a whole. For the others, each
-        # unbroken run of failures is explained separately.
-        if predicate and predicate.forbids_changes:
+        # For three kinds of condition, the stalls explain either all failures or none.
+        if predicate and predicate.forbids_changes:  # a fact must keep its value
             return failures if self._explains_changes(window, *predicate.needs().facts) else []
-        if track.cumulative:
+        if track.cumulative:  # a total must be reached over the whole window
             return failures if self._explains_shortfall(window, predicate, failures[-1].finding) else []
-        if _expects_idleness(track.that) and window.phase != "after":
+        if _expects_idleness(track.that) and window.phase != "after":  # the nodes must make no progress
             return failures if self._explains_rises(window, failures) else []
+        # For other conditions, each episode of consecutive failures is explained separately.
         disruptions = _merged(
             [*self._stalls.disruptions(self._memory_s(track)), *self._late_openings(window)]
         )
@@ -364,10 +382,11 @@ class StallReview:
     ) -> bool:
         """Return whether an unbroken failure is within the tolerance once the stalls are taken out.
 
-        ``episode`` holds the consecutive failed samples.
+        ``episode`` holds the consecutive failed samples of ``predicate``, which is None for a compound
+        condition. ``disrupted_spans`` are the periods in which a stall can affect its results.
         """
         frame = window.frame
-        # Date each sample by the poll of its facts, if that has a time of its own.
+        # ``polled`` is when a sample's facts were requested, if they are polled less often than samples.
         start = episode[0].finding.polled or episode[0].t
         end = episode[-1].finding.polled or episode[-1].t
         # Give even a single failed sample a duration.
@@ -383,7 +402,8 @@ class StallReview:
             return False
         # A progress check notices a block gap only after ``INTERVALS`` block intervals, so a stall that ended
         # shortly before the failure can explain it too. Add such stalls to the tolerance.
-        lookback_s = (2 if window.phase == "during" else 1) * INTERVALS * self._interval_s(predicate)
+        phase_factor = 2 if window.phase == "during" else 1  # ``during`` allows twice as long a gap
+        lookback_s = phase_factor * INTERVALS * self._interval_s(predicate)
         lookback_start = start - lookback_s
         delay_s = sum(
             disrupted_to - disrupted_from
@@ -405,12 +425,14 @@ class StallReview:
         ]
 
     def _explains_rises(self, window: Window, failures: Sequence[SampleResult]) -> bool:
-        """Return whether a fact that should stand still rose only by work that a stall had delayed.
+        """Return whether host stalls explain the rises of a fact that should stand still, such as a height.
 
-        A failure's ``distance`` from the bound grows with each rise. All rises must lie in one period by
-        which stalls delayed the opening of the window.
+        Nodes get some time to halt before the window opens, and a stall uses up that time. The rises are
+        explained if they all lie in one of the ``late_openings``, the periods that make up for that loss.
         """
-        late_openings, last_increase = self._late_openings(window), failures[0]
+        late_openings = self._late_openings(window)
+        # Find the last rise: the last failure whose ``distance`` from the bound has grown or is unknown.
+        last_increase = failures[0]
         for previous, sample in pairwise(failures):
             distance, previous_distance = sample.finding.distance, previous.finding.distance or 0.0
             if distance is None or distance > previous_distance:
@@ -422,12 +444,12 @@ class StallReview:
         # A change may be seen up to one poll after it happened.
         lag_s = self._memory.visibility.poll_interval_s(fact)
         disrupted_spans = _merged([*self._stalls.disruptions(lag_s), *self._late_openings(window)])
-        change_times = [
-            t
-            for node in window.nodes
-            for (_, old), (t, new) in pairwise(self._memory.values(fact, node, window.frame.opens))
-            if old != new and t <= window.end
-        ]
+        change_times: list[float] = []
+        for node in window.nodes:
+            timed_values = self._memory.values(fact, node, window.frame.opens)
+            for (_, old_value), (changed_at, new_value) in pairwise(timed_values):
+                if old_value != new_value and changed_at <= window.end:
+                    change_times.append(changed_at)
         return bool(change_times) and all(
             any(start <= t <= end for start, end in disrupted_spans) for t in change_times
         )
@@ -441,13 +463,15 @@ class StallReview:
         start, end = _onset(window), window.end
         disrupted_spans = self._stalls.disruptions()
         free_fraction = self._stalls.free_s(start, end, disrupted_spans) / max(end - start, EPSILON)
+        # A fact, such as the block height, had to rise by ``rise.gain``.
         if predicate and (rise := predicate.required_rise()) and rise.gain:
             gained = rise.gain - (finding.distance or 0.0)
-            # If less than half of the window was undisrupted, the gain proves nothing. Otherwise extrapolate
-            # it, plus one for rounding if there was any, to the whole window.
+            # If less than half of the window was undisrupted, the gain proves nothing.
             if free_fraction < 0.5:
                 return True
-            extrapolated_gain = (gained + min(1, gained)) / free_fraction
+            # Extrapolate the gain to the whole window. A count that rose at all may be one short by rounding.
+            rounding_allowance = min(1, gained)
+            extrapolated_gain = (gained + rounding_allowance) / free_fraction
             was_disrupted = free_fraction < 1 - EPSILON
             return was_disrupted and extrapolated_gain > rise.gain
         # A missed percentage is explained if at least as large a part of the window was disrupted.
@@ -458,7 +482,11 @@ class StallReview:
         return 1 - free_fraction >= WITNESS_SHARE
 
     def _memory_s(self, track: Track) -> float:
-        """Return how long a condition's result reflects what happened earlier."""
+        """Return how far a condition looks back, in seconds: the longest lookback of its predicates.
+
+        A stall affects the condition's results for that long after it has ended. For a predicate on a
+        workload, the time resolution is used.
+        """
         lookbacks = (
             RESOLUTION_S if predicate.uses_workload else predicate.lookback_s(self._memory, self._units)
             for predicate in predicates(track.that)
@@ -473,13 +501,14 @@ class StallReview:
     def _is_idle_by_stall(self, window: Window, track: Track) -> bool:
         """Return whether host stalls can explain the standstill that a condition requires.
 
-        A stalled host also looks like a standstill, so the undisrupted part of the window must be long enough
-        to show one by itself (``needed_s``).
+        A stalled host also looks like a standstill. Return True if stalls disrupted the window, and the
+        undisrupted part is too short to show a standstill by itself.
         """
         if not _expects_idleness(track.that):
             return False
         frame, disrupted_spans = window.frame, self._stalls.disruptions()
         (predicate,) = predicates(track.that)
+        # A standstill shows only after the fact has failed to rise for several of its usual intervals.
         needed_s = max(MIN_STALL_S, INTERVALS * self._interval_s(predicate))
         # In an ``after`` window, the time just before it opens counts too.
         start = frame.opens - needed_s if window.phase == "after" else _onset(window)
@@ -492,10 +521,10 @@ class StallReview:
 
 
 def _resolve_without(window: Window, select: Callable[[Window, Track], list[SampleResult]]) -> Resolution:
-    """Resolve a window as if the selected failures of each member had been coverage gaps.
+    """Resolve a window as if some of its failures had been gaps in the observation.
 
-    ``select`` returns the failures of one condition. The tracks' sample results are replaced
-    temporarily, and restored afterwards.
+    The window has a track of results for each of its conditions (``member_tracks``), and ``select`` returns
+    the failures to replace in one track. The original results are restored afterwards.
     """
     tracks = window.tracks()
     saved = [(track.sample_results, track.last) for track in tracks]
@@ -512,9 +541,10 @@ def _resolve_without(window: Window, select: Callable[[Window, Track], list[Samp
             ]
             if track.cumulative and selected_times:
                 track.last = gap
-        # The conjunction's track, if there is one, precedes the members. It fails only where a member still
-        # does.
-        for joint_track in tracks[: -len(window.member_tracks)]:
+        # ``tracks`` may begin with a track for all conditions together, which now fails only at the times at
+        # which one of the conditions still does.
+        joint_tracks = tracks[: -len(window.member_tracks)]
+        for joint_track in joint_tracks:
             joint_track.sample_results = [
                 SampleResult(sample.t, gap)
                 if sample.answer is Answer.VIOLATED and sample.t not in remaining_failures
@@ -549,9 +579,10 @@ def _is_safety(expression: That) -> bool:
     predicate = _predicate(expression)
     if predicate and predicate.delay_can_violate:
         return False
+    # A condition on the window's whole history either forbids an event or awaits one, which may be delayed.
     if is_cumulative(expression):
         return not awaits_witness(expression)
-    # "neither": nodes that do nothing make the predicate neither pass nor fail.
+    # A delay only makes nodes idle. "neither" means that idle nodes make the predicate neither pass nor fail.
     return predicate is not None and predicate.needs().when_idle == "neither"
 
 

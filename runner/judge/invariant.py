@@ -14,8 +14,9 @@ from runner.predicates.predicate import Answer
 def resolve_invariant(window: Window, track: Track) -> Resolution:
     """Decide whether one condition held throughout its evaluation window.
 
-    A failure beyond ``tolerate`` is a violation. The result is unknown if the window was cut short, has an
-    unexcused gap, or has no confirmed pass.
+    ``track`` has the condition's results. A failure that lasts longer than ``tolerate`` is a violation. The
+    result is unknown if the window was cut short, has no confirmed pass, or has a gap in its observations
+    beyond what the expectation allows (``missing``).
     """
     if track.cumulative:
         return _resolve_cumulative(window, track)
@@ -39,23 +40,27 @@ def resolve_invariant(window: Window, track: Track) -> Resolution:
     if last_held is None:
         resolution = rules.nothing_examined(track.sample_results)
         return resolution._replace(remedy=resolution.remedy or "lengthen the window, or shorten 'tolerate'")
-    tolerated_count = sum(sample.answer is Answer.VIOLATED for sample in samples)
-    caveats: tuple[str, ...] = (
-        (f"the condition failed in {tolerated_count} samples, within 'tolerate'",) if tolerated_count else ()
+    caveats = _caveats_of_pass(window, track, samples)
+    return Resolution(
+        Answer.HELD,
+        last_held.reason,
+        distance=0.0,
+        coverage=last_held.coverage,
+        caveats=last_held.caveats + caveats,
     )
-    if frame.tolerate_s and any(progress_fact(part) for part in conjuncts(track.that)):
+
+
+def _caveats_of_pass(window: Window, track: Track, samples: Sequence[SampleResult]) -> tuple[str, ...]:
+    """Return the caveats of a condition that held: the effects of ``tolerate``, and samples without nodes."""
+    caveats: tuple[str, ...] = ()
+    if tolerated_count := sum(sample.answer is Answer.VIOLATED for sample in samples):
+        caveats += (f"the condition failed in {tolerated_count} samples, within 'tolerate'",)
+    if window.frame.tolerate_s and any(progress_fact(part) for part in conjuncts(track.that)):
         caveats += ("'tolerate' adds to the time that 'progress' waits for a rise",)
     # A neutral result that did not merely come too early means that no target was running.
     if without_targets := sum(sample.finding.neutral and not sample.finding.early for sample in samples):
         caveats += (f"there was no node to check in {without_targets} of {len(samples)} samples",)
-    return Resolution(
-        Answer.HELD,
-        last_held.reason,
-        None,
-        0.0,
-        coverage=last_held.coverage,
-        caveats=last_held.caveats + caveats,
-    )
+    return caveats
 
 
 def _undecided_flaps(window: Window, samples: Sequence[SampleResult]) -> Resolution | None:
@@ -83,7 +88,10 @@ def _undecided_flaps(window: Window, samples: Sequence[SampleResult]) -> Resolut
 
 
 def _untolerated(window: Window, samples: Sequence[SampleResult]) -> list[SampleResult]:
-    """Return the failures and gaps that count, leaving out interruptions that ``tolerate`` allows."""
+    """Return the failures and gaps that count, leaving out interruptions that ``tolerate`` allows.
+
+    An interruption is a series of consecutive samples, each of which is violated or a gap in the observation.
+    """
     frame = window.frame
     if not frame.tolerate_s:
         return [sample for sample in samples if _fails(sample)]
@@ -100,7 +108,8 @@ def _untolerated(window: Window, samples: Sequence[SampleResult]) -> list[Sample
                 if _observed_s(failure) > frame.tolerate_s + EPSILON
                 for sample in failure
             ]
-            # Gaps count if the passes around them are too far apart to rule out such a failure.
+            # Gaps count if the passes around them are too far apart to rule out such a failure. Each of
+            # those passes is allowed to be one sampling interval away from the interruption.
             held_before = max((t for t in held_times if t <= interruption[0].t), default=opens)
             held_after = min((t for t in held_times if t > interruption[-1].t), default=closes)
             if held_after - held_before > frame.tolerate_s + 2 * frame.sample_s:
@@ -118,15 +127,17 @@ def _untolerated(window: Window, samples: Sequence[SampleResult]) -> list[Sample
 
 
 def _failures_across_flaps(window: Window, samples: Sequence[SampleResult]) -> Iterator[SampleResult]:
-    """Yield a gap for each failure that spans several flaps and, in total, exceeds ``tolerate``.
+    """Yield an unknown result for each failure that spans several flaps and, in total, exceeds ``tolerate``.
 
-    The condition is not checked between the flaps, so the failure may have ended there. That makes it unknown
-    rather than a violation.
+    A flap is one active period of a flapping fault. The condition is not checked between the flaps, so the
+    failure may have ended there. That makes it unknown rather than a violation.
     """
     frame = window.frame
-    # Only the window of a flapping fault has several spans.
-    decided = [sample for sample in samples if not sample.finding.neutral] if len(frame.spans) > 1 else []
-    for interruption in rules.runs(decided, _fails):
+    if len(frame.spans) <= 1:  # a window has one span per flap
+        return
+    # A neutral sample came too early or had no node to check, so it does not end a failure.
+    non_neutral = [sample for sample in samples if not sample.finding.neutral]
+    for interruption in rules.runs(non_neutral, _fails):
         failed_from, failed_until = interruption[0].t, interruption[-1].t
         durations = [
             min(failed_until, closes) - max(failed_from, opens)
@@ -145,6 +156,7 @@ def _fails(sample: SampleResult) -> bool:
 
 def _observed_s(failure: Sequence[SampleResult]) -> float:
     """Return the time from the first to the last observation of a failure."""
+    # ``polled`` is when a sample's facts were requested, if they are polled less often than samples.
     first = failure[0].finding.polled or failure[0].t
     last = failure[-1].finding.polled or failure[-1].t
     return last - first
@@ -157,7 +169,11 @@ def _as_open_ended_gap(first: SampleResult, remedy: str) -> SampleResult:
 
 
 def _violation(window: Window, track: Track, violations: list[SampleResult]) -> Resolution:
-    """Describe the untolerated failures by the first one's time and reason, and the largest distance."""
+    """Return the violated result for the failed samples in ``violations``.
+
+    It has the time and reason of the first failure, and the largest ``distance`` by which any of them missed
+    the condition's bound.
+    """
     first = violations[0]
     worst = max((sample.finding for sample in violations), key=lambda finding: finding.distance or 0.0)
     text = _timed_reason(window, first)
@@ -166,7 +182,9 @@ def _violation(window: Window, track: Track, violations: list[SampleResult]) -> 
         text += f" (in {len(violations)} of {sample_count} samples)"
     if window.frame.tolerate_s:
         text += f", for longer than the tolerated {window.frame.tolerate_s:g} s"
-    return Resolution(Answer.VIOLATED, text, None, worst.distance, worst.unit, failed_at=_failure_time(first))
+    return Resolution(
+        Answer.VIOLATED, text, distance=worst.distance, unit=worst.unit, failed_at=_failure_time(first)
+    )
 
 
 def _resolve_cumulative(window: Window, track: Track) -> Resolution:
@@ -182,6 +200,7 @@ def _resolve_cumulative(window: Window, track: Track) -> Resolution:
     # With ``exactly`` or ``at most``, an unobserved event could change the result either way.
     if _has_capped_share(track) and not frame.cut_short and (unobserved := window.unobserved_end()):
         return unobserved
+    # A required event is missing. It may yet have come, unless the run and its observation were complete.
     if finding.answer is Answer.VIOLATED and track.awaits_witness:
         if not frame.ran_to_plan:
             return unknown(f"the run ended early: {finding.reason}", "repeat the run and let it finish")
@@ -191,18 +210,23 @@ def _resolve_cumulative(window: Window, track: Track) -> Resolution:
             return unobserved
     if finding.answer is Answer.VIOLATED:
         violation = SampleResult(track.first_violated or frame.closes, finding)
-        resolution = Resolution(
-            Answer.VIOLATED, _timed_reason(window, violation), None, finding.distance, finding.unit
+        return Resolution(
+            Answer.VIOLATED,
+            _timed_reason(window, violation),
+            distance=finding.distance,
+            unit=finding.unit,
+            caveats=finding.caveats,
+            failed_at=_failure_time(violation),
         )
-        return resolution._replace(caveats=finding.caveats, failed_at=_failure_time(violation))
     if frame.cut_short:
         return window.incomplete()
     if finding.answer is not Answer.HELD:
         return unknown(finding.reason, finding.remedy)._replace(coverage=finding.coverage)
+    # No forbidden event was seen, but one may have come after the last sample.
     if not track.awaits_witness and (unobserved := window.unobserved_end()):
         return unobserved
     return Resolution(
-        Answer.HELD, finding.reason, None, 0.0, coverage=finding.coverage, caveats=finding.caveats
+        Answer.HELD, finding.reason, distance=0.0, coverage=finding.coverage, caveats=finding.caveats
     )
 
 

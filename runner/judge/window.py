@@ -6,6 +6,7 @@ Each member of a list has its own track of results, so that no member can vanish
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from math import inf
@@ -72,23 +73,28 @@ class Track:
         return has_where(self.that)
 
     def needs_sample(self, view: View) -> bool:
-        """Return whether an expression over the whole window must be evaluated at this sample.
+        """Return whether a cumulative expression, which covers the whole window, needs this sample.
 
-        That is needed to date a violation, or to follow the nodes that ``where`` selects.
+        Its evaluation at the window's end decides the result. Earlier ones are needed only to follow the
+        nodes that ``where`` selects, and to find the time of the first violation. ``is_clean`` is a cheap
+        check that can rule a violation out.
         """
         return self.has_where or (self.first_violated is None and not is_clean(self.that, view))
 
     def evaluate(self, view: View) -> Finding:
         """Evaluate the expression on a sample, record the result and return it.
 
-        A cumulative expression keeps only its last result and the time of its first violation.
+        A cumulative expression, whose result covers the window's whole history, keeps only its last result
+        and the time of its first violation. Other expressions keep the result of every sample.
         """
         source = self.source
-        # Reuse the result of an identical track that has already been evaluated on this sample.
+        # ``source`` is an identical track, if any. Reuse its result if it has evaluated this sample already.
         if source and source.last and source.sample_results[-1].t == view.now.t:
             self.last = source.last
-        else:
-            self.last = evaluate(self.that, view if self.since is None else replace(view, since=self.since))
+        elif self.since is None:
+            self.last = evaluate(self.that, view)
+        else:  # forbidden events count from ``since``, before the window's first sample
+            self.last = evaluate(self.that, replace(view, since=self.since))
         self.error = self.error or self.last.error
         if not self.cumulative:
             rules.append(self.sample_results, view.now.t, self.last)
@@ -101,7 +107,11 @@ class Window:
     """One expectation on one occurrence of a fault, fed with its samples in order."""
 
     def __init__(self, expectation: Expectation, frame: Frame, *, timing_only: bool = False) -> None:
-        """Create the window. ``timing_only`` skips per-node results."""
+        """Create the window of an expectation, with the times in ``frame``.
+
+        Each condition of the expectation is a *member*, with its own track of results. A *hold* follows a
+        recovery until the condition has been met for long enough. ``timing_only`` skips per-node results.
+        """
         self.expectation = expectation
         self.frame = frame
         self.phase = expectation.phase
@@ -128,14 +138,14 @@ class Window:
         self._edge_tracks = [
             track for track in self.member_tracks if track.cumulative and track.since is not None
         ]
-        """The members that also count events at the edges of the fault, until these have passed."""
+        """The members that also count events just before and after the sampled spans, until that is over."""
         self._timing_only = timing_only
         self.hold = frame.new_hold()
         self.late_hold = replace(self.hold, limit=inf)
         """The recovery without a deadline. It is followed beyond the window if the deadline was missed."""
         list_members = self._sampled if self.phase == "after" and len(self._sampled) > 1 else []
         self._member_holds = [(track, frame.new_hold()) for track in list_members]
-        """A member of a list is followed for as long as it would be by itself."""
+        """A hold for each of several members, so that each is followed for as long as it would be alone."""
 
     def _track(self, expression: That) -> Track:
         """Create the track of one condition. Forbidden events may count from before the window's samples."""
@@ -158,10 +168,10 @@ class Window:
         return t <= self.frame.run_end and hold.outlasts(self.frame.closes, t)
 
     def closing_time(self, t: float) -> float | None:
-        """Return the time up to which ``finish`` must count events before one at ``t``; None if not due.
+        """Return the time at which to ``finish`` the window, if that is due by ``t``; otherwise None.
 
-        A window is finished once at its end. If forbidden events count for longer (``frame.claimed``), it is
-        finished again at the end of that period.
+        A window is finished once at its end. Some conditions (``_edge_tracks``) forbid events for a longer
+        period, ``frame.claimed``. A window with such conditions is finished again when that period ends.
         """
         if not self.finished:
             return self.end if self.is_over(t) else None
@@ -172,13 +182,16 @@ class Window:
 
     def wants(self, t: float) -> bool:
         """Return whether a sample taken at ``t`` must be fed to this window."""
-        if self._is_at_edge(t):
+        if self._is_at_edge(t):  # just outside the sampled spans, forbidden events still count
             return True
         if t <= self.end + EPSILON:
             return self.frame.covers(t)
-        # After the window's end, samples are needed only for a recovery that is undecided or late.
-        member_is_undecided = any(self._outlasts(hold, t) for _, hold in self._member_holds)
-        return member_is_undecided or self._awaits_late_recovery(t) or not (self.finished or self.is_over(t))
+        # After the window's end, a sample is needed only to decide the recovery of one of several
+        # conditions, to time a late recovery, or because an undecided recovery keeps the window open.
+        any_condition_undecided = any(self._outlasts(recovery, t) for _, recovery in self._member_holds)
+        if any_condition_undecided or self._awaits_late_recovery(t):
+            return True
+        return not (self.finished or self.is_over(t))
 
     def _is_at_edge(self, t: float) -> bool:
         """Return whether ``t`` lies outside the sampled spans, but still counts for forbidden events."""
@@ -199,42 +212,57 @@ class Window:
                 if track.needs_sample(view):
                     track.evaluate(view)
             return
-        # A sample can be journaled after a later event, which has closed the window.
+        # A sample up to the window's end counts even if a later event was journaled first and closed the
+        # window. After the end, an undecided recovery keeps the window open.
         is_open = t <= self.end + EPSILON or not (self.finished or self.is_over(t))
         if is_open:
             self._feed_tracks(view)
         elif self._awaits_late_recovery(t):
             _feed_known(self.late_hold, t, evaluate(self.expectation.that, view))
-        # Each condition of a list has its own hold, which may be undecided after the window has closed.
-        for track, hold in self._member_holds:
-            if not (is_open or self._outlasts(hold, t)):
+        # With several conditions, the recovery of each is also followed separately.
+        for track, recovery in self._member_holds:
+            if is_open:
+                finding = track.last  # evaluated by ``_feed_tracks`` above
+            elif self._outlasts(recovery, t):  # still undecided, although the window has closed
+                finding = track.evaluate(view)
+            else:
                 continue
-            if finding := (track.last if is_open else track.evaluate(view)):
-                _feed_known(hold, t, finding)
+            if finding:
+                _feed_known(recovery, t, finding)
 
     def _note_slow_starts(self, view: View) -> None:
-        """Note how long each node's extended start-up grace has lasted, for the window's caveats."""
+        """Record for how long each node that is slow to start has gone unchecked, for the window's caveats.
+
+        A restarted node need not respond during its start-up grace. ``memory.slow_starts`` has the (start,
+        end) of each grace that the network's ``ready.within`` setting extended.
+        """
         t = view.now.t
         for node, graces in view.memory.slow_starts.items():
             start, end = graces[-1]
-            if end >= t:
+            if end >= t:  # the node's latest grace continues
                 self.slow_starts[node] = max(self.slow_starts.get(node, 0.0), t - start)
 
     def _feed_tracks(self, view: View) -> None:
-        """Evaluate the conditions on a sample inside the window; update the holds and node results."""
+        """Evaluate the conditions on a sample inside the window, and record their results.
+
+        In an ``after`` window, also advance the recovery, both with its deadline (``hold``) and without
+        (``late_hold``).
+        """
         t = view.now.t
-        if not view.now.is_blind:
+        if not view.now.is_blind:  # the sample observed something
             self.last_snapshot = view.now
-        if not view.has_deadline:
+        if not view.has_deadline:  # only then do restarted nodes get a start-up grace
             self._note_slow_starts(view)
+        # Cumulative conditions cover the window's whole history, so they can skip most samples.
         for track in self.member_tracks:
             if track.cumulative and track.needs_sample(view):
                 track.evaluate(view)
         if not self._sampled:
             return
+        # The other conditions (``_sampled``) are evaluated at every sample, and combined into one result.
         findings = applicable([track.evaluate(view) for track in self._sampled])
-        is_recovery = self.phase == "after" and not self._timing_only
-        if is_recovery:
+        follows_node_recoveries = self.phase == "after" and not self._timing_only
+        if follows_node_recoveries:
             # While a 'where' is undecided, it is not known which nodes the result is about.
             undecided = () if any(track.has_where for track in self._sampled) else view.running()
             findings = [_per_node(part, view, undecided) for part in findings]
@@ -244,10 +272,10 @@ class Window:
         if self.phase == "after":
             _feed_known(self.hold, t, finding)
             _feed_known(self.late_hold, t, finding)
-        if is_recovery and self.frame.others.overlap:
+        if follows_node_recoveries and self.frame.others.overlap:  # another fault may stop a failing node
             self._follow_failing_nodes(view, finding)
         # At the first sample after the deadline, keep the failures of the sample before it.
-        if is_recovery and self.failing_at_deadline is None and t > self.frame.limit + EPSILON:
+        if follows_node_recoveries and self.failing_at_deadline is None and t > self.frame.limit + EPSILON:
             self.failing_at_deadline = {
                 node: results.reason
                 for node, results in self.nodes.items()
@@ -268,12 +296,16 @@ class Window:
                 self.stopped_unrecovered.setdefault(node, view.now.t)
 
     def finish(self, view: View) -> None:
-        """Close the window: count events since its last sample, and decide checks that were still waiting."""
+        """Close the window: count events since its last sample, and decide checks that were still waiting.
+
+        Conditions that forbid events beyond the window's last sample (``_edge_tracks``) stay open. A second
+        call, at the end of that longer period, closes them.
+        """
         closing_view = replace(view, window_has_closed=not self.frame.cut_short)
-        # The second call closes the conditions whose forbidden events count beyond the window's last sample.
-        if self.finished:
+        if self.finished:  # the second call
             tracks, self._edge_tracks = self._edge_tracks, []
         else:
+            # The conditions on the window's whole history, except the edge tracks, which have a ``since``.
             tracks = [track for track in self.member_tracks if track.cumulative and track.since is None]
             self._finish_sampled(closing_view)
             self._never_sampled = self.unchecked_nodes()
@@ -285,7 +317,7 @@ class Window:
                 self._record_nodes(view.now.t, track.evaluate(closing_view))
 
     def _finish_sampled(self, view: View) -> None:
-        """Close the sampled conditions: count last events, and decide or withdraw provisional results.
+        """Give the conditions that are evaluated at every sample their final results as the window closes.
 
         Also record, for the verdict, the longest halts that ``progress`` would let pass, the nodes that
         another fault stopped, and those that restarted too close to the window's end to show a halt.
@@ -294,31 +326,35 @@ class Window:
             self.progress_limits = progress_limits(self.expectation.that, view, self.frame.tolerate_s)
             self._record_stopped_nodes(view)
         if self.phase == "always" and view.memory.down:
-            due = progress_due(self.expectation.that, view, self.frame.tolerate_s)
-            self.restarted_late = [node for node, t in due.items() if t > view.now.t]
+            due_by_node = progress_due(self.expectation.that, view, self.frame.tolerate_s)
+            self.restarted_late = [node for node, due_at in due_by_node.items() if due_at > view.now.t]
         for track in self._sampled:
             if self.phase == "after" and track.is_irreversible:
                 self._record_last_events(track, view)
-            elif track.last and (
-                track.last.early or (self.phase == "during" and track.last.answer is Answer.HELD)
-            ):
-                # The last result was too early or provisional, so evaluate it again now that the window
-                # closes.
-                finding = evaluate(track.that, view)
-                if finding.answer is not Answer.UNKNOWN and track.sample_results[-1].t == view.now.t:
-                    track.sample_results[-1] = SampleResult(view.now.t, finding)
-                    self._record_nodes(view.now.t, finding)
-                elif finding.early and track.last.answer is Answer.HELD:
-                    track.withdrawn = finding
-        # If the conjunction's last result came too early, recompute it from the final results of its
-        # conditions.
-        if (
-            len(self._sampled) > 1
-            and self.joint_track.sample_results
-            and self.joint_track.sample_results[-1].finding.early
-        ):
+            else:
+                self._revise_last_result(track, view)
+        # If the last result of all conditions together came too early, recompute it from their final results.
+        joint_results = self.joint_track.sample_results
+        if len(self._sampled) > 1 and joint_results and joint_results[-1].finding.early:
             finding = conjunction(applicable([track.sample_results[-1].finding for track in self._sampled]))
-            self.joint_track.sample_results[-1] = SampleResult(self.joint_track.sample_results[-1].t, finding)
+            joint_results[-1] = SampleResult(joint_results[-1].t, finding)
+
+    def _revise_last_result(self, track: Track, view: View) -> None:
+        """Evaluate a condition again as the window closes, if its last result was not final.
+
+        A result is not final if it came too ``early`` to decide, or is a pass in a ``during`` window. A known
+        result for the same sample replaces it. A pass is withdrawn if the window was too short to confirm it.
+        """
+        if not track.last:
+            return
+        had_held = track.last.answer is Answer.HELD
+        if track.last.early or (self.phase == "during" and had_held):
+            finding = evaluate(track.that, view)
+            if finding.answer is not Answer.UNKNOWN and track.sample_results[-1].t == view.now.t:
+                track.sample_results[-1] = SampleResult(view.now.t, finding)
+                self._record_nodes(view.now.t, finding)
+            elif finding.early and had_held:
+                track.withdrawn = finding
 
     def _record_last_events(self, track: Track, view: View) -> None:
         """Record a forbidden event that came after the last sample, but before the window closed."""
@@ -338,6 +374,7 @@ class Window:
         if not stopped:
             return
         for node in stopped & required_nodes(self.expectation.that, view):
+            # ``first`` has a key for each result that the node has ever had.
             has_held = node in self.nodes and Answer.HELD in self.nodes[node].first
             if not has_held:
                 # Without a known stop time, assume that the stop preceded any recovery.
@@ -356,8 +393,10 @@ class Window:
     def unchecked_nodes(self) -> list[str]:
         """Return the nodes that have only unknown results in this window.
 
-        A node stays listed if its only known result came from a cumulative condition when the window closed.
+        That includes the nodes that had only unknown results just before the window closed
+        (``_never_sampled``), even if the final evaluation of a cumulative condition then gave them a result.
         """
+        # ``first`` has a key for each result that the node has ever had.
         unchecked = (node for node, results in self.nodes.items() if results.first.keys() == {Answer.UNKNOWN})
         return list(dict.fromkeys([*self._never_sampled, *unchecked]))
 
@@ -387,10 +426,16 @@ def _feed_known(hold: Hold, t: float, finding: Finding) -> None:
 def _per_node(finding: Finding, view: View, undecided: tuple[str, ...]) -> Finding:
     """Give every target the result of a collective condition, such as "exactly one leader".
 
-    An unknown result that names no node goes to the nodes in ``undecided``.
+    A result that names no node goes to all running nodes or, if it is unknown, to those in ``undecided``.
     """
     # Leave a result unchanged if it is already per node, is about the whole run, or has no running target.
     if finding.per_node or finding.overall or (finding.neutral and not finding.early):
         return finding
-    nodes = finding.nodes or (undecided if finding.answer is Answer.UNKNOWN else view.running())
+    nodes: Iterable[str]
+    if finding.nodes:
+        nodes = finding.nodes
+    elif finding.answer is Answer.UNKNOWN:
+        nodes = undecided
+    else:
+        nodes = view.running()
     return finding._replace(nodes=dict.fromkeys(nodes, (finding.answer, finding.reason)))

@@ -43,7 +43,7 @@ def _rules_for_item(item: Links, nodes: Sequence[NodeInfo]) -> list[LinkRule]:
     if item.use is not None:  # the name of a region set
         return _rules_for_regions(region_sets()[item.use], nodes)
     assert item.between is not None
-    pool = Pool(tuple(nodes), Random(0))
+    pool = Pool(tuple(nodes), Random(0))  # a fixed seed, so that a selector always picks the same nodes
     first_side, second_side = (select(side, pool) for side in item.between)
     condition = item.condition()
     links = links_between(first_side, second_side, pool.participants, both_ways=True)

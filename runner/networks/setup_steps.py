@@ -51,6 +51,11 @@ class SetupRunner:
         values: Callable[[], Values],
         choose: Callable[[Targets], Sequence[str]],
     ) -> None:
+        """Prepare the steps, whose commands the agent behind ``link`` runs in the folder ``base``.
+
+        ``run`` is the run directory. ``values`` returns every node's current command variables, and
+        ``choose`` resolves a step's target fields to node names.
+        """
         self._network, self._base, self._run_folder, self._link, self._env = network, base, run, link, env
         self._values, self._choose = values, choose
         self._late_nodes = {name for group in network.groups if group.waits for name in group.members}
@@ -152,14 +157,16 @@ class SetupRunner:
             try:
                 reply = self._attempt(name, argv, log, left_s, meanwhile)
             except (LinkError, NetworkError) as error:
-                # Only a failure at the deadline is treated as a timeout; other errors pass through.
+                # Only a failure at the deadline is treated as a timeout. Other errors pass through, such as
+                # a LinkError of another ``kind``, which may be a lost connection to the agent.
                 is_command_failure = getattr(error, "kind", "failed") == "failed"
-                if not is_command_failure or time.monotonic() < deadline - PAUSE_S:
+                is_timeout = is_command_failure and time.monotonic() >= deadline - PAUSE_S
+                if not is_timeout:
                     raise
                 # The deadline cut this attempt short, so an earlier attempt's error is more useful.
                 timeout = f"timed out after {limit_s:g}s{_last_line(log, offset)}"
                 raise NetworkError(f"{command} {failure or timeout}") from None
-            if not reply["code"]:
+            if not reply["code"]:  # exit code 0
                 return str(reply["out"]).strip()
             failure = _describe_failure(step, reply["code"], _last_line(log, offset))
             if step.within is None or time.monotonic() + RETRY_INTERVAL_S > deadline:
@@ -169,7 +176,11 @@ class SetupRunner:
     def _attempt(
         self, name: str | None, argv: Sequence[str], log: Path, within_s: float, meanwhile: Meanwhile
     ) -> Mapping[str, Any]:
-        """Run a command once, with its errors in ``log``; return its exit ``code`` and stdout (``out``)."""
+        """Have the agent run a command once; return its exit ``code`` and stdout (``out``).
+
+        ``name`` is the node for which it runs, if any; that node's data directory becomes ``HOME``. Errors
+        are written to ``log``. ``meanwhile`` is called repeatedly during the wait, and may abort it.
+        """
         env = self._env if name is None else {**self._env, "HOME": str(self._run_folder / "data" / name)}
         reply: Mapping[str, Any] = self._link.request(
             "command",

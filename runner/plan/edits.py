@@ -65,10 +65,16 @@ def scenario_with_steps(plan: Plan, steps: Sequence[Mapping[str, Any]], since_s:
 
 
 def _delay(at: Any, delay_s: float, units: Mapping[str, float]) -> Any:
-    """Delay a time relative to the steady state by ``delay_s``. Return other values unchanged."""
+    """Return a step's start time ``at``, delayed by ``delay_s`` if it is relative to the steady state.
+
+    Other values, including invalid ones, are returned unchanged. ``units`` has the length in seconds of
+    protocol units, such as a block.
+    """
     try:
-        start = parse_moment(at)
-        return f"{delay_s + start.plus.seconds(units):.6f}s" if delay_s and start.anchor == "steady" else at
+        start = parse_moment(at)  # an ``anchor``, ``plus`` an offset
+        if delay_s and start.anchor == "steady":
+            return f"{delay_s + start.plus.seconds(units):.6f}s"
+        return at
     except (PydanticCustomError, KeyError):
         return at
 
@@ -172,7 +178,7 @@ def cancel_steps(plan: Plan, steps: Collection[str], at_s: float) -> Plan:
     Their active faults end at ``at_s``. Their pending faults, and steps that depend on those, are dropped.
     """
     plan = end_faults(plan, at_s, steps)
-    # The first start of each step that has begun. Replanning must not move it.
+    # The first start of each step that has begun (reversed, so that the first wins). Replanning must keep it.
     start_by_step = {
         occurrence.step: occurrence.start_s
         for occurrence in reversed(plan.occurrences)
@@ -190,6 +196,7 @@ def cancel_steps(plan: Plan, steps: Collection[str], at_s: float) -> Plan:
         for occurrence in plan.occurrences
         if occurrence.step in steps and occurrence.start_s > at_s
     }
+    # That includes its next occurrence, if that has not been planned yet (``next_draws``).
     cancelled |= {draw.name for step, draw in plan.next_draws.items() if step in steps}
     activated = {**start_by_step, **plan.activated}
     # Replan. The planner skips the ``withdrawn`` names, and keeps the start times in ``activated``.

@@ -49,25 +49,27 @@ def _subject(view: View, needs: Needs) -> str:
 def split(view: View, targets: Targets, needs: Needs, *, also_whole: bool = False) -> list[Part]:
     """Split a check into one part for each layer of its targets.
 
+    A layer is a kind of client, such as execution or consensus. ``needs`` names the fact that the check
+    reads. A client is exempt, and left out, if another client of its participant reports that fact for it.
     With ``also_whole``, a check on several layers gets a further part that spans all of them.
-
-    A layer is a kind of client, such as execution or consensus. Exempt clients are left out, because a
-    partner in their participant reports the fact for them. Targets without a layer get a part of their own.
     """
     layers = view.memory.layers
-    if layers.is_plain:
+    if layers.is_plain:  # the network has no layers
         return [Part(view)]
     fact, exempt = _subject(view, needs), exempt_nodes(view, needs)
     target_nodes = [node for node in view.targets(targets) if node not in exempt]
     if not target_nodes:
         return [Part(view)]
-    # An empty ``fact`` stands for the peer graph, which is always split by layer.
-    is_layered = fact in layers.facts or not fact
+    is_about_peer_graph = not fact
+    is_layered = fact in layers.facts or is_about_peer_graph
     targeted_layers = {layers.of(node).layer for node in target_nodes}
     layer_names = [name for name in layers.members if name in targeted_layers and is_layered]
-    all_layers = view.within("", without=exempt)
-    # In the peer graph, nodes without a layer connect the others in every part, but are examined only once.
-    without_layer = () if fact else tuple(node for node in target_nodes if not layers.of(node).layer)
+    all_layers = view.within(layer="", without=exempt)
+    # In the peer graph, nodes without a layer connect the others in every part. Each layer's part excludes
+    # them from its targets (``but``), and a further part examines ``only`` them.
+    without_layer: tuple[str, ...] = ()
+    if is_about_peer_graph:
+        without_layer = tuple(node for node in target_nodes if not layers.of(node).layer)
     parts = [Part(view.within(name, without=exempt), name, but=without_layer) for name in layer_names]
     if not parts or (also_whole and len(parts) > 1):
         parts.append(Part(all_layers))
@@ -84,8 +86,9 @@ def _targeted_without_partner(view: View, targets: Targets, exempt: frozenset[st
 
     A client is exempt if a partner, another client of its participant, reports the fact for it.
     """
-    if targets.of is None or not exempt:
+    if targets.of is None or not exempt:  # without ``of``, the check names no targets explicitly
         return frozenset()
+    # A partner counts as targeted even if the selector's ``but`` excludes it.
     reporting_targets = set(view.targets(targets.model_copy(update={"but": None}))) - exempt
     exempt_targets = exempt.intersection(view.targets(targets))
     return frozenset(
@@ -96,34 +99,42 @@ def _targeted_without_partner(view: View, targets: Targets, exempt: frozenset[st
 def examine(
     parts: Sequence[Part], check: Check, collect: Callable[[View, Check], tuple[Evidence, Needs]]
 ) -> tuple[Evidence, Needs]:
-    """Collect a check's evidence in each part, and merge it. ``share`` still counts all targets.
+    """Call ``collect`` for each part of a check; return the merged evidence and the observations it needs.
 
     A part is usually the view of one layer. It may limit the targets that count (``only``), exclude nodes
-    (``but``), or name a fact that its targets do not report (``lacks``), which makes them gaps. Returns the
-    merged evidence, and the observations that all parts need.
+    (``but``), or name a fact that its targets do not report (``lacks``), which makes them gaps. The check's
+    ``share``, the portion of its targets that must comply, applies to all parts together.
     """
     if len(parts) == 1 and not parts[0].but:
         return collect(parts[0].view, check)
     results: list[tuple[str, Evidence, Needs]] = []
     for part in parts:
         if part.lacks:
-            unobserved = {
-                node: part.view.lacks(node, part.lacks)
-                for node in sorted(part.only or ())
-                if part.view.is_running(node)
-            }
             _, _, first_needs = results[0]  # such a part is never the first, and has no needs of its own
-            results.append(("", Evidence(nodes=unobserved, share=vars(check)["share"]), first_needs))
+            results.append(("", _missing_fact_evidence(part, check), first_needs))
             continue
-        part_check = check.model_copy(update={"but": (*(check.but or ()), *part.but)}) if part.but else check
+        part_check = check
+        if part.but:
+            part_check = check.model_copy(update={"but": (*(check.but or ()), *part.but)})
         evidence, needs = collect(part.view, part_check)
         results.append((part.layer, _restrict(evidence, part, needs), needs))
+    # The whole check needs the facts that every part needs or, if they share none, the fact that it names.
     _, _, first_needs = results[0]
     common_facts = tuple(
         fact for fact in first_needs.facts if all(fact in needs.facts for _, _, needs in results)
     )
     merged = _merge([(layer, evidence) for layer, evidence, _ in results])
     return merged, first_needs._replace(facts=common_facts or _named_facts(check))
+
+
+def _missing_fact_evidence(part: Part, check: Targets) -> Evidence:
+    """Return a gap for each running target of a part whose targets do not report the fact ``part.lacks``."""
+    gaps = {
+        node: part.view.lacks(node, part.lacks)
+        for node in sorted(part.only or ())
+        if part.view.is_running(node)
+    }
+    return Evidence(nodes=gaps, share=vars(check)["share"])
 
 
 def _restrict(evidence: Evidence, part: Part, needs: Needs) -> Evidence:
@@ -151,8 +162,12 @@ def _merge(by_layer: Sequence[tuple[str, Evidence]]) -> Evidence:
         for node, outcome in (part.nodes or {}).items():
             nodes[node] = worst((nodes.get(node, outcome), outcome))
     failing = [(layer, part) for layer, part in by_layer if _has_outcome(part, Observed.MISMATCH)]
-    farthest = max(parts, key=lambda part: part.distance or 0.0)
+    # The overall reason for a mismatch is usable only if every failing layer gives one.
+    all_failures_have_reason = all(part.mismatch for _, part in failing)
+    farthest_from_bound = max(parts, key=lambda part: part.distance or 0.0)
+    # ``share`` is the portion of the targets that must comply. Take it from the first part with nodes.
     share = next((part.share for part in parts if part.nodes), "all")
+    # Node → the time up to which its progress is confirmed.
     confirmations = {node: t for part in parts for node, t in (part.confirmations or {}).items()}
     return Evidence(
         summary=_merged_summary(by_layer),
@@ -161,12 +176,12 @@ def _merge(by_layer: Sequence[tuple[str, Evidence]]) -> Evidence:
         gaps=tuple(gap for part in parts for gap in part.gaps),
         nodes=nodes if nodes or _is_idle(parts) else None,
         share=share,
-        mismatch=_join_texts(failing, "mismatch") if all(part.mismatch for _, part in failing) else "",
+        mismatch=_join_texts(failing, "mismatch") if all_failures_have_reason else "",
         remedy=next((part.remedy for part in parts if part.remedy and _has_outcome(part, Observed.GAP)), ""),
         pending=next((part.pending for part in parts if part.pending), None),
         caveats=tuple(dict.fromkeys(text for part in parts for text in part.caveats)),
-        distance=farthest.distance,
-        unit=farthest.unit,
+        distance=farthest_from_bound.distance,
+        unit=farthest_from_bound.unit,
         confirmed=parse_share(share).latest(confirmations),
         causes=tuple(cause for part in parts for cause in part.causes),
         measured_from=max(_non_null(part.measured_from for part in parts), default=None),
@@ -183,13 +198,18 @@ def _merged_summary(by_layer: Sequence[tuple[str, Evidence]]) -> str:
 
 
 def _total_coverage(items: Sequence[Coverage]) -> tuple[Coverage, ...]:
-    """Add up the layers' counts, unless a surplus in one layer could then hide a gap in another."""
+    """Add up the layers' counts of examined and required items, for each unit, such as blocks.
+
+    If any layer examined too few items, return the counts unchanged: in a sum, another layer's surplus could
+    hide that gap.
+    """
     if soundness.coverage_gap(Evidence(coverage=tuple(items))):
         return tuple(items)
     totals: dict[str, Coverage] = {}
     for item in items:
         if total := totals.get(item.unit):
             required = None if item.required is None else item.required + (total.required or 0)
+            # Each layer has met its own minimum, so the total needs none.
             totals[item.unit] = Coverage(item.unit, total.examined + item.examined, required, minimum=0)
         else:
             totals[item.unit] = item

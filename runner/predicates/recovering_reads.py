@@ -11,12 +11,13 @@ from runner.workload.history import WorkloadHistories
 
 
 def recoveries(loads: WorkloadHistories, node: str, reads: Sequence[float]) -> list[Span]:
-    """Return the intervals from the end of a node's grace to its next read, if that met the deadline.
+    """Return the extra periods in which a node need not serve reads, because it was still recovering.
 
-    ``reads`` has the sorted times of the reads that it served. A node that never serves again is not excused.
-    If another fault hits it before the deadline, the later deadline applies.
+    ``loads.excused`` has the periods in which a node need not serve anyway: each fault, and a start-up grace
+    after it. An extra period runs from the end of a grace to the node's next read or next excused period. It
+    counts only if it ends by the recovery deadline, and the node does serve again.
 
-    ``loads.excused`` has the periods in which a node need not serve, each including the start-up grace.
+    ``reads`` has the sorted times of the reads that the node served.
     """
     intervals: list[Span] = []
     excused = loads.excused.get(node, ())
@@ -37,7 +38,10 @@ def recoveries(loads: WorkloadHistories, node: str, reads: Sequence[float]) -> l
 
 
 def recovery_caveats(spans: Mapping[str, Sequence[Span]]) -> list[str]:
-    """Describe the excused recoveries of each node, if there are any."""
+    """Return a caveat that names the nodes that were allowed extra time to serve reads again, if any were.
+
+    ``spans`` maps each node to those periods. Each begins when the start-up grace after a fault ends.
+    """
     slow = [node for node, node_spans in spans.items() if node_spans]
     if not slow:
         return []

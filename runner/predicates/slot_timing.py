@@ -26,13 +26,16 @@ def counts_epochs(view: View, fact: str) -> bool:
 def longest_gap(view: View, targets: Sequence[str]) -> int:
     """Return the most slots between two blocks that the active faults explain; 0 outside ``during``.
 
-    Proposers are drawn by stake, and only those that run on a target's side of a partition fill their slots.
+    Each slot's proposer is chosen at random, weighted by stake. A target sees a block only if the proposer is
+    running on its side of a partition, so the side with the least stake has the longest gaps.
     """
     layers = view.memory.layers
-    if view.phase != "during" or not (stakes := layers.proposers):
+    if view.phase != "during" or not (stakes := layers.proposers):  # proposer → its stake
         return 0
-    cuts = graph_algorithms.as_reach(view.now.model.get("cuts"), tuple(view.now.nodes))
-    sides = graph_algorithms.reach_components(cuts, tuple(filter(view.is_running, stakes)))
+    reachability = graph_algorithms.as_reach(view.now.model.get("cuts"), tuple(view.now.nodes))
+    running_proposers = tuple(filter(view.is_running, stakes))
+    sides = graph_algorithms.reach_components(reachability, running_proposers)
+    # The targets and their partners, which are the other clients of the same participants.
     clients = {client for node in targets for client in (node, *layers.partners(node))}
     sides_with_targets = [side for side in sides if side & clients]
     # The stake that can propose on each side. A proposer needs all clients of its participant.
@@ -43,4 +46,5 @@ def longest_gap(view: View, targets: Sequence[str]) -> int:
     filled_fraction = min((stake / sum(stakes.values()) for stake in active_stakes if stake), default=1.0)
     # A run of n missed slots has the probability (1 - filled_fraction) ** n. Take the shortest run for which
     # that is at most ``RARE``, plus the slot of the next block.
-    return 1 + ceil(log(RARE) / log(1 - filled_fraction)) if filled_fraction < 1 - 1e-9 else 0
+    misses_slots = filled_fraction < 1 - 1e-9  # allows for floating-point error
+    return 1 + ceil(log(RARE) / log(1 - filled_fraction)) if misses_slots else 0

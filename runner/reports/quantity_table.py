@@ -17,7 +17,11 @@ _TRIAL_COLUMNS = ("run", "undisturbed", "seed", "verdict", *_METRIC, "value", "c
 
 
 def cells(group: Group, metric: Metric) -> tuple[str, ...]:
-    """Format a group's table cells: trials (+ inconclusive), median, interval, worst and censored count."""
+    """Format one metric of a group of trials as cells: trials, median, confidence interval, worst, censored.
+
+    The first cell reads "8 of 10 +2" if 8 of 10 conclusive trials measured the metric, and 2 more trials were
+    inconclusive. A censored trial has no finite value, for example because it never recovered.
+    """
     estimate = estimates(group).get(metric)
     conclusive = group["held"] + group["violated"]
     measured = estimate["trials"] if estimate else 0
@@ -64,8 +68,9 @@ def group_table(groups: Sequence[Group], metrics: Sequence[Metric]) -> Table:
             statistics: list[float | None] = [None] * len(STATISTICS)
             if estimate:
                 statistics = [float("inf") if estimate[key] is None else estimate[key] for key in STATISTICS]
-            columns = *metric, metric.quantity.unit
-            rows.append([group["scenario"], *values, *columns, *counts, *statistics, group["undisturbed"]])
+            metric_cells = metric.name, metric.of, metric.phase, metric.quantity.unit
+            is_control = group["undisturbed"]
+            rows.append([group["scenario"], *values, *metric_cells, *counts, *statistics, is_control])
     return ["scenario", *names, *_GROUP_COLUMNS], rows
 
 

@@ -251,12 +251,14 @@ def check(
 ) -> None:
     """Check the fields of one query against each other.
 
-    ``kind`` is one of ``QUERY_KINDS``, and ``ports`` are the nodes' declared ports.
+    ``raw`` is the query as written at the document path ``loc``, and ``fields`` is its parsed form. ``kind``
+    is one of ``QUERY_KINDS``, and ``ports`` are the nodes' declared ports. Problems go to ``context.report``.
 
     ``needs_facts`` is False for a ``request`` step, which follows the same rules but reads no facts.
     """
 
     def report(message: str, *keys: str, key: bool = True) -> None:
+        """Report a problem at the field that ``keys`` lead to: at its key or, if not ``key``, its value."""
         context.report.add((*loc, *keys), message, key=key)
 
     # ``http`` is allowed beside ``rpc``, where it gives the endpoint's path.
@@ -288,6 +290,7 @@ def check(
         _check_grpc(fields, report)
     if kind == "prometheus":
         _check_series(fields.facts or {}, report)
+    # A request that contains the height placeholder needs a fact that is a point: a block's [height, hash].
     request_parts = [fields.http, fields.post, fields.params, fields.command]
     if QUERIED_HEIGHT in json.dumps(request_parts, default=str) and not points_of(facts_of(fields, raw)):
         report(

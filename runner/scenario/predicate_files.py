@@ -45,16 +45,18 @@ def read_predicate_files(files: str | Sequence[str], context: Context, *, allow_
             if not file.endswith(".py"):
                 raise PluginError(f"'{file}' is not a Python file: its name must end in .py")
             text = context.plugins.read(_KIND, file, context.scenario_folder / file)
-            names = _declared_predicates(file, text, [*classes, *context.unavailable, "is", "not"])
+            taken_names = [*classes, *context.unavailable, "is", "not"]  # the last two are keywords
+            names = _declared_predicates(file, text, taken_names)
+            # List the file among the scenario's external programs, which need --allow-exec.
             context.programs.append(ForeignProgram(_KIND, file, "Python", context.report.value_position(loc)))
             if allow_exec and text not in _executed:
                 _executed[text] = _execute(file, text, names)
             classes |= _executed.get(text, {})
         except PluginError as error:
             context.report.add(loc, str(error))
-            # The file's predicates must not also be reported as unknown.
+            # Find the file's predicate names in its text, so that they are not also reported as unknown.
             names = dict.fromkeys(re.findall(rf"\bname *= *[\"']({NAME})", text), "")
-        for name in sorted(names.keys() - classes.keys()):
+        for name in sorted(names.keys() - classes.keys()):  # declared, but not loaded
             context.unavailable[name] = Gap(
                 f"'{name}' is defined in {file}, which is executed only with --allow-exec",
                 "review the file (a run stores it in scenario.yaml), then pass --allow-exec",

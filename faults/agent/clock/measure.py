@@ -23,6 +23,8 @@ from faults.agent.clock.skew_parameters import SECOND
 from faults.agent.clock.supported_architectures import current_architecture
 
 ROUNDS = 25
+_UNMEASURED_NS = 1 << 62
+"""The initial value of a minimum, larger than any measured time."""
 _RESPONSE = struct.Struct("<qqqq")
 
 
@@ -51,6 +53,7 @@ class Mirror:
 
     def __init__(self) -> None:
         parent_sock, child_sock = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
+        # Read and cache this process's vDSO before the fork, so that a Refusal is raised in the parent.
         vdso.own_vdso()
         self.pid = os.fork()
         if self.pid == 0:
@@ -104,6 +107,7 @@ def _serve_mirror(requests: socket.socket) -> None:
     """
     for signum in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         signal.signal(signum, signal.SIG_IGN)
+    # Make this process's vDSO functions callable. Once an image is written at ``base``, they run its code.
     base, own_image = vdso.own_vdso()
     functions = vdso.parse(own_image).functions
     gettime_function, timeofday_function = current_architecture().functions[:2]
@@ -118,12 +122,13 @@ def _serve_mirror(requests: socket.socket) -> None:
     before, skewed, after = _Timespec(), _Timespec(), _Timespec()
     before_pointer, after_pointer = ctypes.byref(before), ctypes.byref(after)
     skewed_address = ctypes.addressof(skewed)
-    while image := requests.recv(len(own_image) + 1):
+    while image := requests.recv(len(own_image) + 1):  # one extra byte reveals an oversized image
         if len(image) != len(own_image):
             break
         os.pwrite(memory_fd, image, base)
-        best_window_ns, real_time_ns, offset_ns = 1 << 62, 0, 0
-        for _ in range(ROUNDS):  # clock 0 is CLOCK_REALTIME
+        best_window_ns, real_time_ns, offset_ns = _UNMEASURED_NS, 0, 0
+        # ``call`` is the function's system call number, and clock 0 is CLOCK_REALTIME.
+        for _ in range(ROUNDS):
             syscall(gettime_function.call, 0, before_pointer)
             vdso_clock_gettime(0, skewed_address)
             syscall(gettime_function.call, 0, after_pointer)
@@ -131,9 +136,9 @@ def _serve_mirror(requests: socket.socket) -> None:
             if 0 <= stop - start < best_window_ns:
                 best_window_ns, real_time_ns = stop - start, (start + stop) // 2
                 offset_ns = skewed.total() - real_time_ns
-        # Compare gettimeofday, whose second field is in microseconds, with clock_gettime.
-        disagreement_ns = 1 << 62
-        for _ in range(3):  # repeat, because a strobe may flip between the two calls
+        # Compare the image's two functions, reusing the buffers. gettimeofday puts microseconds into ``ns``.
+        disagreement_ns = _UNMEASURED_NS
+        for _ in range(3):  # keep the closest result: a strobing offset may flip between the two calls
             vdso_clock_gettime(0, ctypes.addressof(before))
             vdso_gettimeofday(skewed_address, None)
             timeofday_ns = int(skewed.s) * SECOND + int(skewed.ns) * 1000

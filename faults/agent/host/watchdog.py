@@ -64,7 +64,10 @@ def start(folder: StateFolder, run: str) -> tuple[int, int]:
 
 
 def _watch(folder: StateFolder, daemon_pidfd: int, run: str) -> None:
-    """Wait for the daemon to exit, then lock its folder and undo its open records."""
+    """Wait for the daemon to exit, then lock its state folder and undo the changes still in its undo log.
+
+    ``run`` names the run in the lock.
+    """
     poll = select.poll()
     poll.register(daemon_pidfd, select.POLLIN)
     poll.poll()

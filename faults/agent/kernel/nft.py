@@ -182,7 +182,9 @@ def unless_icmp(register: int, protocol: int) -> list[bytes]:
 
 def between(register: int, low: bytes, high: bytes) -> bytes:
     """Match if the register is between ``low`` and ``high`` inclusive, compared bytewise."""
-    bounds = ((5, low), (3, high))  # greater or equal, less or equal
+    greater_or_equal, less_or_equal = 5, 3  # NFT_CMP_GTE, NFT_CMP_LTE
+    bounds = ((greater_or_equal, low), (less_or_equal, high))
+    # NFTA_CMP_: SREG (1), OP (2), DATA (3), which wraps the bytes in NFTA_DATA_VALUE (1).
     return b"".join(
         _expression("cmp", attr(1, _be32(register)), attr(2, _be32(op)), nest(3, attr(1, value)))
         for op, value in bounds
@@ -370,7 +372,8 @@ class Nft(Netlink):
             reply = self.ask(_SUBSYSTEM | _GETTABLE, 0, _nfgenmsg(family) + attr(1, text(name)))
         except FileNotFoundError:
             return None
-        # Attribute 6 is the user data: (type, length, value) entries, of which type 0 is the comment.
+        # The attributes follow a 4-byte netfilter header. Attribute 6 is the user data: entries of a type
+        # byte, a length byte and a value. Type 0 is the comment.
         data = attributes(reply[0][4:]).get(6, b"")
         while len(data) >= 2:
             kind, size = data[0], data[1]
@@ -396,10 +399,14 @@ class Nft(Netlink):
         )
 
     def contents(self, of: str, name: str, *, family: int = NFPROTO_IPV4) -> dict[bytes, bytes]:
-        """Return a set's keys and values (empty unless it is a map). Raises FileNotFoundError."""
+        """Return key → value for the set ``name`` in the table ``of``. Raises FileNotFoundError.
+
+        The values are empty unless the set is a map.
+        """
         elements: dict[bytes, bytes] = {}
         for part in self.dump_set(of, name, family=family):
-            # Attribute 3 lists the elements. Each has a key (1) and, in a map, a value (2).
+            # After a 4-byte netfilter header, attribute 3 lists the elements. Each has a key (1) and, in a
+            # map, a value (2).
             for _, element in each(attributes(part[4:]).get(3, b"")):
                 fields = attributes(element)
                 value = attributes(fields[2]).get(1, b"") if 2 in fields else b""
@@ -415,7 +422,10 @@ def _table_of_rule(reply: bytes) -> str:
 
 
 def prepare(commands: Sequence[bytes]) -> bytes:
-    """Encode a transaction, followed by the offset of its last command, which requests the ACK."""
+    """Encode commands as one transaction for ``Nft.commit_prepared``. Only the last one requests an ACK.
+
+    Four extra bytes at the end hold the offset of that command, so that its sequence number can be set later.
+    """
     # Resource 10 is the nftables subsystem.
     begin = message(_BATCH_BEGIN, REQUEST, _nfgenmsg(0, 10))
     end = message(_BATCH_END, REQUEST, _nfgenmsg(0, 10))

@@ -111,7 +111,9 @@ class WatchedNodes:
         self._nodes: dict[str, WatchedNode] = {}
         self._listeners: list[Callable[[frozenset[str]], None]] = []
         self.probe_connections: set[tuple[str, int]] = set()
+        """The (node, local port) of each TCP connection that the monitor process itself has open."""
         self._own_udp: set[tuple[str, int]] = set()
+        """The (node, local port) of each UDP socket that the monitor process has bound."""
         self.remote: dict[str, WatchedNode] = {}
         """Nodes on other hosts. They have negative indexes and no namespace descriptor."""
         self.ports: Mapping[str, Ports] = {}
@@ -131,6 +133,7 @@ class WatchedNodes:
         marks a node that temporarily has no namespace and is unreachable. Raises Refused.
         """
         described = list(described)
+        # Open all namespaces first, so that a failure leaves the registry unchanged.
         opened: dict[str, _OpenedNode | None] = {}  # None for a node to remove
         try:
             for item in described:
@@ -140,6 +143,7 @@ class WatchedNodes:
                 if opened_node is not None:
                     _close_namespace(opened_node.ns)
             raise
+        # Notify the listeners before the change, while the old namespace descriptors are still open.
         changed = frozenset(
             node_name
             for node_name, opened_node in opened.items()
@@ -161,9 +165,8 @@ class WatchedNodes:
             else:
                 address, ns, identity = opened_node
                 index = existing.index if existing is not None else self._next_index()
-                self._nodes[name] = WatchedNode(
-                    name, index, address, ns, identity, self._free_slot(name, address, identity)
-                )
+                slot = self._free_slot(name, address, identity)  # offsets the node's probe ports
+                self._nodes[name] = WatchedNode(name, index, address, ns, identity, slot)
         self._update_details(described)
 
     def _update_details(self, described: Iterable[dict[str, Any]]) -> None:
@@ -300,9 +303,11 @@ class WatchedNodes:
             return socket.socket(family, kind | socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC, protocol)
 
     def udp(self, node: WatchedNode, port: int, purpose: str) -> socket.socket:
-        """Create a UDP socket bound to the node's address and ``node.port(port)``.
+        """Create a UDP socket in the node's namespace, bound to its address.
 
-        Raises Refused if the port is in use, and AddressUnavailable if the address is missing.
+        ``port`` is a base port, which ``node.port`` offsets for nodes that share an address. ``purpose``
+        names the socket's use in error messages. Raises Refused if the port is in use, and
+        AddressUnavailable if the address is missing.
         """
         sock = self.open(node, node.family, socket.SOCK_DGRAM)
         try:

@@ -159,14 +159,16 @@ class RoundObserver:
             self._timers = [self._loop.at(first_round_at, lambda: self._begin_round(first_round_at))]
 
     def heights(self, of: Mapping[str, int | str], calls: Mapping[str, Any] | None = None) -> list[str]:
-        """Set the block height to query next for each key in ``of``, replacing any pending height.
+        """Set the block height that each query requests next, replacing any pending height.
 
-        ``calls`` has the serialized requests of gRPC queries. Return the keys that are not height queries.
-        Raises Refused, in which case nothing changes.
+        ``of`` maps query keys to heights. For gRPC queries, ``calls`` maps the keys to serialized requests.
+        Return the keys that are not height queries. Raises Refused, in which case nothing changes.
         """
         targets = {target.key: target for target in self._targets if target.entry.by_height}
+        grpc_calls = calls or {}
+        # Build all queries before storing any. ``entry.of`` inserts the height into a query's definition.
         queries = {
-            key: (height, targets[key].entry.of(height, (calls or {}).get(key)))
+            key: (height, targets[key].entry.of(height, grpc_calls.get(key)))
             for key, height in of.items()
             if key in targets
         }
@@ -237,10 +239,13 @@ class RoundObserver:
             self._send_queries(round_id)
 
     def _read_connections(self) -> Task[Table | None]:
-        """Read the UDP counters and, unless this round skips them, the socket tables."""
+        """Read the TCP socket tables and the UDP counters; return the tables, or None if they are skipped.
+
+        The tables also show whether UDP counting must start. Listening ports may be ``LISTENED_S`` old.
+        """
         table = None
         if not self._skips_connections:
-            table = yield from self._sockets.table(None, listened_s=LISTENED_S)
+            table = yield from self._sockets.table(None, listened_s=LISTENED_S)  # None: all nodes
             yield from self._udp.detect(table)
         yield from self._udp.read()
         return table
@@ -271,7 +276,11 @@ class RoundObserver:
                 self._emit({"event": "problem", "at": monotonic(), "text": f"reachability scan: {problem}"})
             self._part_done(round_id)
 
-        self._scanner.scan(None, lambda _: on_scan_ended(None), lambda error: on_scan_ended(str(error)))
+        self._scanner.scan(
+            None,  # all nodes
+            lambda _result: on_scan_ended(problem=None),
+            lambda error: on_scan_ended(problem=str(error)),
+        )
 
     def _send_queries(self, round_id: int) -> None:
         """Send the queries that are due. The round also waits for unanswered every-round queries."""
@@ -350,9 +359,12 @@ class RoundObserver:
     def _collect_outcomes(self) -> dict[str, Any]:
         """Collect the query outcomes since the last sample.
 
-        By query key, ``answers`` has True or the failure, ``bodies`` the changed responses and ``stamps``
-        their times. ``asked`` has the queried block heights, and ``sent`` the start of the round of each
-        query that was sent in an earlier round.
+        Return these fields of a sample, each keyed by query. The last two are omitted if they are empty.
+
+        - ``answers``: True, or the reason why the query failed.
+        - ``bodies`` and ``stamps``: the response and its time, if the response has changed.
+        - ``asked``: the block height that was requested.
+        - ``sent``: the start of the round in which the query was sent, if that was an earlier round.
         """
         answers: dict[str, bool | str] = {}
         bodies: dict[str, str] = {}
@@ -370,7 +382,7 @@ class RoundObserver:
                 heights[target.key] = target.height
                 target.body = None  # report a response by height even if it equals the previous one
             body = target.entry.filter_lines(outcome.body)
-            if outcome.status and body != target.body:
+            if outcome.status and body != target.body:  # status 0 means that there was no response
                 target.body = body
                 bodies[target.key] = body.decode("utf-8", "replace")
                 timestamps[target.key] = outcome.at

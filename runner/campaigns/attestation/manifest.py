@@ -305,7 +305,8 @@ def _hash_file(
 ) -> None:
     """Store a file's hash in ``folder_content.files``; "" if it is damaged or not a regular file.
 
-    A missing file gets no entry. A journal may be compressed, and its metadata is added to ``run_metadata``.
+    ``name`` is the file's path in the folder. A missing file gets no entry. If ``run_metadata`` is given, a
+    journal's metadata is appended to it, and a compressed journal is hashed by its uncompressed content.
     """
     file = folder_content.path / name
     is_journal = run_metadata is not None and file.name == "journal.jsonl"
@@ -339,7 +340,10 @@ def _journal_metadata(journal: IO[bytes]) -> dict[str, Any]:
     metadata: dict[str, Any] = {"scenarios": [], "programs": [], "machines": []}
     while line := journal.readline(MAX_BYTES):
         # Most lines are samples, so check the start of a line before parsing it.
-        event_name = next((n for n in ("run", "programs") if f'"event":"{n}"'.encode() in line[:120]), None)
+        line_start = line[:120]
+        event_name = next(
+            (name for name in ("run", "programs") if f'"event":"{name}"'.encode() in line_start), None
+        )
         if event_name is None:
             continue
         with suppress(ValueError, RecursionError, TypeError, KeyError, AttributeError):
@@ -349,6 +353,7 @@ def _journal_metadata(journal: IO[bytes]) -> dict[str, Any]:
                     _input_entry(program["program"], program["sha256"]) for program in event["programs"]
                 ]
                 break
+            # The ``run`` event, which precedes ``programs``, describes the scenario and the machine.
             metadata["scenarios"] = [_input_entry(event["scenario"]["name"], event["scenario"]["sha256"])]
             if machine := event.get("machine"):
                 cpu = machine.get("processor") or machine["architecture"]

@@ -46,7 +46,9 @@ def pack(scenario: Scenario) -> bytes:
     archive = io.BytesIO()
     try:
         with tarfile.open(fileobj=archive, mode="w", dereference=True) as tar:
-            for path in (*map(os.path.abspath, (scenario.home, scenario.folder)), *paths):
+            # Add the folders from which relative paths start, so that they exist in the pod even if empty.
+            base_folders = [os.path.abspath(scenario.home), os.path.abspath(scenario.folder)]
+            for path in (*base_folders, *paths):
                 tar.add(path, recursive=False)
     except OSError as error:
         raise SetupError(f"--in-cluster: cannot upload {error.filename}: {error.strerror}") from None

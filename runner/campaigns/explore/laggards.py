@@ -32,14 +32,16 @@ def first_laggard(
 ) -> tuple[int, str] | None:
     """Return the index of the first round after which a node did not catch up, and that node.
 
-    A node has caught up if, when the next round begins, it has the height that the network had when this
-    round's faults ended. ``rounds`` has the faults of each schedule.
+    A trial runs several fault schedules in turn, one per round, and ``rounds`` has the faults of each. A node
+    has caught up if, when the next round begins, it has the height that the network had when this round's
+    faults ended. Return None if all nodes always caught up.
     """
     recoveries = [
         _Recovery(round_index=index, healed_s=earlier.end, next_round_s=later.start)
         for index, (earlier, later) in enumerate(pairwise(map(fault_span, rounds)))
         if earlier and later
     ]
+    # A judge without expectations only turns the journal's events into snapshots of the nodes.
     judge = LiveJudge(replace(scenario, expect=()))
     heights: dict[str, float] = {}
     height_at_heal = 0.0

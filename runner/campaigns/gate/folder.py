@@ -167,13 +167,14 @@ def _rules_to_json(rules: Rules) -> dict[str, Any]:
 
 
 def _rules_from_json(data: Mapping[str, Any]) -> Rules:
-    inconclusive_limit = data["inconclusive"]
+    """Rebuild a gate's pass criteria. The limit on inconclusive trials is a count, or a fraction as text."""
+    limit = data["inconclusive"]
     return Rules(
-        Fraction(data["held"]),
-        tuple(map(str, data["never"])),
-        inconclusive_limit if isinstance(inconclusive_limit, int) else Fraction(inconclusive_limit),
-        None if data["slower"] is None else float(data["slower"]),
-        tuple(map(str, data.get("covers", ()))),
+        held=Fraction(data["held"]),
+        never=tuple(map(str, data["never"])),
+        inconclusive=limit if isinstance(limit, int) else Fraction(limit),
+        slower=None if data["slower"] is None else float(data["slower"]),
+        covers=tuple(map(str, data.get("covers", ()))),
     )
 
 
@@ -190,8 +191,13 @@ def _series_to_json(series: Series) -> dict[str, Any]:
 
 
 def _tally_to_json(tally: Tally) -> dict[str, Any]:
-    """Serialize a series' results. ``holds`` is the confidence interval of the fraction that holds."""
+    """Serialize a series' results.
+
+    ``undisturbed`` counts the control trials, ``holds`` is the 95% confidence interval of the fraction of
+    trials that hold, and ``sampled_s`` is the sampling interval.
+    """
     controls_held, controls_violated = tally.undisturbed
+    interval_low, interval_high = tally.share
     return {
         **_series_to_json(tally.series),
         "held": tally.held,
@@ -200,7 +206,7 @@ def _tally_to_json(tally: Tally) -> dict[str, Any]:
         "unwell": tally.unhealthy,
         "undisturbed": {"held": controls_held, "violated": controls_violated},
         "flaky": tally.is_flaky,
-        "holds": {"low": round(tally.share[0], 4), "high": round(tally.share[1], 4)},
+        "holds": {"low": round(interval_low, 4), "high": round(interval_high, 4)},
         "sampled_s": tally.exact_s,
         "recoveries": {name: _recovery_to_json(name, tally) for name in tally.recoveries},
         "inputs": tally.identity.to_json(),

@@ -328,6 +328,11 @@ class _Reader:
         *,
         allow_exec: bool,
     ) -> None:
+        """Prepare to read the scenarios of the gate file in ``folder``; problems go to ``report``.
+
+        ``document`` is the parsed file, and ``fields`` its validated content. ``survey`` discovers the nodes
+        of existing networks. ``network``, unless empty, is a file that overrides every scenario's network.
+        """
         self._network, self._allow_exec = network, allow_exec
         self._folder, self._fields, self._document = folder, fields, document
         self._report, self._survey = report, survey
@@ -349,6 +354,7 @@ class _Reader:
                     f"{item.file} has no 'sweep' section; add one, such as sweep: {{lasting: [10s, 30s]}}",
                 )
             combinations = math.prod(map(len, scenario.sweep.values())) if item.sweep else 1
+            # Each combination runs ``times`` trials, and ``undisturbed`` control trials without faults.
             total += combinations * (item.times + self._fields.undisturbed)
             if total > MAX_GATE_TRIALS:
                 self._report.add(
@@ -378,6 +384,7 @@ class _Reader:
         }
         declared_parameters = raw_scenario.get("parameters")
         declared_parameters = declared_parameters if isinstance(declared_parameters, dict) else {}
+        # An override of a declared parameter acts like ``--param``, and any other like ``--set``.
         params = {name: value for name, value in overrides.items() if name in declared_parameters}
         sets = {name: value for name, value in overrides.items() if name not in declared_parameters}
         loaded = load(
@@ -399,6 +406,7 @@ class _Reader:
             self._report.add((*loc, "set"), f"{item.file}: {loaded.problems[0].message}")
             return None
         for load_problem in loaded.problems:
+            # A problem without a position of its own is reported at the gate file's entry.
             if load_problem.line:
                 self._report.found.append(load_problem)
             else:
@@ -406,18 +414,19 @@ class _Reader:
         if loaded.scenario is None:
             return None
         scenario = loaded.scenario
+        # Of the predicates that no trial may violate, the series records those that its scenario does not
+        # check (``ignores``), and those that it checks during only part of a trial (``partial``).
+        never_violated = self._fields.rules.never
         series = Series(
-            item.name or scenario.name,
-            file,
-            item.times,
-            network_path,
-            params,
-            sets,
+            name=item.name or scenario.name,
+            file=file,
+            times=item.times,
+            network=network_path,
+            params=params,
+            sets=sets,
             shares=shared_network(scenario.network),
-            ignores=tuple(
-                name for name in self._fields.rules.never if name not in checked_predicates(scenario)
-            ),
-            partial=tuple(name for name in self._fields.rules.never if name in windowed_predicates(scenario)),
+            ignores=tuple(name for name in never_violated if name not in checked_predicates(scenario)),
+            partial=tuple(name for name in never_violated if name in windowed_predicates(scenario)),
             has_faults=bool(scenario.timeline),
         )
         return scenario, series
@@ -484,8 +493,11 @@ def _check_never(names: Sequence[str], scenarios: Mapping[str, Scenario], report
 
 
 def _reset_problems(gate: Gate, report: Report) -> list[Problem]:
-    """Report a reset command that is needed but cannot run here; return the report's problems."""
-    if gate.reset is None or not any(s.shares for s in gate.series):
+    """Report a reset command that is needed but cannot run here; return the report's problems.
+
+    The command is needed only if the trials of some series share an existing network (``shares``).
+    """
+    if gate.reset is None or not any(series.shares for series in gate.series):
         return []
     if reason := network_reset.missing(gate.reset, gate.folder):
         report.add(("reset", "run"), reason)

@@ -92,11 +92,12 @@ class Anchors:
     def routine_height(self, tip: int, t: float) -> int | None:
         """Choose, round-robin, the next pre-fault block that is due for a periodic re-read.
 
-        Return its height, or None if there is none. The node must have reached the block, which may be chosen
-        up to half a period before it is due.
+        Return its height, or None if there is none. The block must not be above ``tip``, the node's current
+        height. It may be chosen up to half of the period ``REPEAT_S`` before it is due.
         """
-        if not self._watched:
+        if not self._watched:  # only watched blocks are read periodically
             return None
+        # A point is (height, hash).
         due = [
             anchor
             for anchor in self._anchors.values()

@@ -29,39 +29,45 @@ class CommonHeights:
         self._heights: deque[int] = deque(maxlen=MAX_COMMON_HEIGHTS)
         self._round_number = 0
         self._previous_tips: dict[str, int] = {}
-        """Node → its previous tip height."""
+        """Node → its tip height in the last round in which it was not busy."""
         self._former_tips: dict[str, int] = {}
-        """Node → the height to query again."""
+        """Node → a tip height that it has moved on from, to be queried again in case of a reorg."""
 
     def choose(
         self, tips: Mapping[str, int], reported: Mapping[str, Collection[int]], busy: Collection[str] = ()
     ) -> dict[str, int]:
         """Choose at most one height to query per node.
 
-        ``tips``: each node's current height; ``reported``: the heights whose hash it has reported; ``busy``:
-        nodes that are queried for another height in this round.
+        That is either a common height, at which all nodes' blocks are compared, or one of the node's former
+        tips, which is read again to detect a reorg.
+
+        ``tips`` has each node's current height, and ``reported`` the heights whose hash it has reported. The
+        ``busy`` nodes get no height, because they are queried for another one in this round.
         """
         if not tips:
             return {}
         sorted_tips = sorted(tips.values())
         self._round_number += 1
         # Rounds alternate between the lowest tip and the median tip as the next height to compare.
-        common_height = sorted_tips[0] if self._round_number % 2 else sorted_tips[(len(sorted_tips) - 1) // 2]
+        is_even_round = self._round_number % 2 == 0
+        median_tip = sorted_tips[(len(sorted_tips) - 1) // 2]
+        common_height = median_tip if is_even_round else sorted_tips[0]
         if common_height not in self._heights:
             self._heights.append(common_height)
         chosen = {}
         for node, tip in tips.items():
             if node in busy:
                 continue
-            if (previous_tip := self._previous_tips.get(node, tip)) != tip:
-                # The oldest former tip: a later one may already be on the new chain.
+            previous_tip = self._previous_tips.get(node, tip)
+            if previous_tip != tip:
+                # Keep the lowest height: after a reorg, a higher former tip may already be on the new chain.
                 self._former_tips[node] = min(previous_tip, tip, self._former_tips.get(node, tip))
             self._previous_tips[node] = tip
             unreported = [
                 height for height in self._heights if height <= tip and height not in reported.get(node, ())
             ]
             # Re-read a former tip in every second round, or whenever no common height is outstanding.
-            if node in self._former_tips and (not unreported or self._round_number % 2 == 0):
+            if node in self._former_tips and (not unreported or is_even_round):
                 chosen[node] = self._former_tips.pop(node)
             elif unreported:
                 chosen[node] = max(unreported)
@@ -76,6 +82,7 @@ class HeightSchedule:
 
     def __init__(self, records: Mapping[str, NodeRecord]) -> None:
         self._records = records
+        # The facts, such as ``head``, for which some node has a query by height (``lookup``).
         facts = {fact for record in records.values() for fact, chain in record.chains.items() if chain.lookup}
         self._layers = [
             (fact, chains, CommonHeights())
@@ -84,6 +91,7 @@ class HeightSchedule:
                 {node: record.chains[fact] for node, record in records.items() if fact in record.chains}
             )
         ]
+        """For each fact and protocol layer: the fact, node → its chain, and the heights to compare."""
         self._round = 0
 
     def choose(self, t: float) -> dict[str, int | str]:
@@ -102,10 +110,13 @@ class HeightSchedule:
     def _heights(
         self, fact: str, chains: Mapping[str, NodeChain], common: CommonHeights, t: float
     ) -> Iterator[tuple[QueryState | None, int | None]]:
-        """Yield queries with a height each; a later height for the same query takes precedence.
+        """Yield (query, height to request) for the nodes' ``chains`` of one fact, after the sample at ``t``.
 
-        Re-reads and empty-slot checks come first. Nodes whose main query by height (``lookup``) is still free
-        get a common height, at which they can be compared.
+        The caller ignores pairs with a None, and uses the last height that it gets for each query.
+
+        A node has a main query by height (``lookup``), and may have one that is only for reading known blocks
+        again (``reread_lookup``). Re-reads and checks of apparently empty slots have priority. If they leave
+        the main query free, it gets a height from ``common``, at which the nodes can be compared.
         """
         # Nothing to do if no node has a query for comparisons or a block to read again.
         if all(
@@ -118,17 +129,18 @@ class HeightSchedule:
         free_nodes = set()
         for node in tips:
             chain = chains[node]
-            control_height = chain.slots.next_height()
+            empty_slot_check_height = chain.slots.next_height()
             reread_height = chain.reread_height(t)
             yield chain.reread_lookup or chain.lookup, reread_height
-            yield chain.lookup, control_height
+            yield chain.lookup, empty_slot_check_height
             yield from chain.next_batch()
             can_compare = chain.lookup is not chain.reread_lookup
             is_needed_for_reread = chain.reread_lookup is None and reread_height is not None
-            if can_compare and control_height is None and not is_needed_for_reread:
+            if can_compare and empty_slot_check_height is None and not is_needed_for_reread:
                 free_nodes.add(node)
         if free_nodes:
             reported = {node: self._records[node].hashes.get(fact, {}) for node in free_nodes}
             chosen = common.choose(tips, reported, busy=tips.keys() - free_nodes)
             for node in sorted(free_nodes):
+                # ``idle_height`` is the fallback for a node that has nothing else to read.
                 yield chains[node].lookup, chosen.get(node, chains[node].idle_height())

@@ -26,7 +26,7 @@ def escaped(
     """Return the periods in which a node evaded an active fault, as (node, start, end) in seconds.
 
     A ``place`` event reports that a node was found again, after evading the faults for ``leaked_s`` seconds.
-    Only faults with a claim that can lapse can be evaded.
+    A fault can be evaded only if it claims an effect that may stop prematurely (``lapses``), such as a cut.
     """
     spans = []
     can_be_evaded = any(claim in claims() and claims()[claim].lapses for claim in occurrence.claims)
@@ -44,14 +44,19 @@ def escaped(
 def escaped_at(index: JournalIndex, t: float) -> frozenset[str]:
     """Return the nodes to which active faults did not apply during a reachability scan around ``t``.
 
-    A ``place`` event reports that a node was found again, after evading the faults for ``leaked_s`` seconds.
+    A location event reports that a node was found again, after evading the faults for ``leaked_s`` seconds.
+    A scan takes up to ``SCAN_S``, so each escape is widened by that time at both ends.
     """
-    return frozenset(
-        str(event["node"])
-        for event in index.location_events
-        if (leaked_s := float(event.get("leaked_s") or 0.0))
-        and event["t"] - leaked_s - SCAN_S <= t <= event["t"] + SCAN_S
-    )
+    nodes: set[str] = set()
+    for event in index.location_events:
+        leaked_s = float(event.get("leaked_s") or 0.0)
+        if not leaked_s:
+            continue
+        found_at = event["t"]
+        escaped_since = found_at - leaked_s
+        if escaped_since - SCAN_S <= t <= found_at + SCAN_S:
+            nodes.add(str(event["node"]))
+    return frozenset(nodes)
 
 
 def escape_evidence(

@@ -40,28 +40,33 @@ class StepTargets:
                 for occurrence in repeats
             )
         }
+        """Step → its occurrences by start time, for steps whose targets or sides differ between them."""
         self._rosters: dict[tuple[tuple[str, ...], ...], Roster] = {}
+        """A cache, keyed by the names of the first and last relevant occurrence of each varying step."""
 
     def roster_at(self, t: float, begun: float, occurrence: str) -> Roster:
-        """Return the roster at ``t`` for a window whose fault, ``occurrence``, began at ``begun``.
+        """Return the roster, which resolves names to nodes, for a window at time ``t``.
 
-        The name of a repeating step selects only the judged occurrence if it is that step's. Otherwise it
-        selects the targets of all its occurrences that are relevant to the window.
+        The window judges the fault ``occurrence``, which began at ``begun``. The name of that occurrence's
+        step selects only that occurrence's targets. The name of another step that repeats with different
+        targets selects those of all its occurrences from the latest at ``begun`` to the latest at ``t``.
         """
         if not self._varying_steps:
             return self.roster
         judged = self._occurrences.get(occurrence)
-        relevant_by_step = [
-            [judged]
-            if judged and judged.step == step
-            else _occurrences_in_window(repeats, begun, t + BEFORE_S)
-            for step, repeats in self._varying_steps.items()
-        ]
+        relevant_by_step: list[Sequence[Occurrence]] = []
+        for step, repeats in self._varying_steps.items():
+            if judged and judged.step == step:
+                relevant_by_step.append([judged])
+            else:
+                # Look ahead: a sample in flight may already show a fault that begins just after ``t``.
+                relevant_by_step.append(_occurrences_in_window(repeats, begun, t + BEFORE_S))
         key = tuple((relevant[0].name, relevant[-1].name) for relevant in relevant_by_step)
         if key not in self._rosters:
             # ``roster.hits`` maps the names of steps, occurrences and sides to their nodes.
             nodes_by_name = dict(self.roster.hits)
             for relevant in relevant_by_step:
+                # The sides are those of the latest occurrence, but the step's name selects all the targets.
                 nodes_by_name |= targets_of(relevant[-1])
                 nodes_by_name[relevant[-1].step] = tuple(
                     dict.fromkeys(node for repeat in relevant for node in repeat.targets)

@@ -48,7 +48,7 @@ def match_groups(everyone: Sequence[Container], network: Network, project: str |
     """
     settings = network.place
     prefix = project or settings.get("deployment")
-    enclave = settings.get("enclave")
+    enclave = settings.get("enclave")  # set for a network that Kurtosis runs
 
     def node_name_of(container: Container) -> str:
         return kurtosis.service_name(container.name) if enclave else node_name(container.name, prefix)
@@ -78,11 +78,13 @@ def match_groups(everyone: Sequence[Container], network: Network, project: str |
         # Containers must be running, except in a group whose nodes wait for a ``start`` step.
         if group.waits:
             continue
-        for problem in _not_running(by_group[group.name]):
+        if problem := next(_not_running(by_group[group.name]), None):
             _raise_if_kept_down(by_group[group.name].values())
             raise Missing(problem, group=group.name)
-    for group_name, problem in (*_duplicate_matches(by_group), *_shared_namespace_errors(network, by_group)):
-        raise Missing(problem, group=group_name)
+    conflicts = [*_duplicate_matches(by_group), *_shared_namespace_errors(network, by_group)]
+    if conflicts:
+        group_name, message = conflicts[0]
+        raise Missing(message, group=group_name)
     return by_group
 
 

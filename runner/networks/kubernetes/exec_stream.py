@@ -121,14 +121,15 @@ class ExecStream:
         with contextlib.suppress(OSError):
             while self._poll_once():
                 pass
+        # Flush the remaining output, unless the caller aborts: ``end`` sets ``_abort_write_fd`` to -1.
         with contextlib.suppress(OSError):
             os.set_blocking(self._output_fd, True)
-            while self._to_caller and self._abort_write_fd >= 0:  # flush unless the caller aborted
+            while self._to_caller and self._abort_write_fd >= 0:
                 os.write(self._output_fd, self._to_caller.popleft())
         for fd in (self._output_fd, self._abort_read_fd, self._input_fd, self._stderr_file):
             if fd is not None and fd >= 0:
                 os.close(fd)
-        self.end()
+        self.end()  # closes the other end of the abort pipe
         self._sock.close()
 
     def _poll_once(self) -> bool:
@@ -221,7 +222,8 @@ class ExecStream:
 def exchange(sock: socket.socket, data: bytes = b"", *, within_s: float) -> bytes:
     """Send ``data`` to a command and return its stdout.
 
-    Raises ValueError with the last stderr line if the command fails.
+    ``sock`` is the command's exec WebSocket, which is aborted after ``within_s`` seconds. Raises ValueError
+    with the last stderr line if the command fails.
     """
     stream = ExecStream(sock)
     timer = threading.Timer(within_s, stream.end)
@@ -230,7 +232,7 @@ def exchange(sock: socket.socket, data: bytes = b"", *, within_s: float) -> byte
         file.write(data)
     with open(stream.read_fd, "rb") as file:
         stdout = file.read()
-    stream.wait(1)
+    stream.wait(within_s=1)  # let the relay thread finish
     timer.cancel()
     if stream.status is None or stream.status.get("status") != "Success":
         stderr_lines = stream.stderr_tail.decode(errors="replace").strip().splitlines()

@@ -11,8 +11,10 @@ WORST_CASE_NOTE = "steps that wait for an activity are shown at their latest pos
 def worst_case_plan(plan: Plan) -> Plan:
     """Return the plan with every activity running until its timeout.
 
-    Stops at the first activity for which this would make the plan invalid.
+    An activity runs outside the agents (``beside``), and is ``awaited`` until its end is known. Stop at the
+    first activity whose timeout would make the plan invalid.
     """
+    # End the activity that times out first, and look again: the new plan may start further activities.
     while deadlines := [
         (occurrence.start_s + occurrence.fault.longest_wait_s(), occurrence.name)
         for occurrence in plan.occurrences

@@ -74,13 +74,15 @@ class FaultSettings:
         """
         event = self._events.get(name, {})
         step = self._steps.get(event.get("step", name))
+        # A step of another kind than the journaled fault only shares its name.
         if step is None or step.fault.kind != event.get("kind", step.fault.kind):
             return []
         # ``draws`` has the randomly chosen values. Without any, the configured ranges are shown instead.
         chosen = descriptions.describe_random_values(Chosen((), draws=event.get("draws") or {}))
         lines = [descriptions.describe_fault(step.fault).removeprefix(step.fault.kind).strip()]
         lines += chosen or descriptions.describe_ranges(step.fault)
-        lines += [f"for {step.lasting}"] if step.lasting is not None else []
+        if step.lasting is not None:
+            lines.append(f"for {step.lasting}")
         return [_shorten(line) for line in (*lines, *descriptions.describe_modifiers(step)) if line]
 
 

@@ -146,7 +146,8 @@ class Cgroup:
         original cgroup or, if it has no record, to the node's default one.
         """
         moved_pids: list[int] = []
-        for _ in range(_PASSES):
+        for _ in range(_PASSES):  # repeat, because the processes may fork meanwhile
+            # Pid → its current cgroup, for the processes that still exist and are not in this one.
             outside = {
                 candidate: cgroup
                 for candidate in find_pids()
@@ -154,6 +155,7 @@ class Cgroup:
             }
             if not outside:
                 break
+            # Pid → (start time, original cgroup), for those that no earlier pass has moved.
             newcomers = {
                 pid: (start_ticks(pid), group) for pid, group in outside.items() if pid not in moved_pids
             }

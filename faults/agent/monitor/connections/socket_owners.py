@@ -28,8 +28,8 @@ class Owners:
 
     def __init__(self) -> None:
         self._node_by_inode: dict[int, int] = {}  # inode → index of the node
-        self._unowned: set[int] = set()
-        self._pids: list[tuple[int, ...]] = []
+        self._unowned: set[int] = set()  # inodes for which the last scan of /proc found no owner
+        self._pids: list[tuple[int, ...]] = []  # each node's processes at that scan
         self._scanned_at = 0.0
 
     def of(self, nodes: Iterable[WatchedNode], inodes: set[int]) -> Mapping[int, int]:
@@ -107,16 +107,17 @@ def ambiguous_endpoints(
 ) -> AmbiguousEndpoints:
     """Return (address, port) → address ID, for sockets whose source address is not one of their owner's.
 
-    ``owner`` maps socket inodes to node indices, and ``index`` maps raw addresses to address IDs.
+    An address ID is a number that encodes a node and one of its addresses. Each node also has an ID for all
+    addresses that it does not list, which these sockets get. ``rows`` are TCP sockets, ``owner`` maps their
+    inodes to node indices, and ``index`` maps raw addresses to address IDs.
     """
     endpoints = {}
     for row in rows:
         node = owner.get(row.inode)
         if node is None:
             continue
-        # If the address is not one of the owner's, this is the owner's ID for unlisted addresses.
         address_id = _address_id(row.source, node, index)
-        if address_id != index.get(row.source):
+        if address_id != index.get(row.source):  # the address alone indicates another node, or none
             endpoints[unmap_address(row.source), row.port] = address_id
     return endpoints
 
@@ -130,11 +131,12 @@ def endpoints_of(
 ) -> dict[End, tuple[int, int]]:
     """Return the endpoints of connections from this namespace's nodes to any other node.
 
-    ``foreign`` combines the results of ``ambiguous_endpoints`` for all namespaces. Connections to unknown
-    peers go to ``strays``.
+    The result maps (local address ID, local port, peer address ID, peer port) to (milliseconds since the last
+    ACK, bytes acknowledged). An address ID is a number that encodes a node and one of its addresses.
 
-    ``owner`` maps socket inodes to node indices, and ``index`` raw addresses to address IDs. Each endpoint
-    maps to ``row.seen``: (milliseconds since the last ACK, bytes acknowledged).
+    ``rows`` are the namespace's TCP sockets, and ``owner`` maps their inodes to node indices. ``index`` maps
+    raw addresses to address IDs. ``foreign`` has the IDs of the (address, port) pairs, in any namespace,
+    whose address alone does not identify their node. Connections to unknown peers are appended to ``strays``.
     """
     rows = list(rows)
     # (local address, local port, remote address, remote port) → the node that owns the socket, if any.

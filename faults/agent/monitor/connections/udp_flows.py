@@ -46,16 +46,24 @@ class UdpFlows:
         self._senders: dict[str, set[str]] = {}
         """Node → the nodes from which packets have arrived since the last report."""
         self._errors: dict[str, str] = {}
+        """Node → why its counters could not be read since the last report."""
         self._ambiguous: dict[str, str] = {}
+        """Node → why its UDP traffic does not reliably identify its peers."""
         self._first_ports: dict[str, tuple[int, int]] = {}
+        """Node → the source and destination port of the first flow that it received."""
         self._listening: Mapping[str, list[int]] = {}
+        """Node → its listening TCP ports."""
         self._counting = False
         self.unidentified = UnidentifiedFlows(nodes, self._owners_of)
         self.configure(None)
         nodes.on_change(self._release)
 
     def configure(self, settings: Mapping[str, Any] | None) -> None:
-        """Apply the ``udp`` field of an ``observe`` request; None stops counting. Raises ValueError."""
+        """Apply the ``udp`` field of an ``observe`` request; None stops counting. Raises ValueError.
+
+        ``ports`` limits the flows that count as peer traffic. ``helpers`` names supporting services, such as
+        proxies, which are not peers.
+        """
         fields = dict(settings or {})
         self._ports = read_port_references(fields["ports"]) if fields.get("ports") else None
         self._helpers = frozenset(fields.get("helpers", ()))
@@ -100,12 +108,14 @@ class UdpFlows:
             for watched in (*self._nodes, *self._nodes.remote.values())
             if watched.name in self._helpers
         }
-        # Do not count if a TCP connection exists between two nodes of which neither is a helper.
+        # Helpers are supporting services, such as proxies. A TCP connection between two nodes that are not
+        # helpers shows that the peers use TCP, so their UDP packets need not be counted.
         if any(
             helper_indices.isdisjoint((node_of(local_id), node_of(remote_id)))
             for local_id, _, remote_id, _ in table.ends
         ):
             return
+        # Look in each node's namespace for a bound UDP port, other than those of Seatrial's own probes.
         for node in list(self._nodes):
             with contextlib.suppress(Refused), self._nodes.inside(self._nodes.get(node.name)):
                 self._counting = any(
@@ -113,7 +123,7 @@ class UdpFlows:
                 )
             if self._counting:
                 return
-            yield None
+            yield None  # let the event loop run
 
     def read(self) -> Task[None]:
         """Read the UDP packet counters, yielding to the event loop between time slices."""
@@ -171,12 +181,13 @@ class UdpFlows:
         first = nodes[0]
         if first.lacks_namespace or not self._counting:
             return
+        # ``identity`` identifies the namespace. Install its counters at the first read.
         if first.identity not in self._namespaces:
             with self._nodes.inside(first):
-                self._namespaces[first.identity] = _Namespace(UdpCounters(), set())
+                self._namespaces[first.identity] = _Namespace(UdpCounters(), nodes=set())
         namespace = self._namespaces[first.identity]
         namespace.nodes = {node.name for node in nodes}
-        packets: dict[bytes, bytes] = {}
+        packets: dict[bytes, bytes] = {}  # flow key (addresses and ports) → raw packet count
         ip_versions = {
             6 if ":" in address else 4 for node in nodes for address in (node.address, *node.others)
         }
@@ -191,9 +202,10 @@ class UdpFlows:
                 else self._attribute(flow_key, nodes)
                 for flow_key in packets
             }
-        # These are the flows whose packet count has changed. ``peering`` ones pass the port filter.
-        for key, _ in packets.items() - namespace.packets.items():
-            if (flow := namespace.flows[key]) and flow.peering:
+        changed_counts = packets.items() - namespace.packets.items()
+        for key, _ in changed_counts:
+            flow = namespace.flows[key]  # None if the flow does not connect two nodes
+            if flow and flow.peering:  # the flow passes the port filter
                 self._senders[flow.target].add(flow.source)
         namespace.packets = packets
 
@@ -207,6 +219,7 @@ class UdpFlows:
         source_address, address, source_port, port = decode(key)
         sources = self._owners_of(source_address, source_port)
         targets = [node for node in self._owners_of(address, port) if node in receivers]
+        # Every candidate node at either end of the flow, with the port that the flow uses there.
         ends = [*((node, source_port) for node in sources), *((node, port) for node in targets)]
         if not sources or not targets:
             return None
@@ -216,18 +229,15 @@ class UdpFlows:
         # For each end: the ports that its node declares, and the port that the flow uses there.
         end_ports = [(self._nodes.ports_of(node.name), actual) for node, actual in ends]
         # In a shared namespace, a flow to a node with declared ports must use a declared port at one end.
-        if (
-            targets[0].shared
-            and self._nodes.ports_of(target)
-            and not any(actual in declared.values() for declared, actual in end_ports)
-        ):
-            return None  # another program on the host
+        if targets[0].shared and self._nodes.ports_of(target):
+            uses_declared_port = any(actual in declared.values() for declared, actual in end_ports)
+            if not uses_declared_port:
+                return None  # the flow belongs to another program on the host
         # The flow counts as peer traffic unless a port filter is set and matches neither end.
         peering = self._ports is None or any(
             actual in numbers(declared, self._ports) for declared, actual in end_ports
         )
-        # Several nodes match one end of the flow.
-        if len(ends) > 2:
+        if len(sources) > 1 or len(targets) > 1:
             if peering:
                 self._ambiguous[target] = (
                     f"UDP traffic at {target} involves an address that several nodes share"
@@ -235,9 +245,10 @@ class UdpFlows:
             return None
         if source == target:
             return None
+        # If UDP use was detected rather than declared, a flow between two peers may be only peer discovery.
         if self._automatic and self._helpers.isdisjoint((source, target)):
             self._check_for_discovery(target, source_port, port)
-        return _Flow(source, target, f"{source_port}>{port} udp", peering)
+        return _Flow(source, target, ports=f"{source_port}>{port} udp", peering=peering)
 
     def _check_for_discovery(self, node: str, source_port: int, port: int) -> None:
         """Mark a node's UDP traffic as ambiguous if this incoming flow may be only peer discovery.

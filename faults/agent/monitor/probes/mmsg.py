@@ -91,7 +91,9 @@ class Receiver:
     """A non-blocking batch receiver."""
 
     def __init__(self) -> None:
+        """Prepare ``_BATCH`` message headers for recvmmsg, each pointing to its own part of one buffer."""
         self._bytes = ctypes.create_string_buffer(SIZE * _BATCH)
+        # The buffer as 64-bit integers. A memoryview can be cast to those only from plain bytes ("B").
         self._view = memoryview(self._bytes).cast("B").cast("Q")
         self._vectors = (_Iovec * _BATCH)()
         self._messages = (_Message * _BATCH)()

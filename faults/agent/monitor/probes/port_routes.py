@@ -77,10 +77,14 @@ class RouteSockets:
                 )
 
     def send(self, name: str, route: Route, data: bytes) -> None:
-        """Send ``data`` to all targets, if the node has a socket. A failed send counts as packet loss."""
+        """Send ``data`` from the node ``name`` to every target of a route.
+
+        Nothing is sent if the node has no socket for the route's protocol. A failed send is like packet loss.
+        """
         if sock := self._sockets.get((name, route.protocol)):
             node = self._nodes.get(name)
-            for path in route.paths(self._nodes, node, node.port(self._base_port)):
+            source_port = node.port(self._base_port)
+            for path in route.paths(self._nodes, node, source_port):
                 with contextlib.suppress(OSError):
                     path.send(sock, data, self._prefix)
 

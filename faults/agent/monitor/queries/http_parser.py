@@ -38,15 +38,16 @@ def _read_head(raw_head: bytes) -> _Head:
     """Parse a header block. Cached, because headers often repeat. Raises MalformedResponse."""
     head = raw_head.lower()
     status_line = _STATUS.match(head)
-    # An invalid status line is rejected like 101 Switching Protocols.
-    status = int(status_line[2]) if status_line else 101
-    if status == 101:
+    if status_line is None:
         raise MalformedResponse("not an HTTP response")
-    if status < 200:
+    minor_version, status = status_line[1], int(status_line[2])
+    if status == 101:  # Switching Protocols: what follows is not HTTP
+        raise MalformedResponse("not an HTTP response")
+    if status < 200:  # an interim response has no body
         return _Head(status)
-    is_http_1_1 = status_line is not None and status_line[1] == b"1"
-    length, chunked, keep_alive = _framing(head, status, newer=is_http_1_1)
-    location = _LOCATION.search(raw_head) if status // 100 == 3 else None
+    length, chunked, keep_alive = _framing(head, status, is_http_1_1=minor_version == b"1")
+    # A redirect's URL is case-sensitive, so it is taken from the original bytes.
+    location = _LOCATION.search(raw_head) if 300 <= status < 400 else None
     for encoding in _ENCODING.findall(head):
         if encoding != b"identity":
             raise MalformedResponse(
@@ -56,17 +57,17 @@ def _read_head(raw_head: bytes) -> _Head:
     return _Head(status, length, chunked, keep_alive, location[1].decode() if location else "")
 
 
-def _framing(head: bytes, status: int, *, newer: bool) -> tuple[int | None, bool, bool]:
+def _framing(head: bytes, status: int, *, is_http_1_1: bool) -> tuple[int | None, bool, bool]:
     """Return the content length, whether the body is chunked, and whether keep-alive applies.
 
-    ``newer`` means HTTP/1.1, in which keep-alive is the default.
+    ``head`` is the lowercased header block. Keep-alive is the default only in HTTP/1.1.
     """
     lengths, codings = set(_LENGTH.findall(head)), _CODING.findall(head)
     # Reject a Content-Length that is invalid, repeated, or combined with a Transfer-Encoding.
     if head.count(b"\r\ncontent-length") > len(lengths) or len(lengths) > 1 or (lengths and codings):
         raise MalformedResponse("the HTTP response has an ambiguous length")
     connection = b",".join(_CONNECTION.findall(head))
-    keep_alive = b"close" not in connection if newer else b"keep-alive" in connection
+    keep_alive = b"close" not in connection if is_http_1_1 else b"keep-alive" in connection
     if status in (204, 304):  # these never have a body
         return 0, False, keep_alive
     if codings and codings != [b"chunked"]:
@@ -146,6 +147,7 @@ class Response:
         """Consume the header block if it is complete, and return whether parsing can continue."""
         end = self._data.find(b"\r\n\r\n", 0, MAX_HEAD)
         if end < 0:
+            # Wait for more data, unless the block is too long or cannot be the start of a status line.
             if len(self._data) >= MAX_HEAD or not b"HTTP/1.".startswith(self._data[:7]):
                 raise MalformedResponse("not an HTTP response")
             return False
@@ -153,7 +155,7 @@ class Response:
         raw_head, self._data = self._data[: end + 2], self._data[end + 4 :]
         head = _read_head(raw_head)
         self.status = head.status
-        # Discard an interim (1xx) response.
+        # Discard an interim (1xx) response. Any remaining data begins the next header block.
         if head.status < 200:
             return bool(self._data)
         if head.length is not None:
