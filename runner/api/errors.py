@@ -37,6 +37,7 @@ class SeatrialError(Exception):
     def __str__(self) -> str:
         location = [f"run directory: {self.folder}"] if self.folder else []
         text = "\n".join(map(clean, [*self.reasons, *location]))
+        # The reasons name command-line flags, so replace those with the corresponding Python arguments.
         for flag, argument in _ARGUMENTS.items():
             text = text.replace(flag, argument)
         return text

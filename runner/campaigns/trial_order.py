@@ -32,6 +32,7 @@ def remaining_trials(
     """
     inconclusive_count = sum(not result.counts and not result.unhealthy for result in results)
     replaces_inconclusive = inconclusive_count <= gate.rules.allowed_inconclusive(gate.trials())
+    # An entry is (sort key, position of the series in the gate, trial).
     ordered: list[tuple[float, int, GateTrial]] = []
     for position, tally in enumerate(tallies):
         name = tally.series.name
@@ -41,7 +42,8 @@ def remaining_trials(
         has_conclusive_trial = any(result.counts for result in series_results)
         if len(series_results) >= MAX_INCONCLUSIVE_ATTEMPTS and not has_conclusive_trial:
             continue  # the series is abandoned
-        # A series that has passed needs no more trials with faults, unless other rules use them.
+        # A series that has passed needs no more trials with faults, unless the rule ``never`` or ``slower``
+        # uses them.
         has_passed = tally.passes and gate.rules.depends_only_on_counts and not whole
         required_with_faults = 0 if has_passed else tally.wanted
         for undisturbed, required in ((True, gate.undisturbed), (False, required_with_faults)):
@@ -52,9 +54,10 @@ def remaining_trials(
             used_numbers = _trial_numbers((result.trial for result in results), name, undisturbed)
             next_number = max(running_numbers | used_numbers, default=0) + 1
             started = done + len(running_numbers)
-            for number, index in enumerate(range(started, required), next_number):
-                # Sorting by progress interleaves the series; control trials come before all others.
-                progress = index / required
+            for number, earlier_count in enumerate(range(started, required), next_number):
+                # Sorting by progress, from 0 to 1, interleaves the series. Control trials get a negative key,
+                # so that they come before all others.
+                progress = earlier_count / required
                 sort_key = progress - 1 if undisturbed else progress
                 ordered.append((sort_key, position, GateTrial(name, number, undisturbed)))
     return [trial for _, _, trial in sorted(ordered)]

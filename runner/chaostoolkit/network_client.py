@@ -153,7 +153,7 @@ class LiveNetwork:
         """
         if self.own_process is not None:
             self.finish(why)
-        elif self._owner_fields:
+        elif self._owner_fields:  # they identify this experiment to the existing network
             with contextlib.suppress(ControlError):
                 ControlClient(self.existing_run).ask("withdraw", within_s=TIMEOUT_S, **self._owner_fields)
 
@@ -174,9 +174,10 @@ class LiveNetwork:
             self.own_process.finish(why, expect=self._extra_expectations, failed=failed, skipped=skipped)
 
     def evaluate_remaining(self) -> None:
-        """Evaluate the expectations that a continuous hypothesis checked too early.
+        """Evaluate the scenario's expectations that have no result yet, except steady-state ones.
 
-        This applies only if the experiment started the network and did not end early.
+        A continuous hypothesis runs during the method, so it may check an expectation only before that is
+        due. This applies only if the experiment started the network (``own_process``) and did not end early.
         """
         if self.continuous and self.own_process is not None and not self.end_reason:
             for expectation in self.expected:
@@ -227,7 +228,11 @@ class LiveNetwork:
         return dict(self.ask("await", step=moment, since_s=self._method_start_s))
 
     def heal(self) -> Answer:
-        """Heal active faults. During rollbacks, end the whole run if the experiment owns it."""
+        """Heal the active faults, and return what was healed.
+
+        As a rollback, which sets ``end_reason``, it instead ends the whole run if the experiment started the
+        network (``own_process``).
+        """
         if self.unavailable_reason:
             return {"healed": []}
         if self.end_reason is None:  # the rollbacks have not begun
@@ -268,9 +273,11 @@ class LiveNetwork:
         return self._record_result(None, result)
 
     def _trivial_result(self, key: str, step_names: frozenset[str], is_steady_state: bool) -> Answer | None:
-        """Return the result if there is nothing to judge, or else None.
+        """Return a probe's result if there is nothing to judge, or None if the caller must evaluate it.
 
-        This keeps an experiment that injected no fault from passing.
+        There is nothing to judge if an action failed, a dry run skipped the relevant steps, or no fault has
+        been injected. This keeps an experiment that injected no fault from passing. A steady-state probe
+        needs no fault, so it is normally evaluated.
 
         ``key`` identifies the probe, and ``step_names`` are the steps that its expectation refers to.
         """
@@ -286,13 +293,18 @@ class LiveNetwork:
         self._probes_before_faults = self._probes_before_faults | {key}
         if self.method == "over":
             return dict(experiment_results.NOTHING_INJECTED)
-        # Without Seatrial's control, the method's phase is unknown, and it may already be over.
+        # ``method`` is empty if the experiment lacks Seatrial's control, which reports the method's phase.
+        # The method may then be over if it has begun, or if this probe is called a second time.
         if self.method == "" and (self.begun or is_repeat):
             return dict(experiment_results.METHOD_STATE_UNKNOWN)
         return None if is_steady_state else dict(experiment_results.NOT_DUE)
 
     def _record_result(self, expectation: Mapping[str, Any] | None, result: Answer) -> Answer:
-        """Log a result that did not hold, note it for the experiment's final outcome, and return it."""
+        """Log a result that did not hold, note it for the experiment's final outcome, and return it.
+
+        ``expectation`` is None for the probe ``proved``. The result replaces any earlier one of the same
+        probe. A result that is "not due" was requested too early, and is not noted.
+        """
         label = experiment_results.expectation_label(expectation)
         if result["verdict"] in ("violated", "unknown"):
             logger.warning(f"Seatrial: {label}: {result['verdict']}: {result['reason']}")
@@ -312,9 +324,9 @@ class LiveNetwork:
         """Evaluate a steady-state expectation before the method; later calls reuse that result.
 
         If the method has begun without such a result, the expectation is judged from the journal.
-        A hypothesis that runs only during the method races with the method's start, so it waits for that.
         """
-        # "ahead" means that the method has not started. A continuous hypothesis runs in another thread.
+        # A hypothesis that runs only during the method is evaluated in another thread, which may get here
+        # while the method is still "ahead". Wait for its start, so that the result does not depend on timing.
         while self.method == "ahead" and threading.current_thread() is not threading.main_thread():
             time.sleep(BEGINS_S)
         key = repr(sorted(expectation.items()))
@@ -403,7 +415,7 @@ def _log_wait(expectation: Mapping[str, Any] | None, closes_in_s: float | None) 
 def _longest_deadline_s(scenario: Scenario) -> float:
     """Return the longest ``within`` of the scenario's expectations in seconds, or 0 if there is none.
 
-    An expectation cannot be decided earlier than that before its window closes.
+    While more time than this remains in a window, it is too early to check for a result.
     """
     return max([e.within.seconds(scenario.network.units) for e in scenario.expect if e.within], default=0.0)
 

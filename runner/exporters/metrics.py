@@ -137,11 +137,14 @@ class RunMetrics:
         """Update the metrics from one event."""
         kind = event["event"]
         if kind == "run" and event.get("run") != self.run.get("run"):
-            self._reset(left=self.left)  # the next run may begin before the next scrape
+            # A new run begins. Keep the number of changes that the last run could not undo (``left``),
+            # because it may not have been scraped yet.
+            self._reset(left=self.left)
             self.began = _unix_time(event)
         active_before = self.faults.active
         self.faults.feed(event)
-        for occurrence in self.faults.active.keys() - active_before.keys():
+        newly_active = self.faults.active.keys() - active_before.keys()
+        for occurrence in newly_active:
             self.activations[self.faults.occurrences[occurrence].step] += 1
         if kind == "run":
             self.run = event

@@ -73,7 +73,8 @@ def _failure(
 ) -> ContainerFailure:
     """Summarize one container's events as its first failure, with an excuse if one applies.
 
-    A task is excused if its last attempt succeeded, and any container if the scenario allows it to fail.
+    An excuse is a reason why the run can still hold: the container is a task whose last attempt succeeded, or
+    the scenario allows it to fail. Times count from the steady state, ``steady_at``.
     """
     failed = [event for event in events if event["failed"] and not event.get("unfinished")]
     if not failed:
@@ -94,14 +95,23 @@ def _failure(
     at_s = first["t"] - (steady_at or 0.0)
     may_retry = bool(events[-1].get("may_retry"))
     return ContainerFailure(
-        "failed", at_s, text + _EXCUSES[excuse], name, owner, kind, code, excuse, may_retry
+        cause="failed",
+        at_s=at_s,
+        text=text + _EXCUSES[excuse],
+        name=name,
+        owner=owner,
+        kind=kind,
+        code=code,
+        excuse=excuse,
+        may_retry=may_retry,
     )
 
 
 def _unfinished(event: ContainerEvent, deploy: Deploy | None, steady_at: float | None) -> ContainerFailure:
     """Describe a container that was still running, with an excuse if one applies.
 
-    Only tasks have to finish, and ``deploy.may_fail`` can excuse those too.
+    An excuse is a reason why the run can still hold. Only tasks, such as Jobs, have to finish, and
+    ``deploy.may_fail`` can excuse those too. Times count from the steady state, ``steady_at``.
     """
     name, owner, kind = event["name"], event["owner"], event["kind"]
     excuse: Excuse = "" if kind in TASKS else "long_running"
@@ -111,7 +121,15 @@ def _unfinished(event: ContainerEvent, deploy: Deploy | None, steady_at: float |
     at_s = event["t"] - (steady_at or 0.0)
     may_retry = bool(event.get("may_retry"))
     return ContainerFailure(
-        "unfinished", at_s, text + _EXCUSES[excuse], name, owner, kind, None, excuse, may_retry
+        cause="unfinished",
+        at_s=at_s,
+        text=text + _EXCUSES[excuse],
+        name=name,
+        owner=owner,
+        kind=kind,
+        code=None,
+        excuse=excuse,
+        may_retry=may_retry,
     )
 
 

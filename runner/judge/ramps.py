@@ -29,7 +29,11 @@ def _stops_nodes(occurrence: Occurrence) -> bool:
 
 
 def _may_require_effect(expression: That, occurrence: Occurrence, bystanders: Set[str]) -> bool:
-    """Return whether a condition might only be met once all parts of the fault are active."""
+    """Return whether a condition might only be met once all parts of the fault are active.
+
+    The condition is a predicate (``Named``), a bound on a fact (``Is``), or a combination of those.
+    ``bystanders`` are the nodes that the fault does not target.
+    """
     if isinstance(expression, Named):
         return expression.predicate.describes_fault
     # Negations, and bounds on the graph, may describe the fault itself.
@@ -39,6 +43,7 @@ def _may_require_effect(expression: That, occurrence: Occurrence, bystanders: Se
         or expression.bound.fact in (*GRAPH_FACTS, "degree")
     ):
         return True
+    # The bound excludes the fault's targets if its ``but`` names the step, or its ``of`` only bystanders.
     excludes_targets = occurrence.step in (expression.but or ()) or (
         expression.of and set(expression.of) <= bystanders
     )

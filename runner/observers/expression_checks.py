@@ -25,7 +25,8 @@ _SPACING = "write arithmetic as 'a - b', with spaces and outside JMESPath functi
 
 def problems(expression: str, facts: Collection[str] | None = None) -> Iterator[str]:
     """Yield an expression's defects. ``facts`` are the inputs available to a derived fact."""
-    operation = arithmetic.parse(expression)
+    operation = arithmetic.parse(expression)  # None if the expression is a single JSON path
+    # A term is an operation, a number, or a string: a variable or a JSON path.
     for term in arithmetic.terms(operation or expression):
         if isinstance(term, arithmetic.Operation) and term.symbol in "/%" and term.right == 0:
             yield f"'{expression}' divides by zero"
@@ -39,13 +40,13 @@ def _path_problems(path: str, facts: Collection[str] | None, *, operand: bool) -
     ``operand`` means that it is part of an arithmetic expression. For a derived fact, ``facts`` lists the
     names that the path may read; otherwise it is None.
     """
+    # An operator in a path suggests arithmetic that lacks the spaces around its operator.
     hint = f"; {_SPACING}" if re.search(r"[-+*/%]", path) else ""
     try:
-        tree = check(path)
+        tree = check(path)  # the JMESPath syntax tree, or None for a dotted path
     except InvalidJsonPath as error:
         yield f"{error}{hint}"
         return
-    # A dotted path has no syntax tree.
     if tree is None and (not path or _MISPLACED_OPERATOR.search(path)):
         yield f"'{path}' is incomplete; {_SPACING}"
         return

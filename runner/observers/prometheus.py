@@ -150,7 +150,8 @@ class _Scrape:
                 if (labels, sample) not in selected and labels_resemble(chosen, labels)
             )
             return next((name + _format_labels([candidate]) for candidate in near_misses), "")
-        # The metric has no series. Unless a ``# TYPE`` line declares it, look for a similar name.
+        # The metric has no series. Unless a ``# TYPE`` line declares it (``_families``), look for a similar
+        # name. A family is a metric's name without a suffix such as ``_total``.
         name = _legacy_name(name)
         family = family_of(name)
         if name in self._families or (family in self._families and not self._family_matches(family, {})):
@@ -171,6 +172,46 @@ def _label(labels: Labels, name: str) -> str:
     return labels.get(name) or next(
         (value for key, value in labels.items() if _legacy_name(key) == _legacy_name(name)), ""
     )
+
+
+def _read_absence(
+    scrape: _Scrape, selector: str, name: str, labels: Labels, selectors: Collection[tuple[str, Labels]]
+) -> tuple[bool | None, str]:
+    """Return (whether no series has this name and these labels, ""), or (None, why that is unknown).
+
+    ``selector`` is the text to quote in a message. ``selectors`` has the (name, labels) of all selectors in
+    the query, whose series are not suspected of being misspelt.
+    """
+    is_absent = scrape.lacks(name, labels)
+    if is_absent is None:
+        return None, NOT_METRICS
+    if is_absent and (near_miss := scrape.near_miss(name, labels, selectors)):
+        return None, (
+            f"'{selector}' may be a misspelling of {near_miss}: correct it, "
+            "or select that series in another fact of this query"
+        )
+    return is_absent, ""
+
+
+def _read_value(
+    matches: list[tuple[Labels, str]], selector: str, label: str | None
+) -> tuple[str | float | None, str]:
+    """Return (value, problem) for the series that match a selector. Raises InvalidResponse.
+
+    The value is that of ``label`` if one is given, and otherwise the sample value. It is None if no series
+    matches, or if the selector is ambiguous. Only the latter is a problem.
+    """
+    values = {labels.get(label, "") if label else number for labels, number in matches}
+    # Several series are ambiguous, unless a label is read and they agree on its value.
+    if len(matches) > 1 and (label is None or len(values) > 1):
+        return None, (
+            f"{len(matches)} series match '{selector}': add labels to select one, "
+            f"as in {_format_labels(matches)}"
+        )
+    if not values:
+        return None, ""
+    value = values.pop()
+    return (value if label else _number(value)), ""
 
 
 def _absence_prefixes(names: Iterable[str]) -> set[str]:
@@ -194,32 +235,21 @@ def prometheus(path: str, port: int, facts: Mapping[str, str]) -> Observer:
     absences = {fact for fact, selector in facts.items() if _ABSENT.fullmatch(selector)}
 
     def read(body: str) -> Reading:
+        """Extract the facts from the text of one scrape."""
         scrape, problem = _Scrape(body), ""
         document: dict[str, str | float | bool] = {}
         for fact, (name, required_labels, label) in parsed_selectors.items():
-            matches = scrape.matches(name, required_labels)
-            values = {labels.get(label, "") if label else number for labels, number in matches}
+            value: str | float | bool | None
             if fact in absences:
-                if (is_absent := scrape.lacks(name, required_labels)) is None:
-                    problem = problem or NOT_METRICS
-                elif is_absent and (near_miss := scrape.near_miss(name, required_labels, selectors)):
-                    problem = problem or (
-                        f"'{facts[fact]}' may be a misspelling of {near_miss}: correct it, "
-                        "or select that series in another fact of this query"
-                    )
-                else:
-                    document[fact] = is_absent
-            # Several series are ambiguous, unless a label is read and they agree on its value.
-            elif len(matches) > 1 and (label is None or len(values) > 1):
-                problem = (
-                    problem
-                    or f"{len(matches)} series match '{facts[fact]}': add labels to select one, "
-                    f"as in {_format_labels(matches)}"
-                )
-            elif values:
-                document[fact] = values.pop() if label else _number(values.pop())
+                value, fact_problem = _read_absence(scrape, facts[fact], name, required_labels, selectors)
+            else:
+                value, fact_problem = _read_value(scrape.matches(name, required_labels), facts[fact], label)
+            if value is not None:
+                document[fact] = value
+            problem = problem or fact_problem
         if not document:
             return Reading({}, why=problem or f"the metrics endpoint has no series {', '.join(names)}"[:200])
+        # Read the values like those of a JSON response in which each fact's path is its name.
         reading = read_facts(document, {fact: fact for fact in facts})
         return Reading(reading.facts, wall_s=reading.wall_s, since=reading.since, why=problem or reading.why)
 

@@ -117,7 +117,11 @@ class _Interpreter(TreeInterpreter):
         return right if left is not None or right is False else None
 
     def visit_or_expression(self, node: Node, value: Any) -> Any:
-        """Evaluate ``||``. An unknown condition stays unknown, but a missing field takes the default."""
+        """Evaluate ``left || right``, which is both a logical "or" and the syntax for a default value.
+
+        If the left side is unknown (None), the right side is the result if it is true, a literal false, or
+        the default for a missing field. Otherwise the result is unknown.
+        """
         first, second = node["children"]
         left = self.visit(first, value)
         if _truth(left):

@@ -108,6 +108,7 @@ class FactHistory:
     """
 
     def __init__(self, about: frozenset[str] | None = None) -> None:
+        """Start an empty history that retains only the facts in ``about``, or all facts if that is None."""
         self._tracked_facts = about
         self._columns = ByFact[Column](about)
         """Numbers, and the heights of points, by fact."""
@@ -197,7 +198,8 @@ class FactHistory:
             self._record_absence(t, node, fact)
         for fact, node, text in grouped.texts():
             self.texts.setdefault(fact, {}).setdefault(node, Series()).add(t, text)
-        numbers = grouped.numbers()
+        numbers = grouped.numbers()  # (fact, number) → the nodes that reported it
+        # A point is a block's (height, hash). A group has the nodes that reported the same points of a fact.
         for group in grouped.points():
             self._record_points(t, group)
             # The height of a chain tip is also recorded as a number.
@@ -205,11 +207,10 @@ class FactHistory:
                 tip_height = group.tip[0]
                 key = group.name, tip_height
                 numbers[key] = [*numbers[key], *group.nodes] if key in numbers else group.nodes
-        decreases = [
-            (node, fact, f"fell from {previous:g} to {number:g}")
-            for (fact, number), nodes in numbers.items()
-            for node, previous in self._record_number(t, fact, number, nodes, sampled)
-        ]
+        decreases = []
+        for (fact, number), nodes in numbers.items():
+            for node, previous in self._record_number(t, fact, number, nodes, sampled):
+                decreases.append((node, fact, f"fell from {previous:g} to {number:g}"))
         # Record the decreases in the sample's order of nodes.
         for node, fact, text in sorted(decreases, key=lambda decrease: grouped.order[decrease[0]]):
             self._record_decrease(t, node, fact, text)
@@ -217,9 +218,11 @@ class FactHistory:
     def record_logged(self, t: float, lines: Mapping[str, Sequence[Mapping[str, Any]]]) -> None:
         """Record the facts of each node's log lines, in order and just before the sample at ``t``."""
         self.logged = lines
-        # Align the nodes' lines at their ends. Each line gets an artificial time that keeps the lines in
-        # order.
-        for from_end in range(max(map(len, lines.values()), default=0), 0, -1):
+        # Each line gets an artificial time that preserves the order: a node's last line is recorded
+        # ``LINE_STEP_S`` before ``t``, its second last line twice that before ``t``, and so on.
+        most_lines = max(map(len, lines.values()), default=0)
+        for from_end in range(most_lines, 0, -1):
+            # A change is (node, facts, blocks). Log lines report no blocks.
             changes: list[Change] = [
                 (node, node_lines[-from_end], {})
                 for node, node_lines in lines.items()

@@ -42,7 +42,9 @@ class LogIndex:
         self.patterns: frozenset[str] | None = None
         """The patterns that were searched for; None for an old journal, which records no coverage."""
         self.unread: frozenset[str] = frozenset()
+        """The nodes that have no log file to follow."""
         self.read_until: dict[str, float] = {}
+        """Node → the time up to which its log has been read."""
         self.bytes_read: dict[str, int] = {}
         self.losses: dict[str, list[Loss]] = {}
         self.complete = False
@@ -51,7 +53,9 @@ class LogIndex:
         """The messages of each pattern that captures IDs."""
         self._clocks = NodeClocks()
         self._lines: dict[tuple[str, str], list[Line]] = {}
+        """(Node, pattern) → the matching lines, sorted by the latest time at which each may be written."""
         self._widest_s = 0.0
+        """The greatest uncertainty of any line's time."""
 
     def record(self, event: _Event) -> None:
         """Index one journal event about a node's log (see ``LOG_EVENTS``)."""
@@ -70,10 +74,13 @@ class LogIndex:
         elif event["event"] == "unread":
             self.unread = frozenset(event["nodes"])
         elif event["event"] == "model":
+            # The faults changed between ``at`` and ``done``. Clock skew shifts the timestamps in the logs.
             at = float(event.get("at", t))
             skews = (event.get("state") or {}).get("clocks") or {}
             if changed := self._clocks.record_skews(at, float(event.get("done", at)), skews):
-                for arrivals in self.arrivals.values():  # a change is journalled only when it is done
+                # The change is journalled only when it is done, so timestamps since its start may have been
+                # converted with the old skew.
+                for arrivals in self.arrivals.values():
                     arrivals.discard_stamps(changed, at)
         elif event["event"] == "clocks":
             self._clocks.record_host_error(event.get("host", ""), float(event["error_s"]))
@@ -83,7 +90,12 @@ class LogIndex:
             self.patterns = frozenset(event["log_patterns"])
 
     def _add(self, event: LogEvent, end: float) -> None:
-        """Index a ``log`` event: message IDs as arrivals, and any other match as lines with time bounds."""
+        """Index a ``log`` event, which reports ``count`` matching lines written between ``from`` and ``end``.
+
+        If the pattern captures message IDs, record their arrivals, with the lines' own timestamps
+        (``stamps_s``) converted to the run's clock. Otherwise record the intervals in which the lines were
+        written.
+        """
         start, count = float(event.get("from", end)), int(event.get("count", 1))
         if "ids" in event:
             stamps = {
@@ -93,9 +105,11 @@ class LogIndex:
             }
             self.arrivals[event["pattern"]].record(event["node"], event["ids"], start, end, stamps)
             return
-        # A single line, and the inner lines of a batch, lie anywhere in the event's interval. A batch of two
-        # has no inner lines. A batch's first and last line have narrower intervals of their own.
-        spans = [] if count == 2 else [(start, end)]
+        spans = []
+        # A single line lies anywhere in the event's interval, as do lines between the first and the last.
+        if count != 2:
+            spans.append((start, end))
+        # Of several lines, the first is within ``first_s`` of the start, and the last ``last_s`` of the end.
         if count > 1:
             spans += [(start, start + float(event["first_s"])), (end - float(event["last_s"]), end)]
         lines = self._lines.setdefault((event["node"], str(event["pattern"])), [])

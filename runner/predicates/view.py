@@ -35,6 +35,9 @@ class View(Instant):
         """Return the view of a layer's nodes and their history (of all nodes, for an unknown layer).
 
         The nodes in ``without`` are left out of the view's roster. Views are cached.
+
+        A layer is a part of the network whose nodes are compared with each other, such as execution or
+        consensus.
         """
         memory = self.memory.by_layer.get(layer)
         if memory is None and not without:
@@ -69,8 +72,11 @@ class View(Instant):
     @cached_property
     def top_height(self) -> tuple[float | None, bool]:
         """The greatest observed height of a running node, and whether an unobserved node may be higher."""
-        unobserved, reporting = observations.unobserved(self, ("height",)), self.memory.series("height")
+        unobserved = observations.unobserved(self, ("height",))
+        reporting = self.memory.series("height")  # the nodes that have reported a height
+        # ``PENDING`` means only that a node was last polled before the window opened; its height is used.
         missing = {node for node, (outcome, _) in unobserved.items() if outcome is not Observed.PENDING}
+        # None stands for an unknown height.
         heights = [
             None if node in missing else self.fact(node, "height")
             for node in self._running
@@ -114,7 +120,7 @@ class View(Instant):
         return tuple(n for n in self.targets(targets) if self.is_running(n) or self._ran_earlier(n))
 
     def _ran_earlier(self, node: str) -> bool:
-        """Return whether a stopped node was observed in the window, or should have been."""
+        """Return whether a stopped node was observed earlier in the window, or should have been."""
         downtimes = self.memory.down.get(node)
         if not downtimes:
             return False
@@ -123,17 +129,23 @@ class View(Instant):
             return False
         # An empty fact name stands for the node itself.
         was_never_observed = observations.is_never_observed(self, node, "")
-        return not was_never_observed or bool(observations.history_gaps(self, node, ""))
+        if not was_never_observed:
+            return True
+        # A gap in its observations means that it should have been observed.
+        return bool(observations.history_gaps(self, node, ""))
 
     def node(self, name: str) -> NodeView:
         """Return a node's state; a node that was never observed has no response."""
         return self.now.nodes.get(name) or NodeView(name, answers=None)
 
     def lacks(self, name: str, fact: str) -> NodeEvidence:
-        """Describe a node that does not report a fact, with the cause if it is known."""
+        """Return the evidence that the node ``name`` does not report a fact, with the cause if it is known.
+
+        A node's ``why`` is its overall error, and ``answers`` says whether it responds.
+        """
         reason = self.node(name).why
-        # A computed fact is explained by the reported fact behind it. Words after the fact's name are
-        # dropped.
+        # For a computed fact, use the reported fact from which it is derived. ``fact`` may be a phrase that
+        # begins with the fact's name, so keep only the first word.
         source_fact = observations.DERIVED_FROM.get(fact, fact).split(" ")[0]
         if self.node(name).answers and (errors := self.memory.fact_errors.get(name)) is not None:
             # Prefer the error of this fact's own query to the node's overall error. ``head`` also provides
@@ -145,7 +157,11 @@ class View(Instant):
         return Observed.GAP, f"does not report {fact}" + (f" ({reason})" if reason else "")
 
     def names(self, fact: str) -> Mapping[str, bool]:
-        """Return whether a fact such as ``leader`` names each node; empty if the fact names no node."""
+        """Return, for each node, whether a fact whose value refers to a node, such as ``leader``, names it.
+
+        The facts of the responding nodes are used. The result is cached, and is empty if the fact names no
+        node.
+        """
         if fact not in self._named:
             facts = {n: node.facts for n, node in self.now.nodes.items() if node.answers}
             self._named[fact] = resolve_node_reference(

@@ -47,27 +47,30 @@ class Visibility:
             spans.append((since, inf))
 
     def resume(self, t: float, *, node: str = "", fact: str = "") -> None:
-        """End the matching interruption, if there is one.
+        """Record that a node (default: every node) or one of its facts is observed again from ``t``.
 
-        An interruption is keyed by ``node`` and ``fact``, and is open while its end is inf. When a whole node
-        resumes, the single polls that ``fall_silent`` set aside count again.
+        This ends the open interruption, whose end is inf, if there is one. When a whole node resumes, restore
+        the polls that ``fall_silent`` moved to ``_lone_polls``: they date the node's values until the next
+        poll.
         """
         spans = self._spans.get((node, fact))
         if spans and spans[-1][1] == inf:
-            spans[-1] = spans[-1][0], t
+            start, _ = spans[-1]
+            spans[-1] = start, t
         if not fact:  # the whole node resumes
             for polled_fact, poll in self._lone_polls.get(node, {}).items():
                 self.polls[polled_fact][node] = [poll]
 
     def polled(self, t: float, node: str, requested: Mapping[str, float | None]) -> None:
-        """Record a node's response that arrived at ``t``, for facts that may be polled less often than
-        sampled.
+        """Record a node's response that arrived at ``t``, and an interruption if the response was overdue.
 
-        ``requested`` maps each fact to the time of its request, or to None if it now comes with every sample.
+        This concerns facts that may be polled less often than once per sample. ``requested`` maps each fact
+        to the time of its request, or to None if it now comes with every sample.
         """
         for fact, requested_at in requested.items():
             polls_by_node = self.polls.setdefault(fact, {})
-            # A single poll from before a silence says nothing about the polling interval, so discard it.
+            # If the only earlier poll is from before the node stopped responding, discard it: the time since
+            # then is not the polling interval.
             if self._lone_polls.get(node, {}).pop(fact, None):
                 polls_by_node.pop(node, None)
             # The fact was unobserved from when this response was due. Insert that interruption at the front,
@@ -80,10 +83,10 @@ class Visibility:
                 polls_by_node.setdefault(node, []).append((float(requested_at), t))
 
     def fall_silent(self, node: str, since: float) -> None:
-        """Record that a node stopped responding. A lone poll before that says nothing about its interval.
+        """Record that a node stopped responding; ``since`` is the time of the last sample before that.
 
-        ``since`` is the time of the last sample before the silence. Each lone poll is set aside until the
-        node resumes.
+        A fact's polling interval is estimated from the times between its polls. If the node has had only one
+        poll of a fact, the silence would be mistaken for that interval, so move that poll to ``_lone_polls``.
         """
         self.silent[node] = since
         for fact, polls_by_node in self.polls.items():
@@ -99,6 +102,7 @@ class Visibility:
         if len(polls) < 2:
             return inf
         _, last_arrival = polls[-1]
+        # A poll is overdue after ``LATE`` times the usual interval.
         return last_arrival + LATE * _interval_s(polls)
 
     def poll_interval_s(self, fact: str) -> float:
@@ -128,8 +132,12 @@ class Visibility:
         polls = self.polls.get(fact, {}).get(node, ())
         # A poll is (request time, arrival time). If one was requested before ``since``, its value is outdated
         # until the next poll arrives.
-        if index := bisect_left(polls, (since,)):
-            return polls[index][1] if index < len(polls) else inf
+        earlier_count = bisect_left(polls, (since,))
+        if earlier_count:
+            if earlier_count == len(polls):
+                return inf
+            _, next_arrival = polls[earlier_count]
+            return next_arrival
         # Otherwise, the value is outdated only until the end of an interruption that covers ``since``.
         return next((end for start, end in self.interruptions(node, fact) if start < since < end), since)
 

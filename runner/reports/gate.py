@@ -25,13 +25,17 @@ def render_text(
     answer = str(gate["answer"])
     lines = [f"{paint(clean(gate['gate']), 'bold')}: {paint(answer.upper(), 'bold', TONES[answer])}"]
     for reason in headline(gate):
-        wrapped = wrap(reason, width - 4)
-        lines += [f"  {'- ' if i == 0 else '  '}{paint(part, 'bold')}" for i, part in enumerate(wrapped)]
+        for i, part in enumerate(wrap(reason, width - 4)):
+            bullet = "  - " if i == 0 else "    "
+            lines.append(f"{bullet}{paint(part, 'bold')}")
     for text in blind_spots(gate, limit=MAX_BLIND_SPOTS):
-        lines += [f"  {'  ' if i else ''}{part}" for i, part in enumerate(wrap(text, width - 4))]
+        for i, part in enumerate(wrap(text, width - 4)):
+            indent = "  " if i == 0 else "    "
+            lines.append(indent + part)
     rule_rows = rules(gate, most=6)
     rule_width = max((len(name) for name, _, _ in rule_rows), default=0)
-    lines += [""] if rule_rows else []
+    if rule_rows:
+        lines.append("")
     for rule, status, evidence in rule_rows:  # not wrapped, so that logs can be searched by rule
         lines.append(
             f"  {rule:<{rule_width}}  "
@@ -39,7 +43,9 @@ def render_text(
         )
     rows = [row(series) for series in gate["series"]]
     # The other columns and the gaps take about 54 characters. Names get the rest, but at least 12.
-    name_width = min(max(len(cells[0]) for cells in [HEADING, *rows]), max(width - 54, 12))
+    available_width = max(width - 54, 12)
+    longest_name = max(len(cells[0]) for cells in [HEADING, *rows])
+    name_width = min(longest_name, available_width)
     lines += [
         "",
         paint(_format_series_line(HEADING, name_width), "dim"),
@@ -103,7 +109,9 @@ def rules(gate: Mapping[str, Any], *, most: int | None = None) -> list[tuple[str
         shown = rule["evidence"]
         # Replace the middle statements with their count. The last two name the baseline and the test.
         if most and len(shown) > most:
-            shown = [*shown[: most - 3], f"{len(shown) - most + 1} more in gate.json", *shown[-2:]]
+            head, tail = shown[: most - 3], shown[-2:]
+            omitted_count = len(shown) - (most - 1)  # the count itself takes one of the places
+            shown = [*head, f"{omitted_count} more in gate.json", *tail]
         rows.append((clean(rule["rule"]), str(rule["status"]), clean("; ".join(shown))))
     return rows
 

@@ -59,6 +59,11 @@ class Starter:
         born: Callable[[Node, int, int], None],
         stops: PausedProcesses,
     ) -> None:
+        """Create an empty queue.
+
+        ``holder`` is the clock tracer, which must attach to a node with clock skew before that runs. ``born``
+        receives (node, pid, pidfd) of each new process. ``stops`` records paused processes, for their undo.
+        """
         self._loop = loop
         self._emit = emit
         self._holder = holder
@@ -84,6 +89,7 @@ class Starter:
             self._request_fork(node, node.spec.spawner, ready)
         else:
             self._fork(node, ready)
+        # Dequeue only now, so that a ``start`` call from ``ready`` does not schedule a second turn.
         self._queue.popleft()
         if self._queue:
             self._loop.after(0, self._start_next)
@@ -101,6 +107,7 @@ class Starter:
             ready(node, None, f"{spec.name} has no command line")
             return
         paused = node.desired.status == PAUSED
+        # ``_holder`` is the clock tracer. It ``holds`` a node with clock skew, to attach before exec.
         # An attached node keeps its original user. A wiped one gets its set-up files back before exec.
         try:
             child = spawn(
@@ -118,7 +125,8 @@ class Starter:
             ready(node, None, CommandFailure(f"{spec.name} cannot be started: {problem.strerror}"))
             return
         self._on_started(node, child.pid, child.pidfd)
-        if paused:  # it reaches exec only after it is resumed
+        # ``child.gate`` is the pipe on which a held child waits, and ``child.status`` reports its exec.
+        if paused:  # it reaches exec only after it is resumed, so report it as ready before that
             node.exec_callback = partial(self._on_exec_result, node, child, self._report_late_failure)
             self._release_when_ready(node, child.pid, child.gate, partial(ready, node, child.pid, None))
         else:
@@ -139,13 +147,14 @@ class Starter:
             node.failed_before_exec = True
             ready(node, None, CommandFailure(error))
             return
-        # A dead child may not have finished copying the set-up files.
-        node.needs_setup_files = node.needs_setup_files and not is_alive(child.pid)
+        # The child restores the set-up files before exec. If it has died, it may not have finished.
+        if node.needs_setup_files and is_alive(child.pid):
+            node.needs_setup_files = False
         if node.must_stop:
-            ready(node, None, None)
+            ready(node, None, None)  # the start is cancelled
         elif self._holder.holds(node.name) and is_alive(child.pid):
-            # Adopt again after exec, so that the skew is in effect when the node is reported as started. This
-            # also covers a condition that became active during the fork.
+            # The node has clock skew. Have the clock tracer attach again after exec, so that the skew is in
+            # effect when the node is reported as started, even if it became active during the fork.
             self._holder.adopt(node.name, child.pid, partial(ready, node, child.pid, None))
         else:
             ready(node, child.pid, None)
@@ -207,8 +216,10 @@ class Starter:
         if gate is None:
             callback()
         elif not node.must_stop and not self._is_inside(node, pid):
+            # The process has not entered the node's network namespace yet, so check again shortly.
             self._loop.after(_START_SPACING_S, partial(self._release_when_ready, node, pid, gate, callback))
         elif not node.must_stop and self._holder.holds(node.name):
+            # The node has clock skew, so the clock tracer must attach first.
             self._holder.adopt(node.name, pid, partial(self._open_gate, node, pid, gate, callback))
         else:
             self._open_gate(node, pid, gate, callback)

@@ -47,7 +47,8 @@ class Call(NamedTuple):
 
     def _variable(self, match: re.Match[str]) -> str:
         """Return the argument that a matched variable names, in base64 or hex if it has that suffix."""
-        name, encoding_suffix = match.groups()  # both are None for ``$revision``
+        # A variable such as ``$value_hex`` names a field of this call. For ``$revision``, both are None.
+        name, encoding_suffix = match.groups()
         text: str = getattr(self, name or "revision")
         if encoding_suffix == "_base64":
             return binascii.b2a_base64(text.encode(), newline=False).decode()
@@ -68,7 +69,11 @@ Responded = Callable[[Key, float, Response], None]
 def open_transport(
     factory: TransportFactory, described: Mapping[str, Any], responded: Responded
 ) -> HttpRegisters | ProgramRegisters:
-    """Open the transport of a stream that has a ``register``. Raises Refused."""
+    """Open the transport for a workload stream that reads and writes registers. Raises Refused.
+
+    ``described`` has the stream's settings: with ``program`` it uses a client program, and otherwise HTTP.
+    ``responded`` receives each operation's key, completion time and response.
+    """
     kind = HttpRegisters if described.get("program") is None else ProgramRegisters
     return kind(factory, described, responded)
 
@@ -77,7 +82,11 @@ class HttpRegisters:
     """One connection pool for each kind of operation, because their ports may differ."""
 
     def __init__(self, factory: TransportFactory, described: Mapping[str, Any], responded: Responded) -> None:
-        """Create a request template and a connection pool for writes, reads and, if configured, CAS."""
+        """Create a request template and a connection pool for writes, reads and, if configured, CAS.
+
+        ``described`` has the workload stream's settings. Its top level describes the write request, and its
+        ``register`` the read and CAS requests. ``responded`` receives each operation's response.
+        """
         register, self._responded = described["register"], responded
         self._read = register[READ]
         self._routes: dict[str, tuple[Template, Pool]] = {}
@@ -174,11 +183,14 @@ class ProgramRegisters(ProgramTransport):
     def __init__(self, factory: TransportFactory, described: Mapping[str, Any], responded: Responded) -> None:
         """Schedule the start of the client program. ``responded`` gets each operation's response."""
         self._kinds: dict[Key, str] = {}
+        """The kind of each pending operation: read, write or CAS."""
 
         def on_outcome(key: Key, at: float, outcome: Outcome) -> None:
             del self._kinds[key]
-            kind, value_read = outcome  # a successful read has its value in place of a reason
-            responded(key, at, Response(DONE, value_read or None) if kind == ACKED else Response(outcome))
+            # An outcome is (kind, reason). A successful read has its value in place of the reason.
+            kind, value_read = outcome
+            response = Response(DONE, value=value_read or None) if kind == ACKED else Response(outcome)
+            responded(key, at, response)
 
         super().__init__(factory.loop, factory.nodes, factory.words, described, on_outcome, compare=None)
 

@@ -27,7 +27,8 @@ class Transport(Protocol):
     def ask(self, asked: Key, key: bytes, until: float) -> None:
         """Send a request as soon as possible.
 
-        ``asked`` is its stream and number, ``key`` its key as text, and ``until`` its deadline (monotonic s).
+        ``asked`` identifies the request as (stream, number). ``key`` is the key to write or to look up, and
+        ``until`` the deadline in monotonic seconds.
         """
 
     def look(self, now: float) -> None:
@@ -62,6 +63,7 @@ class TransportFactory:
         value = value_of(described)
 
         def compare(key: Key, output: bytes) -> Outcome:
+            """Check a program's output against the expected ``value``, if the settings specify one."""
             return DONE if value is None else value.compare(output, partial(self.fill, key))
 
         if described.get("program") is not None:
@@ -81,10 +83,10 @@ class HttpTransport:
     ) -> None:
         """Build the request template and the connection pool from the settings ``described``.
 
-        ``finding`` means that the requests are lookups.
+        ``done`` receives each request's outcome. ``finding`` means that the requests are lookups.
         """
         node = str(described["node"])
-        key_length = len(key_text(factory.prefix, (0, 0)))
+        key_length = len(key_text(factory.prefix, (0, 0)))  # all keys have the same length
         template = Template(node, described, key_length, factory.words)
         classify, fill = ResponseClassifier(described, finding).judge, factory.fill
 
@@ -98,6 +100,7 @@ class HttpTransport:
             factory.loop, factory.nodes, template.query, factory.max_connections, on_response, on_failure
         )
         self._request, self._ask = template.request, self._pool.ask
+        # The pool implements the other ``Transport`` methods; ``look`` expires overdue requests.
         self.look, self.reset, self.close = self._pool.look, self._pool.reset, self._pool.close
 
     def ask(self, asked: Key, key: bytes, until: float) -> None:

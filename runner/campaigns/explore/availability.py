@@ -36,9 +36,11 @@ class Availability(NamedTuple):
 
 
 def availability_of(scenario: Scenario) -> Availability | None:
-    """Return the scenario's ``available``, or derive it from the recovery deadline; None if neither works.
+    """Return how soon the nodes that have a quorum must make progress during faults; None if not known.
 
-    Only a network that declares its ``quorum`` promises to work without the other nodes.
+    Use the scenario's own ``available`` predicate if it has one. Otherwise derive the limit from the
+    deadlines of its ``after`` expectations, but only if the network declares its ``quorum``: only such a
+    network promises to work without the other nodes.
     """
     units = scenario.network.units
     predicates = [
@@ -53,7 +55,8 @@ def availability_of(scenario: Scenario) -> Availability | None:
         return within_s
 
     # An 'always' expectation takes precedence.
-    for expectation, predicate in sorted(predicates, key=lambda pair: pair[0].phase != "always"):
+    always_first = sorted(predicates, key=lambda pair: pair[0].phase != "always")
+    for expectation, predicate in always_first:
         if isinstance(predicate, Available):
             return Availability(
                 predicate.within.seconds(units), predicate.fact, is_stated=expectation.phase == "always"
@@ -70,7 +73,7 @@ def availability_of(scenario: Scenario) -> Availability | None:
         if expectation.phase == "after" and isinstance(predicate, Progress)
     ]
     if progress_deadlines:
-        # The deadline is not capped, because a fact such as 'finalized' may rise rarely.
+        # ``LONGEST_ELECTION_S`` does not cap this deadline: a fact such as 'finalized' may rise rarely.
         shortest_deadline_s, fact = min(progress_deadlines)
         return Availability(shortest_deadline_s, fact)
     # Without a ``progress`` expectation, only a workload can show availability.

@@ -23,7 +23,11 @@ MayShareTarget = Callable[[str, str], bool]
 
 
 def masked_step(plan: Plan, may_share_target: MayShareTarget) -> str:
-    """Return the name of a step that the other steps leave no time to verify, or "" if there is none."""
+    """Return the name of a step that the other steps leave no time to verify, or "" if there is none.
+
+    ``may_share_target`` tells whether two steps may hit the same node at run time, although they do not in
+    the plan. A phase in which that may happen does not count as time to verify a node fault.
+    """
     if len(plan.occurrences) < 2:
         return ""
     predicted = phases(plan)
@@ -32,6 +36,7 @@ def masked_step(plan: Plan, may_share_target: MayShareTarget) -> str:
         # A link fault claims "shaped". A node fault needs enough time in which its targets can be observed.
         if "shaped" in claims and not _can_measure_links(plan, occurrence, predicted):
             return occurrence.step
+        # Fsync faults and crash points show only when the node writes to its disk.
         needs_writes = bool(claims & {"fsync", "crash_point"})
         if needs_writes or claims & {"clock", "starved", "paused"}:
             observable_s = sum(
@@ -41,7 +46,8 @@ def masked_step(plan: Plan, may_share_target: MayShareTarget) -> str:
                 and not any(may_share_target(occurrence.name, other) for other in phase.active)
                 and all(_is_observable(node, phase, needs_writes) for node in occurrence.chosen.targets)
             )
-            if observable_s < (SYSCALL_S if needs_writes else SAMPLE_S):
+            required_s = SYSCALL_S if needs_writes else SAMPLE_S
+            if observable_s < required_s:
                 return occurrence.step
     return ""
 
@@ -55,7 +61,8 @@ def _is_observable(node: str, phase: PlannedPhase, needs_writes: bool) -> bool:
     if not needs_writes:
         return phase.model.status_of(node).status is not Status.DOWN
     rules = phase.model.on_nodes(SyscallRules).get(node, SyscallRules()).rules
-    return len(rules) < 2 and any(node in component for component in phase.quorate)
+    has_second_rule = len(rules) >= 2
+    return not has_second_rule and any(node in component for component in phase.quorate)
 
 
 def _can_measure_links(plan: Plan, occurrence: PlannedOccurrence, predicted: Sequence[PlannedPhase]) -> bool:

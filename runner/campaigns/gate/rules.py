@@ -51,7 +51,10 @@ class Rule:
 
 
 def held(gate: Gate, tallies: Sequence[Tally], results: Sequence[Result]) -> Rule:
-    """Check that enough trials of each series held."""
+    """Check that enough trials of each series held.
+
+    ``tallies`` has the trial counts of each series. A result ``counts`` if it is conclusive.
+    """
     rule = Rule("held", caveats=without_faults(gate.series))
     # A trial ends as "decided" if the option ``brief`` stopped it once its verdict was known.
     if brief_count := sum(result.held and result.ended == "decided" for result in results):
@@ -60,6 +63,7 @@ def held(gate: Gate, tallies: Sequence[Tally], results: Sequence[Result]) -> Rul
         name = tally.series.name
         conclusive = tally.held + tally.violated
         allowed = gate.rules.allowed_failures(tally.wanted)
+        # The series' inconclusive trials in which a node crashed at start-up.
         crashed = [
             result
             for result in results
@@ -67,7 +71,8 @@ def held(gate: Gate, tallies: Sequence[Tally], results: Sequence[Result]) -> Rul
         ]
         has_failed = tally.passes is False
         if crashed and not has_failed and tally.violated + len(crashed) > allowed:
-            # Replacing such trials would hide a release that starts only most of the time.
+            # The series would fail if these crashes were violations. Replacing them like other inconclusive
+            # trials would hide a release that starts only most of the time.
             first_crash = f"{crashed[0].trial}: {'; '.join(crashed[0].reasons[:1])}"
             rule.gaps.append(
                 f"{name}: a node crashed at start-up in {count(len(crashed), 'trial')}; {first_crash}"
@@ -127,6 +132,7 @@ def never(name: str, tallies: Sequence[Tally], results: Sequence[Result]) -> Rul
     rule.gaps += [_describe_incomplete(tally) for tally in tallies if not tally.is_complete]
     if counted:
         rule.support.append(f"no violation in {count(len(counted), 'trial')}")
+    # A trial ends as "decided" if the option ``brief`` stopped it once its verdict was known.
     if brief_count := sum(result.ended == "decided" for result in counted):
         rule.notes.append(
             f"an earlier version of Seatrial ended {count(brief_count, 'trial')} early ('brief')"
@@ -151,15 +157,17 @@ def inconclusive(gate: Gate, results: Sequence[Result]) -> Rule:
 def containers(results: Sequence[Result], interrupted: Sequence[Result]) -> Rule:
     """Report the failed containers of all trials, which neither ``held`` nor ``inconclusive`` may excuse.
 
-    A task has not failed if the gate itself stopped the trial between two of its attempts, or if an aborted
-    trial could not wait for its result.
+    ``interrupted`` are the trials that the gate itself stopped. A failure has ``may_retry`` if its trial
+    ended before the task had succeeded or was given up.
     """
+    # A task that an aborted trial could not wait for has not failed.
     failures = [
         (result, failure)
         for result in results
         for failure in result.containers
         if not (failure.may_retry and failure.cause == "unfinished")
     ]
+    # Neither has a task whose trial the gate stopped between two attempts.
     failures += [
         (result, failure) for result in interrupted for failure in result.containers if not failure.may_retry
     ]
@@ -242,7 +250,11 @@ def _describe_change(comparison: Comparison) -> str:
 
 
 def inputs(tallies: Sequence[Tally], results: Sequence[Result]) -> Rule:
-    """Check that all conclusive trials ran one release, and those of a series one scenario."""
+    """Check that all conclusive trials ran one release, and those of a series one scenario.
+
+    A trial's ``identity`` is the record of its inputs: the scenario's settings, its files and the node
+    programs. A result ``counts`` if it is conclusive.
+    """
     rule = Rule(INPUTS)
     reference = {tally.series.name: tally.identity for tally in tallies}
     # Compare each conclusive trial with its series' reference inputs, then the series with each other.
@@ -250,10 +262,12 @@ def inputs(tallies: Sequence[Tally], results: Sequence[Result]) -> Rule:
     for result in counted:
         rule.gaps.extend(_trial_input_gaps(result, reference[result.trial.series]))
     rule.gaps.extend(_series_input_gaps(tallies))
+    # Older runs recorded no inputs (``files`` is None), so their lack of programs is not a gap.
     unidentified = [result for result in counted if result.held and not result.identity.programs]
     if missing := [str(result.trial) for result in unidentified if result.identity.files is not None]:
         rule.gaps.append(f"the node programs of {short_list(missing)} could not be identified")
-    # If only an interpreter is known, the rule cannot pass. It applies only if it has found a problem.
+    # An interpreter's hash does not identify the code that it runs, so the rule cannot pass. It is then
+    # "not applicable", unless it has found a gap.
     if interpreter_only := [name for name, identity in reference.items() if identity.is_interpreter_only()]:
         rule.applies = bool(rule.gaps)
         rule.caveats.append(
@@ -281,6 +295,7 @@ def _trial_input_gaps(result: Result, expected: Identity) -> Iterator[str]:
 
 def _series_input_gaps(tallies: Sequence[Tally]) -> Iterator[str]:
     """Describe each pair of series whose inputs conflict."""
+    # ``shares`` identifies the existing network that a series runs on, and is empty for a new network.
     # The series of a sweep mostly have equal files and programs, so compare only distinct ones.
     distinct_tallies = {(tally.series.shares, tally.identity.contents()): tally for tally in tallies}
     for first, second in combinations(distinct_tallies.values(), 2):

@@ -183,7 +183,7 @@ class _Export:
         previous_start_s, previous_step = 0.0, ""
         unbounded_step = ""  # the last third-party activity, of unknown duration, that later steps wait for
         for start_s, step in in_order(self.scenario):
-            if (schedule_fields := self._schedule_fields(step)) is not None:
+            if (schedule_fields := self._schedule_fields(step)) is not None:  # Seatrial can schedule it
                 func, arguments = arguments_of({**raw[step.name], **schedule_fields, "name": step.name})
                 yield seatrial_activity(
                     "action", step.name, f"actions.{func}", self._escape_dollars(arguments)
@@ -191,6 +191,7 @@ class _Export:
                 unbounded_step = ""
             else:
                 self.sequential_steps.add(step.name)
+                # Find the activity, if any, whose unknown duration makes this step's start inexact.
                 awaited_step = step.at.name if step.at is not None and step.at.anchor == "end" else ""
                 if awaited_step in self.third_party_steps:
                     # The method waits for an activity's end only if it is the previous step.
@@ -208,10 +209,11 @@ class _Export:
             previous_start_s, previous_step = start_s, step.name
 
     def _schedule_fields(self, step: Step) -> dict[str, Any] | None:
-        """Return field overrides for a step that can be scheduled, or None if it cannot be.
+        """Return the fields to override so that Seatrial can schedule a step in advance; None if it cannot.
 
-        A Chaos Toolkit activity cannot be scheduled. A step that is timed relative to an
-        unscheduled step can be only if its ``at`` can be rewritten without that step.
+        Chaos Toolkit runs third-party activities itself, when its method reaches them. Those, and the steps
+        that must wait for them, are the ``sequential_steps``. A step that is timed relative to a sequential
+        step can be scheduled only if its ``at`` can be rewritten relative to something else.
         """
         if step.name in self.third_party_steps:
             return None
@@ -222,7 +224,8 @@ class _Export:
         ):
             return {}
         anchor_step = next(s for s in self.scenario.timeline if s.name == step.at.name)
-        start = without(step, anchor_step)  # the same time, relative to that step's own anchor
+        # For example, ``b + 2s`` becomes ``a + 5s`` if the anchor step ``b`` starts at ``a + 3s``.
+        start = without(step, anchor_step)
         return None if start is None or start.name in self.sequential_steps else {"at": str(start)}
 
     def _sequential_activity(self, step: Step, raw: Mapping[str, Any], wait_s: float) -> dict[str, Any]:
@@ -233,14 +236,15 @@ class _Export:
         """
         if embedded := step.fault.toolkit_activity():
             activity = {"type": embedded["type"], **embedded}
-            self.foreign_part(f"'{step.name}'", activity)
+            self.foreign_part(f"'{step.name}'", activity)  # records its unsupported features
             for key in ("when", "roll", "repeat"):
                 if key in raw:
                     self.omit(
                         f"'{key}' of '{step.name}'", "Chaos Toolkit runs each activity once, in method order"
                     )
         else:
-            func, arguments = arguments_of({**{k: v for k, v in raw.items() if k != "at"}, "name": step.name})
+            untimed_fields = {key: value for key, value in raw.items() if key != "at"}
+            func, arguments = arguments_of({**untimed_fields, "name": step.name})
             activity = seatrial_activity(
                 "action", step.name, f"actions.{func}", self._escape_dollars(arguments)
             )

@@ -79,18 +79,20 @@ def shared_heights(chains: Sequence[NodeChain]) -> list[int]:
     first_height = min(chain.first_height for chain in chains if chain.first_height is not None)
     lowest_height = min(median, max(1, first_height))
     second_highest = tips[-2] if len(tips) > 1 else tips[0]
-    return [
-        tips[0],
-        median,
-        second_highest,
-        *(lowest_height + (median - lowest_height) * i // SPREAD for i in range(SPREAD)),
-    ]
+    lowest_tip = tips[0]
+    spread_heights = [lowest_height + (median - lowest_height) * i // SPREAD for i in range(SPREAD)]
+    return [lowest_tip, median, second_highest, *spread_heights]
 
 
 class _NodeAudit:
     """The audit of one fact at one node: the heights to read, and the block hashes read so far."""
 
     def __init__(self, chain: NodeChain, shared: Sequence[int], unresponsive_reason: str) -> None:
+        """Plan which heights of a node's chain to read, up to the last height that the node reported.
+
+        ``shared`` are the heights that are read from all nodes. ``unresponsive_reason`` is the node's error,
+        if any, which is reported if there is nothing to read.
+        """
         assert chain.lookup is not None
         self._fact = chain.fact
         self._query = chain.lookup.definition
@@ -104,12 +106,15 @@ class _NodeAudit:
         self._hashes: dict[int, str] = {}
         self._reasons: dict[int, str] = {}
         self._failures = 0
-        self._nothing_to_read_reason = (
-            "" if self._heights else unresponsive_reason or f"the node does not report '{chain.fact}'"
-        )
+        self._nothing_to_read_reason = ""
+        if not self._heights:
+            self._nothing_to_read_reason = unresponsive_reason or f"the node does not report '{chain.fact}'"
 
     def next_height(self) -> int | None:
-        """Return the next height to read, preferring empty-slot checks; None once this node is finished."""
+        """Return the next height to read, or None if none is left or the node has stopped responding.
+
+        A height without a block may be an empty slot. The control queries that verify this come first.
+        """
         if self._failures >= MAX_FAILURES:
             return None
         control_height = self._slots.next_height()
@@ -122,10 +127,14 @@ class _NodeAudit:
         return at_height(requests[self._query.key], self._query.height(height))
 
     def add_response(self, height: int, response: Mapping[str, Any]) -> None:
-        """Record the block hash in a response, or why it has none, and continue the empty-slot check."""
+        """Record the block hash in the response for a height, or why it has none.
+
+        A failed request is queued for one retry. A height without a block is recorded as ``EMPTY`` once
+        control queries at other heights have proved that it is an empty slot.
+        """
         key, status = self._query.key, response["status"]
         query = QueryState(self._query, max_missed_samples=1)
-        # Parse the response as a polled one, by wrapping it in a minimal sample.
+        # ``QueryState`` parses only samples, so wrap the response in a minimal one.
         failure = f"status {status}" if status else response.get("why", "")
         # In a sample, an outcome is True for a success, and otherwise the text of the failure.
         outcome = True if 200 <= status < 300 else failure

@@ -41,6 +41,11 @@ class LogFollower:
         time_of: Callable[[float], float] = float,
         archive: LogArchive | None = None,
     ) -> None:
+        """Prepare to follow the logs of the nodes ``names``, and to journal the matches with ``write``.
+
+        ``patterns`` (of predicates) and ``facts`` (of observers) map IDs to regular expressions. ``time_of``
+        converts monotonic time to the run's clock. ``archive`` stores excerpts of the logs.
+        """
         self._driver, self._names, self._write, self._time_of = driver, names, write, time_of
         self._has_predicate_patterns = bool(patterns)
         self._patterns: dict[str, Any] = {name: {"match": regex} for name, regex in patterns.items()}
@@ -60,12 +65,14 @@ class LogFollower:
         self._crash_lookups = 0
 
     def follow(self, *, restart: bool = False) -> None:
-        """Follow every log at its current path. Raises LinkError.
+        """Have the agents follow every log at its current path, and journal which nodes have no log.
 
-        ``restart``: send the request even if no path changed, because hosts may have.
+        With ``restart``, send the request even if no path changed, because the hosts may have. Raises
+        LinkError.
         """
         logs = {name: self._driver.log_of(name) for name in self._names}
-        # The agents must keep excerpts of logs that are not written into the run directory.
+        # ``watch`` accepts only logs that are written into the run directory. For any other log, the agents
+        # must keep excerpts.
         if archive := self._archive:
             outside = [name for name, log in logs.items() if log and not archive.watch(name, log)]
             self._keeps_excerpts |= bool(outside)
@@ -92,12 +99,16 @@ class LogFollower:
         """Read more of the logs; return whether all lines before ``until`` are read. Raises LinkError."""
         if not (self._followed and self._has_predicate_patterns):
             return True
+        # ``eye`` addresses the agents' monitor processes, which read for at most ``limit_s``.
         reply = self._driver.link.request("logs", eye=True, within_s=_REPLY_WITHIN_S, limit_s=DRAIN_STEP_S)
         read_until = self._time_of(reply["at"])
         return read_until >= until
 
     def fetch_excerpts(self) -> None:
-        """Store the agents' excerpts in the archive. Raises LinkError."""
+        """Fetch the parts of the logs that the agents have kept, and store them in the archive.
+
+        ``eye`` addresses the request to the agents' monitor processes. Raises LinkError.
+        """
         if self._archive and self._keeps_excerpts:
             requested_at = self._archive.now()
             reply = self._driver.link.request(
@@ -110,6 +121,7 @@ class LogFollower:
     def with_crash_line(self, event: Mapping[str, Any]) -> Mapping[str, Any]:
         """Return a node's event; if it reports a crash, add the fatal line of the node's log as ``text``."""
         if event["event"] == "started":
+            # Remember the log's size, so that only the lines of this process are searched after a crash.
             self._start_sizes[event["node"]] = event.get("logged") or 0
         # ``certain`` says whether the exit is known to be a crash. Without it, any unexpected exit counts.
         is_crash = event["event"] in ("exited", "crashed") and event.get("certain", not event.get("expected"))
@@ -134,7 +146,7 @@ class LogFollower:
         kind, t, host = event["event"], self._time_of(event["at"]), event.get("host", "")
         if kind == "log_read":
             self._on_read_progress(event, t, host)
-        elif kind == "lost":
+        elif kind == "lost":  # events of this host were lost, so each of its nodes has a gap
             for node, (reporting_host, _) in self._reports.items():
                 if reporting_host == host:
                     self._journal_gap(node, t)
@@ -150,13 +162,15 @@ class LogFollower:
 
         The event's ``behind`` gives the seconds by which the reading of each log lags behind ``t``.
         """
-        # A local node has no log file until it is started.
+        # ``nodes`` maps each node to its bytes read. A node that the run starts has no log file until then,
+        # so an absent file counts as read.
         not_started = () if self._attached else event["absent"]
         nodes = {**dict.fromkeys(not_started, 0), **event["nodes"]}
         self._last_report_by_host[host] = t
         for node in nodes:
             if node in self._reports:
                 previous_host, _ = self._reports[node]
+                # If the node moved here from a host that had stopped reporting, lines were missed.
                 if t - self._last_report_by_host[previous_host] > _HANDOVER_S:
                     self._journal_gap(node, t)
             read_until = t - event["behind"].get(node, 0.0)

@@ -72,7 +72,7 @@ def probe(
     if not allow_exec:
         problems += map(str, exec_problems(scenario))
     observed = {name for group in groups if queries_of(scenario.network, group) for name in group.members}
-    started_groups = (group for group in groups if not group.waits)
+    started_groups = (group for group in groups if not group.waits)  # the others wait for a step
     # By default, probe the first nodes of each group that starts with the network.
     chosen = list(dict.fromkeys(nodes)) or [
         name for group in started_groups for name in group.members[:NODES_PER_GROUP]
@@ -104,7 +104,7 @@ def _probe_live(
         if event["event"] == "progress":
             progress(event["text"])
 
-    with Stop() as stop, LiveRun(plan, directory, None, listen, stop) as live:
+    with Stop() as stop, LiveRun(plan, directory, lease_s=None, listener=listen, stop=stop) as live:
         try:
             progress(f"{scenario.name}: waiting for the nodes")
             live.bring_up()
@@ -161,7 +161,11 @@ def _exchanges(
 
 
 def _observe(client: ProbeClient, nodes: Sequence[str], wait_s: float | None) -> list[Exchange]:
-    """Repeat the observers until they all succeed or the wait is over; return the last attempt."""
+    """Repeat the observers until they all succeed or the wait is over; return the last attempt.
+
+    ``wait_s`` limits the wait. If it is None, wait ``START_S`` for the nodes to start, but at most
+    ``SETTLE_S`` more once they have.
+    """
     clock = client.live.clock
     deadline = clock.now() + (wait_s or START_S)
     while True:

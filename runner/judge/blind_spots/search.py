@@ -42,10 +42,11 @@ class Search:
     """The windows that caught the defect with an earliest onset, at any node."""
 
     def run(self, node: str, onsets: Sequence[Onset]) -> dict[Onset, Outcome]:
-        """Return the outcome of planting the defect at ``node`` at each of the ``onsets``, in order of time.
+        """Return the outcome of planting the defect at ``node`` at each of the ``onsets``, which are sorted.
 
-        Only the latest and the earliest possible onsets are tried directly. Those between are inferred or
-        bisected.
+        To plant a defect is to simulate it in a copy of the journal, from an *onset* time on. A replay judges
+        that copy. To save replays, only the latest and the earliest possible onsets are tried directly. Those
+        between are inferred or bisected.
         """
         outcomes: dict[Onset, Outcome] = {}
         remaining = list(onsets)
@@ -53,11 +54,14 @@ class Search:
         for position in (-1, 0):
             while remaining:
                 onset, latest_outcome = remaining[position], outcomes.get(remaining[-1])
-                # A window that catches the latest onset here, and caught this one at any node, needs no
-                # replay.
-                if latest_outcome and latest_outcome.windows & self._reach.get(onset, frozenset()):
+                # No replay is needed if a window that catches the latest onset at this node is known, from
+                # any node, to reach back to this onset.
+                windows_reaching_onset = self._reach.get(onset, frozenset())
+                if latest_outcome and latest_outcome.windows & windows_reaching_onset:
                     outcomes[onset] = latest_outcome
-                outcomes[onset] = outcome = outcomes.get(onset) or self._try(node, onset)
+                elif onset not in outcomes:
+                    outcomes[onset] = self._try(node, onset)
+                outcome = outcomes[onset]
                 # If nothing observes the defect, its onset makes no difference.
                 if outcome.result == "unobserved":
                     return dict.fromkeys(onsets, outcome)
@@ -72,7 +76,11 @@ class Search:
         return outcomes
 
     def _fill(self, node: str, onsets: Sequence[Onset], outcomes: dict[Onset, Outcome]) -> None:
-        """Fill in the outcomes between the first and the last onset, which are known, by bisection."""
+        """Fill in the outcomes between the first and the last onset, which are known, by bisection.
+
+        An onset is a time at which the defect is planted. An outcome's ``windows`` names the expectation
+        windows that catch the defect.
+        """
         if len(onsets) < 3:
             return
         first_outcome = outcomes[onsets[0]]
@@ -90,24 +98,33 @@ class Search:
         self._fill(node, onsets[middle_index:], outcomes)
 
     def _misses(self, node: str, onsets: Sequence[Onset]) -> bool:
-        """Check that the defect is missed at all onsets, given that it is missed at an earlier one."""
+        """Check that the defect is missed at all onsets, given that it is missed at an earlier one.
+
+        A ``MOMENTARY`` defect, such as a crash, ends at once. Any other defect persists after its onset.
+        """
         if self.defect not in MOMENTARY:
             return True  # The earlier defect lasted through all of these onsets.
         # Plant a momentary defect at all onsets in one journal, so that a single replay is enough.
         events = self.replays.events
         for onset in onsets:
             planted = self.replays.plant(self.defect, node, onset.at, self.load, events)
-            events = events if isinstance(planted, NotPlanted) else planted.events
+            if not isinstance(planted, NotPlanted):
+                events = planted.events
         return not self._catching(events)
 
     def _try(self, node: str, onset: Onset) -> Outcome:
-        """Plant the defect at one onset, and judge the resulting journal."""
+        """Simulate the defect in a copy of the journal from one onset on, and judge that copy.
+
+        The result is "caught" if an expectation then does not hold, and "missed" if all hold. It is
+        "unobserved" if the run observes nothing that would show the defect, and "impossible" if the defect
+        cannot occur then.
+        """
         planted = self.replays.plant(self.defect, node, onset.at, self.load)
         if isinstance(planted, NotPlanted):
             if planted.cause == "unobserved":
                 return Outcome("unobserved")
-            # Planting changed nothing. For a lasting state, the run thus had the defect already, and held
-            # with it.
+            # Planting changed nothing. If the defect is a lasting state, such as a halt, then the run had it
+            # already, and held nevertheless.
             return Outcome("missed" if self.defect in STATES else "impossible")
         if self.defect == "rollback" and self.has_finality and "finalized" not in planted.facts:
             return Outcome("impossible")  # Only unfinalized blocks were undone, which is a reorg.
@@ -115,10 +132,10 @@ class Search:
         return Outcome("caught" if windows else "missed", windows)
 
     def _catching(self, events: Events) -> frozenset[str]:
-        """Return the names of some windows that do not hold in a journal; empty only if all hold.
+        """Return the names of expectation windows that do not hold in a journal; empty only if all hold.
 
-        The expectation that caught the defect last (``_likely``) is judged first, and the others only if it
-        holds.
+        To save time, the expectation that caught the defect last (``_likely``) is judged first, and the
+        others only if it holds. So the result may be incomplete. ``_likely`` is updated from the result.
         """
         less_likely = [
             expectation for expectation in self.replays.expectations if expectation not in self._likely

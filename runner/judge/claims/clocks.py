@@ -29,25 +29,13 @@ def clock_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval)
 
     A process that is not skewed, or whose offset differs from the model, disproves the fault. The result is
     inconclusive if a target was not measured, or if the fault changed no clock.
+
+    The result also says whether the clocks were restored after the interval.
     """
     end = index.closed if interval.end is None else interval.end
+    # ``interval.units`` limits the interval to some of the targets.
     nodes = [node for node in occurrence.targets if interval.units is None or node in interval.units]
-    evidence: list[Evidence] = []
-    confirmed_at: dict[str, float] = {}
-    for t, node, pid, offset, error_ns, reason in _measurements(index, interval.start - TOLERANCE_S, end):
-        if node not in nodes or index.model_timeline.status(t, node) == "down":
-            continue
-        allowed_offsets, drift_ns = _expected(index, node, t)
-        if offset is None:
-            text = f"{node}'s process {pid} is not affected by the clock skew: {reason or 'not covered'}"
-            evidence.append(Evidence(f"clock of {node}", _seconds(allowed_offsets[0]), text, t, False))
-        elif _is_expected(offset, allowed_offsets, max(TOLERANCE_NS, error_ns or 0.0) + drift_ns):
-            confirmed_at.setdefault(node, t)
-        else:
-            text = (
-                f"{node}'s process {pid} has a clock offset of {_seconds(offset)} at {t - index.start:.2f} s"
-            )
-            evidence.append(Evidence(f"clock of {node}", _seconds(allowed_offsets[0]), text, t, False))
+    evidence, confirmed_at = _compare_offsets(index, nodes, interval.start, end)
     # A node that another fault keeps down has no clock. Exempt it only if some other node was measured.
     unmeasured = [
         node
@@ -58,11 +46,11 @@ def clock_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval)
         text = f"{names([node for node in nodes if node in confirmed_at], 6)}: offset as configured"
         evidence.append(
             Evidence(
-                "clock offsets of the processes",
-                "offset as configured",
-                text,
-                max(confirmed_at.values()),
-                True,
+                what="clock offsets of the processes",
+                expected="offset as configured",
+                seen=text,
+                at_s=max(confirmed_at.values()),
+                agrees=True,
             )
         )
     disproved = any(item.agrees is False for item in evidence)
@@ -92,6 +80,35 @@ def clock_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval)
         why=f"the clock of {names(unmeasured)} was not measured" if unmeasured else "",
         why_left=heal_problem,
     )
+
+
+def _compare_offsets(
+    index: JournalIndex, nodes: list[str], start: float, end: float
+) -> tuple[list[Evidence], dict[str, float]]:
+    """Compare the clock offsets that were measured between two times with those of the fault model.
+
+    Return the measurements that disagree, and for each node the time of the first one that agrees.
+    """
+    disagreements: list[Evidence] = []
+    confirmed_at: dict[str, float] = {}
+    for t, node, pid, offset, error_ns, reason in _measurements(index, start - TOLERANCE_S, end):
+        if node not in nodes or index.model_timeline.status(t, node) == "down":
+            continue
+        allowed_offsets, drift_ns = _expected(index, node, t)
+        if offset is None:
+            text = f"{node}'s process {pid} is not affected by the clock skew: {reason or 'not covered'}"
+        elif _is_expected(offset, allowed_offsets, max(TOLERANCE_NS, error_ns or 0.0) + drift_ns):
+            confirmed_at.setdefault(node, t)
+            continue
+        else:
+            text = (
+                f"{node}'s process {pid} has a clock offset of {_seconds(offset)} at {t - index.start:.2f} s"
+            )
+        nominal_offset = _seconds(allowed_offsets[0])
+        disagreements.append(
+            Evidence(what=f"clock of {node}", expected=nominal_offset, seen=text, at_s=t, agrees=False)
+        )
+    return disagreements, confirmed_at
 
 
 def _fault_changes_clock(index: JournalIndex, node: str, start: float, end: float) -> bool:
@@ -154,9 +171,10 @@ def _measurements(
 
 
 def _expected(index: JournalIndex, node: str, t: float) -> tuple[list[float], float]:
-    """Return the clock offsets that the fault model allows at ``t``, and their drift in ``AGE_S``, in ns.
+    """Return the clock offsets that the fault model allows at ``t``, and a tolerance for drift, in ns.
 
-    ``AGE_S`` is how old a measurement may be when it is reported. The first offset is the nominal one.
+    The first offset is the nominal one. The tolerance is the offset's change in ``AGE_S``, which is how old a
+    measurement may be when it is reported.
     """
     clock_fields = index.model_timeline.state(t).get("clocks", {}).get(node)
     if not clock_fields:
@@ -164,7 +182,7 @@ def _expected(index: JournalIndex, node: str, t: float) -> tuple[list[float], fl
     condition = ClockCondition.read(clock_fields)
     offsets = [condition.error_at(t) * 1e9]
     for _, amplitude, _ in condition.strobes:
-        # Near a strobe edge, either level may have been measured.
+        # A strobe switches the offset between two levels. Near a switch, either may have been measured.
         offsets += [offset + sign * amplitude * 1e9 for offset in list(offsets) for sign in (1, -1)]
     # The offset's change per second. A frozen clock falls behind by one second each second.
     rate = 1.0 if condition.frozen_since is not None else sum(abs(ppm) for _, ppm in condition.drifts) * 1e-6
@@ -174,9 +192,10 @@ def _expected(index: JournalIndex, node: str, t: float) -> tuple[list[float], fl
 def _verify_restoration(
     index: JournalIndex, nodes: list[str], end: float
 ) -> tuple[bool | None, float | None, str]:
-    """Check that the clocks are correct again, or match the faults that remain active.
+    """Check that the clocks are correct after the fault's ``end``, or match the faults that remain active.
 
-    Return (result, time of restoration, problem).
+    Return (whether they are, time of restoration, problem). The first item is None if an agent did not
+    report.
     """
     restored_at: dict[str, float] = {}
     problems: dict[str, str] = {}
@@ -240,13 +259,16 @@ def _remaining_skew(index: JournalIndex, nodes: list[str], since: float) -> dict
 
 def _may_be_skewed(index: JournalIndex, node: str, t: float) -> bool:
     """Check whether a node has a clock fault at ``t``, or one whose removal may still be in progress."""
-    changes = index.model_timeline.changes[: index.model_timeline.index(t) + 1]
-    # A change is applied between ``at`` and ``done``, and sets the clocks last. So the skew of an earlier
-    # state can persist for as long as the latest change took to apply.
-    latest_duration_s = [change.done - change.at for change in changes[-1:]]
+    started_changes = index.model_timeline.changes[: index.model_timeline.index(t) + 1]
+    # A change of the faults is applied between ``at`` and ``done``, and sets the clocks last. So the skew of
+    # an earlier state can persist for as long as the latest change took to apply.
+    lookbacks_s = []
+    if started_changes:
+        latest = started_changes[-1]
+        lookbacks_s.append(latest.done - latest.at)
     # Later changes can overtake a slow one, so also look back to the start of each change still in progress.
-    unfinished_ages_s = [t - change.at for change in changes if change.done >= t]
-    lookback_s = max(latest_duration_s + unfinished_ages_s, default=0.0)
+    lookbacks_s += [t - change.at for change in started_changes if change.done >= t]
+    lookback_s = max(lookbacks_s, default=0.0)
     since = t - TOLERANCE_S - lookback_s
     return any(state.get("clocks", {}).get(node) for state in index.model_timeline.states(since, t))
 
@@ -264,11 +286,11 @@ class ClockMeasurement(Measurement):
         """The nodes whose clocks are currently skewed."""
 
     def begun(self, phase: Phase) -> None:
-        """Schedule measurements near the start and the end of the phase.
+        """Schedule clock measurements near the start and the end of a phase that has just begun.
 
-        A node that starts during the phase does not report its clock offset by itself, so it must be
-        measured. ``phase.present`` holds the phase's fault occurrences.
-        ``look`` schedules a job that runs even if the next phase has just started.
+        A phase is the time between two changes of the faults, and ``phase.present`` holds its fault
+        occurrences. Measuring is necessary because a node that starts during the phase does not report its
+        clock offset. ``look(time, job)`` schedules a job.
         """
         skewed = frozenset(phase.change.model.on_nodes(ClockCondition))
         restored = self._skewed - skewed
@@ -281,6 +303,7 @@ class ClockMeasurement(Measurement):
             if not nodes:
                 continue
             measure = partial(self._measure, nodes)
+            # Measure ``SETTLE_S`` after the start and ``BEFORE_END_S`` before the end, if there is time.
             if phase.length_s > SETTLE_S + BEFORE_END_S:
                 self._run.look(phase.now_s + SETTLE_S, measure)
             if phase.next_s is not None and phase.length_s > 2 * SETTLE_S + BEFORE_END_S:

@@ -30,10 +30,12 @@ def excused_intervals(line: ModelTimeline, header: RunEvent) -> dict[str, list[S
     membership_changes = line.membership.times
     intervals: dict[str, list[Span]] = {node: [(-inf, t + STARTUP_GRACE_S)] for node, t in join_times.items()}
     for index, change in enumerate(line.changes):
+        # A change is applied between ``at`` and ``done``. Its state may last until the next one is done.
         end = line.changes[index + 1].done if index + 1 < len(line.changes) else inf
         previous_state = line.changes[index - 1].state if index else {}
         for node in change.restarted(previous_state):
             intervals.setdefault(node, []).append((change.at, change.done + STARTUP_GRACE_S))
+        # Split that time into periods with a constant membership, and check the quorum in each.
         boundaries = [change.at, *(t for t in membership_changes if change.at < t < end), end]
         for start, stop in pairwise(boundaries):
             possible = line.membership.at(start)
@@ -87,6 +89,7 @@ def _without_quorum(
     reach = as_reach(change.state.get("cuts") or {"blocks": [], "cut": []})
     stopped = _possibly_stopped(change) | possible.away  # ``away``: the nodes that may have left
     running = (node for node in started if node not in stopped)
+    # With ``lenient``, two participants are linked if any layer that they share is uncut.
     reachable_stakes = Voting(
         participants.with_stakes(possible.lowest), running, reach, lenient=True
     ).reachable_stake()

@@ -47,10 +47,13 @@ class Membership:
         """The fault occurrences that change the membership."""
 
     def record(self, event: MembershipEvent) -> None:
-        """Record that a request was sent or has succeeded."""
+        """Record that a request to change some nodes' stake was sent or has succeeded (``done``).
+
+        Both events of a request have the same ID, ``change``. ``trial`` names the fault occurrence.
+        """
         t, nodes = float(event["t"]), frozenset(self._participants.whole(event["nodes"]))
-        change = _Change(nodes, float(event["stake"]), bool(event["leaves"]), t)
-        change = self._changes.setdefault(event["change"], change)
+        new_change = _Change(nodes, stake=float(event["stake"]), leaves=bool(event["leaves"]), sent=t)
+        change = self._changes.setdefault(event["change"], new_change)
         if event["done"]:
             change.done = t
         insort(self.times, t)
@@ -75,12 +78,17 @@ class Membership:
         return {node for t in (start, *times) for node in self.at(t).away}
 
     def _members(self, t: float) -> Members:
-        """Compute each changed node's lowest and highest possible stake at ``t``, and who may have left."""
+        """Compute each changed node's lowest and highest possible stake at ``t``, and who may have left.
+
+        A change may take effect at any time from when it is ``sent`` until it succeeds (``done``, inf if
+        never).
+        """
         sent = [change for change in self._changes.values() if change.sent <= t]
         lowest, highest, away = {}, {}, set()
         for node in {node for change in sent for node in change.nodes}:
             node_changes = [change for change in sent if node in change.nodes]
-            # A success replaces only the changes that had succeeded before it was sent.
+            # Of the changes that have succeeded, the one sent last overrides those that were done before it
+            # was sent. Any other change may be the one in effect.
             last_success_sent = max(
                 (change.sent for change in node_changes if change.done <= t), default=-inf
             )
@@ -91,7 +99,8 @@ class Membership:
             ]
             stakes = [change.stake for change in possible]
             # Until a change has succeeded, the node may still have its original stake.
-            stakes += [self._participants.stake([node])] if last_success_sent == -inf else []
+            if last_success_sent == -inf:
+                stakes.append(self._participants.stake([node]))
             lowest[node], highest[node] = min(stakes), max(stakes)
             if any(change.leaves for change in possible):
                 away.add(node)

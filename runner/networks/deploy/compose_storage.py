@@ -39,6 +39,7 @@ class MountCopies:
     def copy(self, source: Path, skip: Sequence[Path]) -> None:
         """Copy a file or folder without the folders ``skip``. A missing source becomes an empty folder."""
         self.folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+        # If a container makes the copy, it must mount the source.
         mounted = [source] if source.exists() else []
         self._call("clone", paths=[source, self.of(source)], sources=mounted, skip=list(map(str, skip)))
 
@@ -62,10 +63,20 @@ class MountCopies:
             getattr(data_folder, function)(*map(str, paths), **options)
             return
         mounts = [*(f"{source}:{source}:ro" for source in sources), f"{self.folder}:{self.folder}"]
+        as_host_root = ("--userns=host", "--user=0", "--security-opt=label=disable")
+        # ``_CALL`` makes the function call that the script's JSON argument describes.
+        script = inspect.getsource(data_folder) + _CALL
         self._engine.run(
-            *("run", "--rm", "--network=none", "--userns=host", "--user=0", "--security-opt=label=disable"),
-            *(f"--label={LABEL}={self.folder.stem}", *(f"--volume={mount}" for mount in mounts)),
-            *("--entrypoint=python3", self._image, "-c", inspect.getsource(data_folder) + _CALL),
+            "run",
+            "--rm",
+            "--network=none",
+            *as_host_root,
+            f"--label={LABEL}={self.folder.stem}",
+            *(f"--volume={mount}" for mount in mounts),
+            "--entrypoint=python3",
+            self._image,
+            "-c",
+            script,
             json.dumps([function, list(map(str, paths)), options]),
             within_s=COPY_WITHIN_S,
         )

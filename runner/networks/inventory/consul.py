@@ -199,12 +199,13 @@ def _get(address: str, path: str, query: Sequence[tuple[str, str]], token: str) 
     headers = {"X-Consul-Token": token} if token else {}
     tls = [urllib.request.HTTPSHandler(context=_tls_context())] if base.startswith("https:") else []
     opener = urllib.request.build_opener(_NoRedirects, *tls)
-    for delay_s in _retry_delays():
+    for delay_s in _retry_delays():  # the delay is None for the last attempt
         try:
             with opener.open(urllib.request.Request(url, headers=headers), timeout=TIMEOUT_S) as response:
                 return json.loads(input_files.read_stream(response)), response.headers.get(FILTERED) == "true"
         except urllib.error.HTTPError as error:
-            # Read more than is shown, so that a secret at the cut is still recognized and redacted.
+            # ``REGISTRY.text`` redacts secrets. Read more than is shown, so that it also recognizes a secret
+            # that straddles the limit.
             error_body = error.read(2000).decode(errors="replace")
             detail = " ".join(REGISTRY.text(error_body, limit=1000).split())
             if delay_s is not None and (error.code in (429, 503) or "No cluster leader" in detail):

@@ -58,6 +58,11 @@ class ContainerFailures:
         teardown: TeardownClock | None = None,
         is_delete_hook: Callable[[Json], bool] = lambda pod: False,
     ) -> None:
+        """Track the containers that are not nodes of ``groups``, and record their failures in ``ledger``.
+
+        ``flush`` waits for the agents' pending events. ``output(pod, container, is_previous)`` returns a
+        container's last line. ``is_delete_hook`` tells whether a pod belongs to a Helm delete hook.
+        """
         self._teardown = teardown or TeardownClock()
         self._is_delete_hook = is_delete_hook
         self._ledger = ledger
@@ -97,15 +102,7 @@ class ContainerFailures:
         self._record_creation(item["metadata"])
         non_nodes = list(self._non_node_containers(item))
         for container, spec, status in non_nodes:
-            history = self._histories.setdefault((pod.uid, container.name), _History(spec["image"]))
-            # The kubelet will stop an instance that still has the image from before an upgrade.
-            is_outdated = _is_outdated(status, history)
-            if is_outdated:
-                history.stopped.add(_container_id(status))
-            self._examine_exits(item, container, status, history)
-            if not is_outdated:  # forget the old image's digest only now, because ``_examine_exits`` reads it
-                history.outdated = None
-            self._examine_image(pod, spec, status, history)
+            self._update_container(item, pod, container, spec, status)
         # An eviction or other disruption fails the pod's unfinished containers, once for each pod.
         cause = "" if self._teardown.has_begun else self._disruption_cause(item)
         if cause and pod.uid not in self._disrupted:
@@ -120,6 +117,24 @@ class ContainerFailures:
             self._record_job_success(job_uid)
         if is_deleted:
             del self._pods[pod.uid]
+
+    def _update_container(
+        self, item: Json, pod: pods.Pod, container: Container, spec: Json, status: Json
+    ) -> None:
+        """Record a container's new failures, and track which of its instances an image upgrade stops.
+
+        ``item`` is the JSON of ``pod``. ``spec`` and ``status`` are those of the container. Each restart
+        creates a new instance, and the exits of those in ``history.stopped`` are no failures.
+        """
+        history = self._histories.setdefault((pod.uid, container.name), _History(spec["image"]))
+        # The kubelet will stop an instance that still has the image from before an upgrade.
+        is_outdated = _is_outdated(status, history)
+        if is_outdated:
+            history.stopped.add(_container_id(status))
+        self._examine_exits(item, container, status, history)
+        if not is_outdated:  # forget the old image's digest only now, because ``_examine_exits`` reads it
+            history.outdated = None
+        self._examine_image(pod, spec, status, history)
 
     def update_job(self, item: Json, is_deleted: bool) -> None:
         """Record a Job's failure or completion from its latest status, or else track it as active.
@@ -173,7 +188,8 @@ class ContainerFailures:
     def unstarted(self, events: Sequence[Json]) -> Iterator[tuple[Container, str]]:
         """Yield the containers that should run but have not started or are not ready, each with the cause.
 
-        ``events`` are the namespace's. Only they show that a controller cannot create a pod.
+        ``events`` are the Kubernetes events of the namespace. They give the cause for a pod that has not
+        started, and are the only evidence that a controller cannot create a pod.
         """
         warnings = sorted((warning for warning in events if warning.get("type") == "Warning"), key=_last_seen)
         latest_warnings = {event["involvedObject"].get("uid"): event for event in warnings}
@@ -189,7 +205,7 @@ class ContainerFailures:
             for container, spec, status in self._non_node_containers(item):
                 if cause := _start_error(spec, status):
                     yield container, cause
-                elif is_idle and spec["name"] in pod.declared_images:
+                elif is_idle and spec["name"] in pod.declared_images:  # not an init container
                     # Without a warning, give the pod's phase or waiting reasons (``wrong``).
                     reason = latest_warnings.get(uid, {}).get("message", pod.wrong)
                     yield container, f"it has not started: {reason}"
@@ -269,23 +285,8 @@ class ContainerFailures:
         those that an upgrade stops, and ``outdated`` the digest of the image from before an upgrade.
         """
         current_exit = status.get("state", {}).get("terminated")
-        new_exits = _new_exits(status, history)
-        history.seen |= set(map(_container_id, new_exits))
-        exit_count = history.exits
-        if new_exits:
-            exit_count, _ = pods.exits_of(status)
-        skipped = exit_count - history.exits - len(new_exits)  # the exits that no status has shown
-        history.exits = max(exit_count, history.exits)
-        must_keep_running = container.kind not in TASKS and _always_restarts(item, container)
-        is_hook_sidecar = container.kind == "sidecar" and self._is_delete_hook(item)
-        # Exits during the teardown or during a pod's regular shutdown are no failures.
-        failures = [
-            record
-            for record in new_exits
-            if (record["exitCode"] or must_keep_running)  # many programs exit with 0 when a probe stops them
-            and (is_hook_sidecar or self._teardown.precedes(item, record.get("finishedAt")))
-            and not _was_shut_down(item, container, record, record is current_exit)
-        ]
+        new_exits, skipped = _take_exits(status, history)
+        failures = self._unexpected_exits(item, container, new_exits, current_exit)
         pod_and_container = item["metadata"]["uid"], container.name
         # In a node's pod, wait for the agents' reports of the containers that faults have signalled.
         if (failures or skipped > 0) and self._group_of(pods.read(item)):
@@ -316,8 +317,32 @@ class ContainerFailures:
         if has_succeeded and container.kind in ("init", "one_shot"):
             self._ledger.succeeded(container)
 
+    def _unexpected_exits(
+        self, item: Json, container: Container, exits: Sequence[Json], current_exit: Json | None
+    ) -> list[Json]:
+        """Return the termination records in ``exits`` that are failures, unless Seatrial caused them.
+
+        Exits during the teardown or the regular shutdown of the pod ``item`` are expected. ``current_exit``
+        is the record of the container's latest instance, if that has exited.
+        """
+        # Exit code 0 can be a failure too: many programs exit with it when a liveness probe stops them.
+        must_keep_running = container.kind not in TASKS and _always_restarts(item, container)
+        # Delete hooks run during the teardown, and Helm does not report the failures of their sidecars.
+        is_hook_sidecar = container.kind == "sidecar" and self._is_delete_hook(item)
+        return [
+            record
+            for record in exits
+            if (record["exitCode"] or must_keep_running)
+            and (is_hook_sidecar or self._teardown.precedes(item, record.get("finishedAt")))
+            and not _was_shut_down(item, container, record, is_current=record is current_exit)
+        ]
+
     def _examine_image(self, pod: pods.Pod, spec: Json, status: Json, history: _History) -> None:
-        """If an upgrade changed a container's image, expect the kubelet to stop its current instance."""
+        """If an upgrade changed a container's image, expect the kubelet to stop its current instance.
+
+        The instance is added to ``history.stopped``, so that its exit is no failure. ``history.outdated``
+        gets the old image's digest if another instance with that image may follow.
+        """
         previous_image, history.image = history.image, spec["image"]
         # Removing the ``HELD`` suffix starts a pod that was held back, which is not an upgrade.
         if previous_image != spec["image"] and not previous_image.endswith(pods.HELD):
@@ -333,7 +358,7 @@ class ContainerFailures:
         ``item`` is the pod, and ``record`` the termination record: of the container's latest instance if
         ``is_current``, and otherwise of the previous one.
         """
-        if not record["exitCode"]:
+        if not record["exitCode"]:  # code 0 is a failure only for a long-running container
             return "it must keep running: check its command and its liveness probe"
         # The output is fetched only for a container's first failure, and never for an OOM kill.
         if record.get("reason") == "OOMKilled" or container in self._failed[container.instance]:
@@ -421,6 +446,21 @@ def _always_restarts(item: Json, container: Container) -> bool:
 
 def _has_succeeded(status: Json) -> bool:
     return bool(status.get("state", {}).get("terminated", {}).get("exitCode") == 0)
+
+
+def _take_exits(status: Json, history: _History) -> tuple[list[Json], int]:
+    """Add a container's new exits to ``history``; return their records, and the number of skipped exits.
+
+    A skipped exit is one that the restart count implies, but that no status has shown.
+    """
+    new_exits = _new_exits(status, history)
+    history.seen |= set(map(_container_id, new_exits))
+    exit_count = history.exits
+    if new_exits:
+        exit_count, _ = pods.exits_of(status)
+    skipped = exit_count - history.exits - len(new_exits)
+    history.exits = max(exit_count, history.exits)
+    return new_exits, skipped
 
 
 def _new_exits(status: Json, history: _History) -> list[Json]:

@@ -158,8 +158,8 @@ def _unsupported_links(plan: Plan) -> Iterator[PlanProblem]:
         if isinstance(fault, Shape):
             conditions.append((fault.condition(), timeline_step.name, timeline_step.line))
     for condition, step, line in conditions:
-        for text in unable(plan.scenario.network, condition):
-            yield PlanProblem(text, step, line)
+        for unsupported_part in unable(plan.scenario.network, condition):
+            yield PlanProblem(unsupported_part, step, line)
 
 
 def _unsupported_storage(plan: Plan) -> Iterator[PlanProblem]:
@@ -190,7 +190,10 @@ def _unsupported_interception(plan: Plan) -> Iterator[PlanProblem]:
 
 
 def _blast_radius_exceeded(plan: Plan) -> Iterator[PlanProblem]:
-    """Report the peak blast radius if it exceeds ``limits: {hit}``."""
+    """Report the peak blast radius if it exceeds ``limits: {hit}``.
+
+    The blast radius is the fraction of the participants, without helpers, that faults disrupt at one time.
+    """
     limit = plan.scenario.limits.hit
     if limit is None:
         return
@@ -203,12 +206,14 @@ def _blast_radius_exceeded(plan: Plan) -> Iterator[PlanProblem]:
         for occurrence in plan.index.within(at, at):
             nodes = _disrupted_nodes(occurrence, at) & members
             disrupted |= nodes
-            occurrences += [occurrence] if nodes else []
+            if nodes:
+                occurrences.append(occurrence)
         count = plan.participants.count(disrupted)
         if count > peak_count:
             peak_count, peak_at, peak_occurrences = count, at, occurrences
     size = plan.participants.count(members)
     if peak_count > limit * size + 1e-9:  # the margin absorbs float error
+        # Blame the last occurrence, and name the others.
         together = (
             " together with " + ", ".join(other.name for other in peak_occurrences[:-1])
             if len(peak_occurrences) > 1
@@ -227,7 +232,9 @@ def _blast_radius_exceeded(plan: Plan) -> Iterator[PlanProblem]:
 def _disrupted_nodes(occurrence: PlannedOccurrence, at: float) -> set[str]:
     """Return the nodes that a fault occurrence disrupts at time ``at``.
 
-    A persistent fault, such as an upgrade, disrupts nodes only when it is applied or reverted.
+    Each span of an occurrence is a period in which some of its *units*, which are nodes or links, are
+    faulted. A persistent fault (``stays``), such as an upgrade, disrupts nodes only when it is applied or
+    reverted. A momentary fault, such as a restart, does so only at its start.
     """
     disrupted = occurrence.fault.harmed(occurrence.chosen)
     if occurrence.fault.stays:
@@ -237,10 +244,12 @@ def _disrupted_nodes(occurrence: PlannedOccurrence, at: float) -> set[str]:
     else:
         unit_sets = list(active_units(occurrence.spans, at).values())
     nodes: set[str] = set()
-    # A span that covers the whole fault (None) or consists of links disrupts all of the fault's nodes.
-    for span_units in unit_sets:
-        has_links = span_units is not None and any(isinstance(unit, tuple) for unit in span_units)
-        nodes.update(node for node in disrupted if span_units is None or has_links or node in span_units)
+    for units in unit_sets:
+        # A span that covers the whole fault (None) or has links (tuples) disrupts all of the fault's nodes.
+        if units is None or any(isinstance(unit, tuple) for unit in units):
+            nodes.update(disrupted)
+        else:
+            nodes.update(node for node in disrupted if node in units)
     return nodes
 
 
@@ -266,6 +275,7 @@ def _no_quorum(plan: Plan) -> Iterator[PlanProblem]:
             for occurrence in plan.index.within(at, at)
             if "down" in occurrence.fault.claims() and active_units(occurrence.spans, at)
         ]
+        # The last of the faults that keep nodes down gets the blame, and is reported only once.
         if not kills or kills[-1].name in reported:
             continue
         model = model_at(plan, at)

@@ -36,7 +36,11 @@ def relaying_helpers(plan: Plan, activate: Activate | None) -> Iterator[str]:
 
 
 def _occurrences(plan: Plan, activate: Activate | None) -> Iterator[tuple[Plan, PlannedOccurrence]]:
-    """Yield the planned occurrences, and a tentative one for each partition without a start time."""
+    """Yield each planned occurrence with its plan, and a tentative one for each unscheduled partition.
+
+    ``plan.open_steps`` are the steps that get their start time only at run time. ``activate``, if given,
+    returns a copy of the plan in which such a step starts at a given time.
+    """
     yield from ((plan, occurrence) for occurrence in plan.occurrences)
     for name in plan.open_steps:
         if activate and "cut" in plan.steps[name].fault.claims():

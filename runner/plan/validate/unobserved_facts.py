@@ -90,9 +90,12 @@ def _valueless_facts(network: Network) -> Iterator[str]:
     for group in network.groups:
         queries = queries_of(network, group)
         available = facts_of(query for query in queries if not query.is_derived)
-        for query in (query for query in queries if not (query.prometheus or query.log)):
+        for query in queries:
+            if query.prometheus or query.log:  # their facts are not JSON paths
+                continue
             for name, definition in query.facts.items():
                 per_item = isinstance(definition, Mapping) and "each" in definition
+                # None turns off the check of the fact names that a path reads.
                 usable_facts = available if query.is_derived and not per_item else None
                 for path in json_paths({name: definition}):
                     for problem in problems(path, usable_facts):
@@ -119,7 +122,13 @@ def _group_facts(network: Network) -> list[_GroupFacts]:
     """Return the facts that each group's queries collect."""
     by_group = [(group, queries_of(network, group)) for group in network.groups]
     return [
-        _GroupFacts(group.name, facts_of(queries), points_in(queries), group.helper, any(group.participants))
+        _GroupFacts(
+            group=group.name,
+            facts=facts_of(queries),
+            points=points_in(queries),
+            helper=group.helper,
+            is_client=any(group.participants),
+        )
         for group, queries in by_group
     ]
 
@@ -136,7 +145,10 @@ def _leaves(expression: That) -> Iterator[Is | Named]:
 
 
 def _unobserved_reason(condition: Is | Named, groups: list[_GroupFacts]) -> str:
-    """Return a message if the nodes are not queried for a fact that a condition needs, or else ""."""
+    """Return a message if the nodes are not queried for a fact that a condition needs, or else "".
+
+    The condition is a comparison of a fact (``Is``) or a predicate (``Named``).
+    """
     subject: Any = condition if isinstance(condition, Is) else condition.predicate
     fact = condition.bound.fact if isinstance(condition, Is) else getattr(subject, "fact", None)
     if not isinstance(fact, str):
@@ -150,26 +162,42 @@ def _unobserved_reason(condition: Is | Named, groups: list[_GroupFacts]) -> str:
             f"no node is queried for the height and hash of '{fact}'; add {fact}: [HEIGHT, HASH] to the"
             " facts in 'observe'"
         )
-    # Check the condition's fact, and the fact in its ``per`` if it has one. Some group must report it, and
-    # every group if the condition is about all nodes. Helpers need not, nor a participant's clients if
-    # another client reports it.
+    needs_all_nodes = (
+        getattr(subject, "share", "all") == "all"
+        and not _narrows(subject)
+        and getattr(subject, "name", "") not in REPORTING_NODES_ONLY
+    )
+    # ``per`` names a second fact: the counter at whose values the nodes are compared.
     for name in (fact, getattr(subject, "per", None)):
-        is_reported_by_client = any(group.is_client and group.reports(str(name)) for group in groups)
-        required_groups = (
-            group for group in groups if not (group.helper or (group.is_client and is_reported_by_client))
-        )
-        missing = [group.group for group in required_groups if name and not group.reports(name)]
-        unreported = bool(name) and not any(group.reports(str(name)) for group in groups)
-        needs_all_nodes = getattr(subject, "share", "all") == "all" and not _narrows(subject)
-        needs_all_nodes = needs_all_nodes and getattr(subject, "name", "") not in REPORTING_NODES_ONLY
-        if missing and (needs_all_nodes or unreported):
-            prefix = "no node is" if unreported else f"the nodes of {', '.join(missing)} are not"
-            return f"{prefix} queried for '{name}'"
+        if name and (reason := _unqueried_reason(name, groups, needs_all_nodes=needs_all_nodes)):
+            return reason
     return ""
 
 
+def _unqueried_reason(fact: str, groups: list[_GroupFacts], *, needs_all_nodes: bool) -> str:
+    """Return a message if no group reports a fact or, with ``needs_all_nodes``, one does not; else "".
+
+    Helper nodes need not report the fact, nor need the nodes of participants (clients) if one client does.
+    """
+    is_reported_by_client = any(group.is_client and group.reports(fact) for group in groups)
+    required_groups = (
+        group for group in groups if not (group.helper or (group.is_client and is_reported_by_client))
+    )
+    missing = [group.group for group in required_groups if not group.reports(fact)]
+    if not missing:
+        return ""
+    if not any(group.reports(fact) for group in groups):
+        return f"no node is queried for '{fact}'"
+    return f"the nodes of {', '.join(missing)} are not queried for '{fact}'" if needs_all_nodes else ""
+
+
 def _impossible_reason(expression: Is | Named, expectation: Expectation, plan: Plan) -> str:
-    """Return why the targets, validators or window of a condition leave it without a result."""
+    """Return why a condition can never have a result, or "" if it can.
+
+    The condition is a comparison of a fact (``Is``) or a predicate (``Named``). Either has no result if it
+    selects (``of``) only groups that are not queried for its fact. A predicate may also have too short a
+    window, or too few block proposers.
+    """
     subject: Any = expression if isinstance(expression, Is) else expression.predicate
     network = plan.scenario.network
     fact = expression.bound.fact if isinstance(expression, Is) else getattr(subject, "fact", None)
@@ -185,9 +213,9 @@ def _impossible_reason(expression: Is | Named, expectation: Expectation, plan: P
     proposers = None
     if plan.participants.declared:
         # Count the participants that can propose blocks: those with a node that provides the ``parent`` fact.
-        beacons = Layers(plan.nodes, declarations(network)).providers("parent")
+        block_producers = Layers(plan.nodes, declarations(network)).providers("parent")
         proposers = plan.participants.count(
-            node.name for node in plan.nodes if node.name in beacons and not node.helper
+            node.name for node in plan.nodes if node.name in block_producers and not node.helper
         )
     return expression.predicate.why_undecidable(network.units, _window_s(expectation, plan), proposers)
 
@@ -200,22 +228,18 @@ def _window_s(expectation: Expectation, plan: Plan) -> float:
     """
     units = plan.scenario.network.units
     if expectation.phase == "after" and expectation.within:
-        usual_hold_s = max(HOLD_S, INTERVALS * units.get(SLOT, 0.0))
-        return expectation.within.seconds(units) + (
-            expectation.hold.seconds(units) if expectation.hold else usual_hold_s
-        )
-    step_occurrences = (
-        occurrence
+        default_hold_s = max(HOLD_S, INTERVALS * units.get(SLOT, 0.0))
+        within_s = expectation.within.seconds(units)
+        hold_s = expectation.hold.seconds(units) if expectation.hold else default_hold_s
+        return within_s + hold_s
+    if expectation.phase != "during":
+        return inf
+    durations_s = (
+        inf if occurrence.end_s is None else occurrence.end_s - occurrence.start_s
         for occurrence in plan.occurrences
-        if expectation.phase == "during" and occurrence.step == expectation.of
+        if occurrence.step == expectation.of
     )
-    return max(
-        (
-            inf if occurrence.end_s is None else occurrence.end_s - occurrence.start_s
-            for occurrence in step_occurrences
-        ),
-        default=inf,
-    )
+    return max(durations_s, default=inf)
 
 
 def _narrows(targets: Any) -> bool:

@@ -39,10 +39,12 @@ class LogClock:
     _latest: float = 0.0
 
     def time_of(self, offset: int, line: str) -> float:
-        """Return when the line at a byte offset was written.
+        """Return when the line at a byte offset was written, on the run's clock.
 
-        The file's growth decides, and the line's timestamp only refines it. Without recorded growth, the
-        timestamp is corrected for skew, and a line without one follows the previous line or restart.
+        If the log was seen to grow past the offset, the time lies in that interval: at the line's timestamp
+        if that fits, and otherwise in the middle. Without such a record, use the line's timestamp corrected
+        for skew, or the time of the crash that the line reports, or else the time of the previous line or
+        restart.
         """
         # ``growth`` has (log size, start, end): the log grew to that size between those times.
         # Find the first entry in which the log is larger than the line's offset.
@@ -79,16 +81,18 @@ class LogClock:
         """Return the first time from ``earliest`` at which the node's clock showed the line's timestamp."""
         if not (match := TIME_OF_DAY.search(line, 0, _PREFIX_CHARS)):
             return None
-        # Only minutes and seconds are read, because the comparison is modulo ``ZONE_STEP_S``.
+        # The node's time zone is unknown, but zones differ by multiples of ``ZONE_STEP_S`` (15 minutes). So
+        # times are compared modulo that step, for which minutes and seconds suffice.
         minutes, seconds, decimals = match.groups()
+        # Subtracting ``epoch``, the Unix time of the run's start, converts to the run's clock.
         stamp_s = 60 * int(minutes) + float(f"{seconds}.{decimals or 0}") - self.epoch
         # Try each period of constant clock skew, from the one that contains ``earliest``.
         first_period = max(0, bisect_right(self.skews, (earliest - SLACK_S,)) - 1)
         for index in range(first_period, len(self.skews)):
             period_start, skew_s = self.skews[index]
             lower_bound = max(earliest, period_start) - SLACK_S
-            # The time until the skewed clock next shows the timestamp. Half a period or more suggests that
-            # the timestamp lies in the past.
+            # The time until the skewed clock next shows the timestamp. Half a zone step or more suggests
+            # that the timestamp lies in the past.
             delay_s = (stamp_s - skew_s - lower_bound) % ZONE_STEP_S
             period_end = self.skews[index + 1][0] if index + 1 < len(self.skews) else inf
             if lower_bound + delay_s <= period_end and delay_s < ZONE_STEP_S / 2:

@@ -28,7 +28,7 @@ def unordered_operations(index: JournalIndex, causes: Sequence[Cause]) -> dict[s
         steps = [
             (operation.start - index.start, _describe_operation(operation))
             for operation in anomaly.operations
-            if operation.start > -inf
+            if operation.start > -inf  # only an operation with a start time can be shown
         ]
         # Replace the middle of a long history with one step that counts the omitted operations.
         if (hidden := len(steps) - MAX_STEPS) > 1:

@@ -41,10 +41,11 @@ def relayed_pairs(
     listening_ports = {
         node: {port.to_bytes(2, "big") for port in numbers} for node, numbers in listening.items()
     }
+    # The endpoints on a listening port, by their (acknowledged, received) bytes.
     servers: dict[tuple[int, int], list[UnmatchedEndpoint]] = {}
     clients = []
     for endpoint in strays:
-        # Smaller byte counts often coincide by chance.
+        # Ignore connections with fewer than ``LEAST`` bytes, whose counts often coincide by chance.
         if endpoint.acked + endpoint.received >= LEAST:
             if endpoint.port in listening_ports.get(endpoint.node, ()):
                 servers.setdefault((endpoint.acked, endpoint.received), []).append(endpoint)
@@ -52,7 +53,8 @@ def relayed_pairs(
                 clients.append(endpoint)
     if not servers:
         return
-    # A client matches a server with mirrored byte counts, give or take the SYN. Only a unique match counts.
+    # What a client sent (``acked``) its server has received, and vice versa. Either side's ``acked`` may be
+    # one byte higher, because it may count the SYN. Only a unique match counts.
     for client in clients:
         matches = [
             server

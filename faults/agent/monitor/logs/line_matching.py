@@ -59,9 +59,12 @@ class Pattern:
         """
         self.facts, self.ids = facts, ids
         self.regex = re.compile(source)
-        if not (facts or ids):  # a leading .* matches the same lines, in quadratic time
+        # Drop a leading ``.*``, but keep inline flags before it. It does not change which lines match, and
+        # makes the search quadratic. It does change what groups capture, so patterns that use them keep it.
+        if not (facts or ids):
             self.regex = re.compile(_LEADING_WILDCARD.sub(r"\1", source))
-        # This rules out a whole block of lines with one search, where the pattern permits that.
+        # A multi-line version rules out a whole block of lines with one search. There is none if the pattern
+        # has constructs, such as lookarounds, that would be wrong or slow across lines.
         self._multiline_regex = (
             None if _SINGLE_LINE_ONLY.search(source) else re.compile(self.regex.pattern, re.M)
         )

@@ -160,11 +160,13 @@ class _Measurement:
         node = nodes.get(name)
         sock = nodes.udp(node, port=0, purpose="a measurement")  # any free port
         self._overhead = max(self._overhead, _HEADER_BYTES[node.family])
+        # With checksums, the kernel would drop corrupted packets, which would then count as lost.
         if node.family == socket.AF_INET6:
             for option in _NO_CHECK6:
                 sock.setsockopt(socket.IPPROTO_UDP, option, 1)
         else:
             sock.setsockopt(socket.SOL_SOCKET, _NO_CHECK, 1)
+        # The privileged options may exceed the system's limit on buffer sizes.
         for privileged_option, ordinary_option in (
             (_SO_RCVBUFFORCE, socket.SO_RCVBUF),
             (_SO_SNDBUFFORCE, socket.SO_SNDBUF),
@@ -186,7 +188,12 @@ class _Measurement:
     # -- measurement phases
 
     def task(self) -> Task[dict[str, Any]]:
-        """Send the packets, wait for late arrivals and return the statistics."""
+        """Send the packets, wait for late arrivals and return the statistics.
+
+        A low-rate stream comes first. If a bandwidth limit (``rate``) is to be verified, each pair then gets
+        a *train*: a burst of packets that exceeds the limit. ``late_s`` in the result is the p90 of the send
+        lag.
+        """
         started_at = monotonic()
         yield from self._send_stream()
         last_sent_at = monotonic()
@@ -206,9 +213,13 @@ class _Measurement:
         }
 
     def _send_stream(self) -> Task[None]:
-        """Send each flow's low-rate packets, one at a random time in each equal slot of the duration."""
+        """Send each flow's low-rate packets, one at a random time in each equal slot of the duration.
+
+        A flow is one (sender, receiver) pair. Yield to the event loop, with the time to wake up, whenever no
+        packet is due or the time slice is used up.
+        """
         count, duration_s = self._limit_stream()
-        start = monotonic() + 0.002
+        start = monotonic() + 0.002  # the first slot begins in 2 ms
         # An entry is (due time, flow index, sequence number).
         schedule = sorted(
             (start + duration_s * (number + random.random()) / count, flow.index, number)
@@ -285,22 +296,24 @@ class _Measurement:
         return [self._flows[i : i + size] for i in range(0, len(self._flows), size)]
 
     def _send_trains(self, flows: list[Flow], rate: float) -> Task[None]:
-        """Send each flow a packet train that exceeds ``rate`` (bit/s), and record the rate offered."""
+        """Send each flow a packet train that exceeds ``rate`` (bit/s), and record the rate offered.
+
+        A train is a short run of equal packets, whose arrival rate shows the link's bandwidth.
+        """
         payload_bytes = _train_size(rate) - self._overhead
         packet_bits = 8 * (payload_bytes + self._overhead)
         # The train lasts long enough for ``_TRAIN_PACKETS`` to pass at the limit, within fixed bounds.
         shortest_s, longest_s = _TRAIN_S
         duration_s = min(max(shortest_s, _TRAIN_PACKETS * packet_bits / rate), longest_s)
         # Send faster on lossy links, so that the packets that survive still exceed the limit.
-        delivery_ratio = min(
-            len(measured.received_copies) / measured.sent if measured.sent else 0.0 for measured in flows
-        )
+        # The delivery ratio is the worst that the preceding low-rate stream measured among these flows.
+        delivery_ratio = min(len(flow.received_copies) / flow.sent if flow.sent else 0.0 for flow in flows)
         offered_bit_s = _OVERLOAD_FACTOR * rate / max(delivery_ratio, _MIN_DELIVERY_RATIO)
         packets_per_s = min(offered_bit_s, _MAX_TRAIN_BIT_S) / packet_bits
         # A train repeats one packet, whose sequence number and send time are unused.
         packets = {
-            measured.index: HEAD.pack(self._train_id, measured.index, 0, 0.0).ljust(payload_bytes, b"\0")
-            for measured in flows
+            flow.index: HEAD.pack(self._train_id, flow.index, 0, 0.0).ljust(payload_bytes, b"\0")
+            for flow in flows
         }
         sent_counts = dict.fromkeys(packets, 0)
         start = now = wake_at = monotonic()
@@ -318,7 +331,12 @@ class _Measurement:
             flow.offered = sent_counts[flow.index] * packet_bits / (now - start)
 
     def _burst(self, flow: Flow, data: bytes, count: int, slice_end: float) -> int:
-        """Send up to ``count`` packets of a train; return how many. Drops at a full queue are expected."""
+        """Send up to ``count`` copies of the packet ``data``, and return the number sent.
+
+        Stop early if the socket's buffer is full (EAGAIN) or the time ``slice_end`` has passed. Any other
+        error counts as sent, because a burst above the bandwidth limit is expected to overflow the link's
+        queue.
+        """
         sock, destination = self._socks[flow.a], self._addresses[flow.b]
         for sent in range(count):
             try:
@@ -384,12 +402,13 @@ def _trains_finished(flows: Iterable[Flow], now: float) -> bool:
 
 
 def _train_size(rate: float) -> int:
-    """Return a train's IP packet size in bytes, which is smaller at low rates."""
+    """Return the IP packet size in bytes for a burst that tests a bandwidth limit of ``rate`` bit/s."""
     if rate >= 10e6:
-        return 1500
-    # Aim for ``_TRAIN_PACKETS`` packets in the longest train, but leave room for the probe's own header
-    # (``LEAST`` bytes) and for the IPv6 and UDP headers.
+        return 1500  # the usual MTU
+    # At lower rates, shrink the packets so that ``_TRAIN_PACKETS`` of them pass in the longest burst. Leave
+    # room for the probe's own header (``LEAST`` bytes) and for the IPv6 and UDP headers.
     _, longest_s = _TRAIN_S
     ideal_bytes = rate * longest_s / 8 / _TRAIN_PACKETS
-    min_bytes, max_bytes = LEAST + _HEADER_BYTES[socket.AF_INET6], 1228
+    min_bytes = LEAST + _HEADER_BYTES[socket.AF_INET6]
+    max_bytes = 1228  # a payload of 1200 bytes with the IPv4 and UDP headers
     return int(min(max_bytes, max(min_bytes, ideal_bytes)))

@@ -88,7 +88,7 @@ class ReachabilityScanner:
         self._socks: dict[str, socket.socket] = {}
         self._groups: dict[tuple[str, ...], _Group] = {}
         self._receiver = Receiver()
-        self._route_sockets = RouteSockets(nodes, b"SeaS", PORT)
+        self._route_sockets = RouteSockets(nodes, prefix=b"SeaS", base_port=PORT)
         self.routes: Routes = {}
         self._queued_scans: list[Callable[[], None]] = []
         self._busy = False
@@ -124,8 +124,10 @@ class ReachabilityScanner:
                 self._busy = False
                 self._route_sockets.close()
                 callback(value)
+                # The callback may itself have started a scan.
                 if self._queued_scans and not self._busy:
-                    self._queued_scans.pop(0)()
+                    start_next = self._queued_scans.pop(0)
+                    start_next()
 
             return finish
 
@@ -171,6 +173,7 @@ class ReachabilityScanner:
         other hosts, and ``tolerances`` the tolerances for injected delay and loss.
         """
         group = self._group(names)  # bind first: other hosts may start slightly earlier
+        # A pair with a route through a firewall also gets a crafted probe, which needs a raw socket.
         for pair, route in self.routes.items():
             for name in set(pair).intersection(group.names):
                 self._route_sockets.listen(name, route.protocol)
@@ -178,14 +181,17 @@ class ReachabilityScanner:
             yield start_at
             self._check_namespaces(group)
         started_at = monotonic()
-        wait_s += self.tolerances.slack(group.names) + (APART_S if group.remote_indexes else 0.0)
+        injected_delay_s = self.tolerances.slack(group.names)
+        late_host_allowance_s = APART_S if group.remote_indexes else 0.0
+        wait_s += injected_delay_s + late_host_allowance_s
         arrivals = _Arrivals(
             group.numbers, group.remote_indexes, random.getrandbits(31) if mark is None else mark
         )
         drops_before = group.drops()
-        local_loss = False
+        local_loss = False  # whether overload of this host, not the network, may have lost a datagram
         slice_end = monotonic() + SLICE_S
-        for sender in [sender for sender in range(len(group.names)) if sender not in group.remote_indexes]:
+        local_senders = [sender for sender in range(len(group.names)) if sender not in group.remote_indexes]
+        for sender in local_senders:
             failed = group.sender.to_others(group.fds[sender], sender, arrivals.number(sender))
             # ``OURS`` are the send errors caused by local overload.
             local_loss = local_loss or any(code in OURS for _, code in failed)
@@ -198,7 +204,8 @@ class ReachabilityScanner:
                 slice_end = monotonic() + SLICE_S
         yield from self._wait_for_arrivals(group, arrivals, wait_s)
         local_loss = local_loss or drops_before != group.drops()
-        # Retry only after local overload or with tolerances. ``unseen`` pairs have a remote receiver.
+        # Retry only after local overload or under injected delay or loss. Arrivals at remote receivers cannot
+        # be seen here (``unseen``), so those pairs count as missing.
         missing = [*arrivals.missing(), *group.unseen()] if local_loss or self.tolerances else []
         retries = [
             (pair, copies) for pair in missing if (copies := self._retry_count(group, pair, local_loss))
@@ -228,16 +235,24 @@ class ReachabilityScanner:
             self._drain(group, arrivals)
 
     def _retry_count(self, group: _Group, pair: tuple[int, int], local_loss: bool) -> int:
-        """Return the number of retries for a pair whose first datagram is missing."""
+        """Return the number of retries for a (sender, receiver) pair whose first datagram is missing.
+
+        Under injected packet loss, a pair is unreachable only after ``loss_streak`` lost datagrams in a row.
+        ``local_loss`` means that overload of this host may have lost the datagram.
+        """
         sender, receiver = pair
         _, loss_streak = self.tolerances.of(group.names[sender], group.names[receiver])
-        # Send enough to reach the pair's consecutive-loss threshold, and at least one after local overload.
-        return min(max(loss_streak - 1, int(local_loss)), _MAX_RETRIES)
+        rest_of_streak = loss_streak - 1  # the first datagram has been sent already
+        min_retries = 1 if local_loss else 0
+        return min(max(rest_of_streak, min_retries), _MAX_RETRIES)
 
     def _resend(
         self, group: _Group, arrivals: _Arrivals, retries: list[tuple[tuple[int, int], int]]
     ) -> Task[None]:
-        """Send the given number of copies for each (sender, receiver) pair, in time slices."""
+        """Resend the scan's datagrams; ``retries`` has ((sender index, receiver index), number of copies).
+
+        After each time slice, receive the arrivals and yield to the event loop.
+        """
         slice_end = monotonic() + SLICE_S
         for (sender, receiver), copies in retries:
             payload, sock = arrivals.number(sender).to_bytes(8, sys.byteorder), group.socks[sender]

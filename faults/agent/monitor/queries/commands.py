@@ -145,11 +145,11 @@ class Run(Exchange):
             data = os.read(fd, 1 << 16)
         except BlockingIOError:
             return False
-        if not data:
+        if not data:  # end of file
             self._commands.loop.forget(fd)
             return False
         buffer += data
-        # Keep only the tail of stderr. Oversized stdout fails the query.
+        # Keep only the last ``ERRORS`` bytes of stderr. Oversized stdout fails the query.
         if buffer is self._stderr:
             del buffer[:-ERRORS]
         elif len(buffer) > MAX_BODY:

@@ -103,13 +103,13 @@ class Forwarder:
         """Handle a ``forward`` request: ``open`` a connection, send ``octets``, or ``close`` it."""
         number, data = int(fields["stream"]), b64decode(fields.get("octets", ""))
         if "open" in fields and number not in self._streams:
+            # ``most`` is the response size limit, which is unused here. With TLS, ALPN offers HTTP/2.
             target = read_request(str(fields["node"]), fields["open"], most=None, protocol="h2")
             try:
                 self._streams[number] = _Stream(self, number, target)
             except (OSError, Refused) as error:
-                self.end(
-                    number, reason_of(error, "unreachable") if isinstance(error, OSError) else "unreachable"
-                )
+                reason = reason_of(error, "unreachable") if isinstance(error, OSError) else "unreachable"
+                self.end(number, reason)
         if number in self._streams and fields.get("close"):
             self._streams.pop(number).close()
         elif number in self._streams:

@@ -97,11 +97,11 @@ class NamespaceBackend(Backend):
         )
         checked_objects = self._install(checked_objects, resources, rollout, run / "logs", meanwhile)
         # Await readiness only if no probe can depend on set-up steps or on nodes that a later step starts.
-        rollout.wait_for_nodes(
-            ready=not self.network.setup and not any(group.waits for group in self.network.groups)
-        )
+        has_later_steps = bool(self.network.setup) or any(group.waits for group in self.network.groups)
+        rollout.wait_for_nodes(ready=not has_later_steps)
+        image_digests = self._pull(checked_objects, rollout)
         self._driver.installation = Installation(
-            self._namespace, checked_objects, self._pull(checked_objects, rollout), run / "logs"
+            self._namespace, checked_objects, image_digests, run / "logs"
         )
 
     def sync_ledger(self) -> None:
@@ -214,7 +214,9 @@ class NamespaceBackend(Backend):
         """List the cluster's resource types, and whether each is namespaced."""
         argv = self._kubectl("api-resources", "--no-headers")
         result = run_tool(argv, within_s=self.deploy.within.seconds(), meanwhile=meanwhile)
-        table = result.out or result.checked("kubectl api-resources")  # one broken API group is harmless
+        # kubectl fails if one API group is broken, but still lists the others. So raise only without output.
+        table = result.out or result.checked("kubectl api-resources")
+        # The last three columns are APIVERSION, NAMESPACED and KIND.
         rows = [columns for line in table.splitlines() if len(columns := line.split()) >= 3]
         return {(api_version, kind): namespaced == "true" for *_, api_version, namespaced, kind in rows}
 
@@ -275,7 +277,8 @@ class NamespaceBackend(Backend):
                 # The suffix ``HELD`` on an image keeps its pod from starting.
                 initial_image = container["image"].removesuffix(HELD)
                 for image in (initial_image, *map(self.expand, group.images.values())):
-                    digests[image] = digests.get(image) or rollout.pull(image, workload.template, container)
+                    if not digests.get(image):
+                        digests[image] = rollout.pull(image, workload.template, container)
         return digests
 
 
@@ -368,6 +371,7 @@ class HelmBackend(NamespaceBackend):
         )
         if failure and self._watch:
             container, code = self._watch.failed_hook()
+            # After an abort, the hook may have been cut short before its next attempt.
             self.ledger.failed(container, code=code, text=failure, may_retry=self.is_abandoned())
             with (logs / "deploy.log").open("a", encoding="utf-8") as file:
                 file.write(f"seatrial: {failure}\n")
@@ -411,9 +415,9 @@ class HelmBackend(NamespaceBackend):
             checked_objects += self._checked(rendered, resources, delete_hooks=True)
         except Missing as error:  # the deletion of the namespace does not need them
             self.report(f"the chart's delete hooks will not run: {error}")
-        for metadata in (
-            manifest["metadata"] for manifest in checked_objects if "name" not in manifest["metadata"]
-        ):
-            # Like Kubernetes, append five random characters, within the limit of 63.
-            metadata["name"] = metadata["generateName"][:58] + secrets.token_hex(3)[:5]  # Helm needs a name
+        for manifest in checked_objects:
+            metadata = manifest["metadata"]
+            if "name" not in metadata:
+                # Helm needs a name. Like Kubernetes, append five random characters, within the limit of 63.
+                metadata["name"] = metadata["generateName"][:58] + secrets.token_hex(3)[:5]
         return checked_objects
