@@ -86,7 +86,7 @@ def test_killing_the_runner_terminates_all_processes(tmp_path: Path) -> None:
     assert all_gone(all_pids)
 
 
-def test_bye_heals_reports_leftovers_and_exits(anyones: Agent) -> None:
+def test_bye_request_makes_the_agent_heal_report_any_leftovers_and_exit(anyones: Agent) -> None:
     all_pids = busy(anyones)
     assert anyones.ask("bye") == {"left": []}
     assert anyones.event("began", key="bye")["problems"] == []

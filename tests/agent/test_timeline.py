@@ -131,7 +131,7 @@ def test_lease_expiry_heals_faults_and_cancels_pending_changes(lab: Lab) -> None
     assert ("n1", "n2") not in lab.reach()
 
 
-def test_lease_expires_between_closely_spaced_changes(ready: Agent) -> None:
+def test_lease_expires_even_while_the_agent_is_applying_a_rapid_series_of_changes(ready: Agent) -> None:
     start = ready.ask("hello")["now"]
     changes = [{"at": start + i * 0.02, "key": str(i), "state": {}} for i in range(250)]
     ready.ask("reconcile", generation=1, changes=changes)

@@ -97,7 +97,7 @@ def test_clicking_a_row_selects_its_time_and_the_node_table_matches_the_summary(
     assert f"{len(down)} down" in element_text(page, "summary")
 
 
-def test_nodes_are_grouped_by_participant_and_helpers_are_not_counted(opened):
+def test_report_groups_nodes_by_participant_and_omits_helper_nodes_from_the_node_count(opened):
     def declare(events):
         for header in (event for event in events if event["event"] == "run"):
             for index, node in enumerate(header["nodes"]):
@@ -136,7 +136,9 @@ def texts(page, selector):
     return [found.get_attribute("textContent") for found in page.find_elements("css selector", selector)]
 
 
-def test_logs_are_ranked_filtered_escaped_and_follow_the_cursor(opened, tmp_path):
+def test_log_view_highlights_errors_escapes_html_filters_by_text_and_follows_the_time_slider(
+    opened, tmp_path
+):
     def write_log(events):
         zero = next(e["t"] for e in events if e["event"] == "steady")
         (tmp_path / "logs").mkdir()

@@ -75,7 +75,7 @@ def test_live_tests_are_retried_once(ci, tmp_path):
     assert [file.read_text() for file in tmp_path.glob("live*")] == ["xx"] * (len(FLAKES) + 1)
 
 
-def test_false_passes_and_pure_tests_are_never_retried(ci, tmp_path):
+def test_ci_never_retries_a_false_held_verdict_or_a_test_that_uses_no_live_network(ci, tmp_path):
     false = [flaky(f"once{n}", text) for n, text in enumerate(FALSE_PASSES)]
     done = ci(*false, flaky("once_pure", "assert False", ""), flaky("live", "assert False"))
     assert done.returncode == 1
@@ -99,7 +99,7 @@ def test_unlisted_skips_failed_retries_and_collection_errors_fail_ci(ci):
         assert text in problems
 
 
-def test_a_retry_does_not_excuse_tests_that_never_ran(ci):
+def test_ci_fails_if_some_tests_never_ran_even_though_the_retry_of_a_failed_test_passed(ci):
     done = ci(flaky("live", "assert False"), "def test_later(): pass", options=["-x"])
     assert done.returncode == 1
     assert "1 tests did not run" in done.stdout

@@ -47,7 +47,7 @@ def test_every_full_only_and_slow_files_pattern_matches_a_test(collected):
     assert unmatched([*FULL_ONLY, *SLOW_FILES], collected) == []
 
 
-def test_default_ci_selection_has_a_whole_trial_for_each_driver_and_network(collected):
+def test_default_ci_selection_includes_an_end_to_end_test_for_each_driver_and_network(collected):
     full_only = matcher(FULL_ONLY)
     selected = [test for test in collected if not full_only.match(test)]
     assert unmatched(WHOLE_TRIALS, selected) == []

@@ -97,7 +97,7 @@ def test_removal_refuses_an_unlabelled_namespace_or_a_different_cluster(
         assert admin.get(api.NAMESPACES, name)["status"]["phase"] == "Active"
 
 
-def test_gate_launches_after_six_trials_run_three_at_a_time(project: Project) -> None:
+def test_gate_launches_after_running_six_trials_three_at_a_time(project: Project) -> None:
     project.call(*project.gate(GOOD, 6))
     assert len(list(project.folder.rglob("verdict.json"))) == 6
 

@@ -26,7 +26,9 @@ limits: {{lose_quorum: true}}
 """
 
 
-def test_next_run_names_the_dead_run_and_heal_restarts_its_container(tmp_path: Path, monkeypatch):
+def test_container_left_down_by_a_killed_run_blocks_the_next_run_until_heal_restarts_it(
+    tmp_path: Path, monkeypatch
+):
     docker, name = engine(), f"kept{os.getpid()}"
     monkeypatch.setenv("DOCKER_HOST", docker.host)
     monkeypatch.setenv("SEATRIAL_STATE", str(tmp_path / "state"))

@@ -184,7 +184,7 @@ def test_new_tracer_or_undo_record_restores_clocks_after_a_tracer_is_killed(resu
     assert_all_clocks(seen["after"], Line())
 
 
-def test_target_survives_tracers_that_are_killed_while_patching(result_of: Of) -> None:
+def test_traced_process_survives_if_its_tracer_is_killed_while_patching(result_of: Of) -> None:
     seen = result_of("abandoned")
     assert seen["problems"] == []
     assert seen["untouched"] == [True] * 3

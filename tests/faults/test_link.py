@@ -133,7 +133,7 @@ rules = st.lists(st.tuples(*[st.frozensets(st.sampled_from(NAMES), min_size=1)] 
 
 
 @given(rules, st.permutations(NAMES))
-def test_link_blocks_give_the_effective_condition_of_every_link(rules, order):
+def test_grouping_nodes_with_identical_links_preserves_the_condition_of_every_link(rules, order):
     model = NetworkModel(tuple(NAMES))
     apart = NetworkModel(tuple(NAMES))
     for sources, targets, condition in rules:
@@ -152,7 +152,7 @@ def test_link_blocks_give_the_effective_condition_of_every_link(rules, order):
                 assert felt.get((at[a], at[b]), ()) == ((LinkCut(),) if model.is_cut(a, b) else suffered)
 
 
-def test_thousands_of_identically_shaped_links_collapse_into_one_block():
+def test_thousands_of_identically_shaped_links_are_described_by_a_single_rule():
     names = tuple(f"n{i}" for i in range(120))
     model = NetworkModel(names)
     for i, node in enumerate(names):

@@ -91,7 +91,7 @@ def test_a_frozen_clock_falls_behind():
     )
 
 
-def test_fixed_clock_offset_applies_without_per_node_random_values():
+def test_fixed_clock_offset_is_applied_to_the_target_node_as_given():
     one = fault("clock", {"of": "n1", "offset": "+30s"})
     assert (
         one.effect(NetworkModel(("n1",)), Hit(Chosen(("n1",)), 0)).on_nodes(ClockCondition)["n1"].offset_s

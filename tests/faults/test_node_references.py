@@ -44,7 +44,7 @@ def test_numeric_leader_fact_resolves_to_the_node_with_that_id():
     }
 
 
-def test_leader_reference_trusts_the_report_of_the_node_itself_over_those_of_its_peers():
+def test_node_is_selected_as_leader_by_its_own_report_even_if_its_peers_name_another_leader():
     split = reported_facts("cd02", e1={"leader": "ab01"})
     assert resolve_node_reference("leader", split, ADDRESSES) == {"e1": True, "e2": True, "e3": False}
     master = reported_facts("10.77.0.1", e1={"leader": None})

@@ -34,7 +34,7 @@ def test_shipped_scenario_holds(trial, name):
 
 
 @pytest.mark.parametrize("name", ["validators"])
-def test_shipped_operations_change_the_voting_power_that_the_nodes_report(trial, name):
+def test_shipped_operations_scenarios_change_the_voting_power_that_the_nodes_report(trial, name):
     live = trial(SCENARIOS / f"{name}.yaml", "--json", "--allow-exec")
     ended = live.end(220)
     assert ended.code == 0, str(ended)
@@ -112,7 +112,7 @@ def test_validator_that_loses_committed_blocks_violates_never_back(judged, loses
     assert re.search(r"v2 finalized fell from \d+ to \d+ ", found["kept"][1])
 
 
-def test_validator_that_exits_without_a_fault_violates_agree_up_and_no_crash(judged):
+def test_unexpected_exit_of_a_validator_violates_the_agree_up_and_no_crash_predicates(judged):
     found = judged(
         network(f"test $name = v4 && exec timeout 14 {NODE}; exec {NODE}"),
         "{at: 2s, for: 10s, clock: {of: v1, offset: +30s}, name: skew}",

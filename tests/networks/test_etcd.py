@@ -34,7 +34,7 @@ def test_shipped_scenario_holds(trial, name):
 
 
 @pytest.mark.parametrize("name", ["membership"])
-def test_shipped_operations_hold_unless_the_removed_member_panics(trial, name):
+def test_shipped_operations_scenarios_hold_unless_the_removed_etcd_member_panics(trial, name):
     live = trial(SCENARIOS / f"{name}.yaml", "--json", "--allow-exec")
     ended = live.end(200)
     has_panicked = any("failed to find local ID" in event.get("text", "") for event in live.events("crashed"))

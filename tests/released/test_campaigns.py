@@ -64,7 +64,7 @@ def test_the_interrupted_gate_resumes_only_if_its_scenario_is_unchanged(stored):
     assert resume.changes(gate, stored / INTERRUPTED, found.cache.results) == ["expect.1.within (7s → 70s)"]
 
 
-def test_the_signed_gate_of_the_latest_release_verifies_and_is_a_baseline(tmp_path):
+def test_signed_gate_of_the_latest_release_passes_verification_and_can_serve_as_a_baseline(tmp_path):
     stored = unpack("7b6cc70a", tmp_path)
     (folder,) = (stored / "gate").iterdir()
     assert called("verify", str(folder), "--signers", str(stored / "allowed_signers")) == 0

@@ -88,7 +88,7 @@ HEALTHY, BEHIND, SILENT = network({"synced": True}), network({"synced": False}),
         (WithHelper(), BEHIND, "violated"),
     ],
 )
-def test_plugin_judge_method_decides_the_result_unless_a_target_node_is_unobserved(
+def test_judge_method_of_a_plug_in_predicate_decides_the_result_unless_a_target_is_unobserved(
     predicate, journal, verdict
 ):
     assert result(journal, Expectation("x", "always", Named(predicate))).verdict == verdict
@@ -211,7 +211,7 @@ def test_released_idle_attribute_of_a_predicate_is_mapped_to_the_when_idle_field
 
 
 @pytest.mark.parametrize("base", [object, Reconciler])
-def test_released_reconciler_method_names_are_mapped_to_find_drift_and_capabilities(base, monkeypatch):
+def test_plug_in_reconciler_may_still_use_the_old_names_of_find_drift_and_capabilities(base, monkeypatch):
     class Own(base):
         def look(self, now):
             return {"n1": f"gone at {now}"}

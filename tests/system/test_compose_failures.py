@@ -99,7 +99,7 @@ def gate(folder: Path, victim: str, phase: str, **deploy):
     return result, json.loads(verdict.read_text()), verdict.with_name("journal.jsonl")
 
 
-def test_the_gate_launches_when_no_container_fails(docker, tmp_path):
+def test_gate_approves_the_launch_if_no_container_fails(docker, tmp_path):
     result, verdict, _ = gate(tmp_path, "", "fault")
     assert result.code == 0, result
     assert not verdict.get("containers")
@@ -187,7 +187,9 @@ def test_stop_hooks_run_at_the_teardown(docker, trial, tmp_path, code, names):
 
 
 @pytest.mark.parametrize(("check", "names"), [(":", []), ("exit 1", ["db"])], ids=["passes", "fails"])
-def test_the_run_waits_for_the_first_health_result(docker, trial, tmp_path, check, names):
+def test_the_run_waits_for_the_first_result_of_a_container_health_check(
+    docker, trial, tmp_path, check, names
+):
     health = {"test": ["CMD", "sh", "-c", check], "interval": "8s", "retries": 2}
     project = {"one": SERVICE, "db": {"image": GOOD, "command": ["sleep", "3600"], "healthcheck": health}}
     result = trial(write(tmp_path, {"services": project}, []), "--json").end(WITHIN_S)

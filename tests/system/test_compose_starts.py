@@ -156,7 +156,7 @@ def test_a_partition_applies_to_a_replaced_node_from_its_first_packet(docker, tr
     assert logs_of(running)["one-1"][0].split()[1] in received
 
 
-def test_mount_copies_made_through_a_container_keep_owner_and_mode_and_can_be_removed(docker, tmp_path):
+def test_copy_of_a_bind_mount_preserves_file_owner_and_mode_and_can_be_removed(docker, tmp_path):
     source = tmp_path / "home"
     (source / "config").mkdir(parents=True)
     (source / "config/node.key").touch(0o600)

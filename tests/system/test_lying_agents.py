@@ -152,12 +152,12 @@ def test_false_fault_report_never_yields_held(lied_to, lie):
 RESET = {"reset": "reset: {between: [n1, [n2, n3, n4]]}"}
 
 
-def test_faults_of_an_honest_agent_on_a_chain_are_verified(lied_to):
+def test_faults_of_an_honest_agent_on_a_blockchain_network_are_verified(lied_to):
     believed(lied_to("", trials(CHAIN, CHAINED, RESET)), {**CHAINED, **RESET})
 
 
 @pytest.mark.parametrize("lie", ["idle", "late", "wrong"])
-def test_false_fault_report_on_a_chain_never_yields_held(lied_to, lie):
+def test_false_fault_report_on_a_blockchain_network_never_yields_held(lied_to, lie):
     disbelieved(lied_to(lie, trials(CHAIN, CHAINED, RESET)), meant(lie, CHAINED, RESET))
 
 

@@ -40,7 +40,7 @@ def loop_devices(folder: Path) -> list[Path]:
     return found
 
 
-def test_only_faults_that_were_triggered_are_verified(trial, scenario):
+def test_storage_fault_is_verified_only_if_the_node_triggers_it(trial, scenario):
     ended = trial(scenario(FAULTS.replace("LENGTH", "5s"), network=NODES), "--json").end()
     found = {f["targets"][0]: (f["effective"], f["healed"]) for f in ended.verdict["faults"]}
     assert found == {f"n{i}": (True if i < 10 else None, True) for i in range(1, 14)}, str(ended)

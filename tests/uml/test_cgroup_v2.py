@@ -30,7 +30,9 @@ def test_probe_detects_usable_cgroup_controllers_without_side_effects(results: d
     assert results["works_same"]
 
 
-def test_node_alone_in_its_cgroup_is_limited_in_a_child_cgroup_and_restored(results: dict[str, Any]) -> None:
+def test_node_with_its_own_cgroup_is_limited_through_a_child_cgroup_that_the_heal_removes(
+    results: dict[str, Any],
+) -> None:
     seen = results["alone"]
     assert seen["problems"] == seen["wider"] == seen["narrower"] == seen["left"] == []
     assert len(seen["held"]) == 1

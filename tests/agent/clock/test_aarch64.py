@@ -156,7 +156,7 @@ def test_function_that_branches_back_to_its_entry_is_refused() -> None:
     assert choose_patch_site(far, 0, 12)[0] == 0
 
 
-def test_entry_with_a_landing_pad_branches_to_the_stub_and_back() -> None:
+def test_patch_of_a_function_with_a_pac_landing_pad_jumps_to_the_hook_and_back_through_a_trampoline() -> None:
     """The trampoline contains the landing pad and the next instruction; the stub undoes the pad."""
     image = words(NOP, NOP, PACIASP, 0x10000043, NOP, RET).ljust(0x400, b"\0")  # adr x3, 8 bytes ahead
     patch = AARCH64.enter(image, HookLayout(8, 16, 0x200, 0x300, 113))

@@ -304,7 +304,9 @@ def test_externally_deleted_qdisc_is_detected_as_drift(network: ExternalNetwork,
     assert trees.shape.find_drift(time.monotonic()) == {}
 
 
-def test_undo_records_alone_remove_shaping_idempotently(network: ExternalNetwork, trees: Trees) -> None:
+def test_link_shaping_can_be_removed_from_the_undo_records_and_removing_it_twice_is_harmless(
+    network: ExternalNetwork, trees: Trees
+) -> None:
     before = network.snapshot()
     trees.hold(links(("1", "2", {"rate_bit_s": 1e6}), ("2", "3", {"rate_bit_s": 1e6})))
     assert differences(before, network.snapshot())

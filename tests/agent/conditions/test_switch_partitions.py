@@ -46,7 +46,7 @@ def test_ring_partition_lets_nodes_reach_only_their_neighbours(lab: Lab) -> None
     assert lab.reach() == {(a, NAMES[(i + s) % 6]) for i, a in enumerate(NAMES) for s in (1, 5)}
 
 
-def test_cutting_a_block_from_itself_separates_its_members(lab: Lab) -> None:
+def test_cut_from_a_node_set_to_itself_separates_all_members_of_the_set(lab: Lab) -> None:
     lab.agent.change(1, cuts(HALVES, (0, 0)))
     inside = {(a, b) for a in HALVES[0] for b in HALVES[0] if a != b}
     assert lab.reach() == lab.everything() - inside
@@ -125,7 +125,9 @@ def test_externally_removed_rules_are_reported_and_not_repaired(lab: Lab, damage
     assert not [e for e in lab.agent.events if e["event"] in ("lapsed", "problem")]
 
 
-def test_unrelated_nftables_table_is_not_reported_as_a_lapse(lab: Lab) -> None:
+def test_adding_or_deleting_an_unrelated_nftables_table_is_not_reported_as_a_lapsed_partition(
+    lab: Lab,
+) -> None:
     lab.agent.change(1, cuts(HALVES, (0, 1), (1, 0)))
     with packet_filter(lab) as by_hand:
         by_hand.commit([nft.table("other")])

@@ -89,7 +89,7 @@ def test_node_restarted_by_its_supervisor_during_a_kill_fault_is_killed_again(
     assert not [e for e in agent.events if e["event"] == "started"]
 
 
-def test_supervised_node_with_a_run_command_is_left_to_its_supervisor_after_heal(
+def test_killed_node_is_restarted_by_its_supervisor_not_by_the_agent_even_if_it_has_a_run_command(
     network: ExternalNetwork, agent: FoundAgent
 ) -> None:
     agent.attach(network, "n1", run=run_of(network, "n1"))
@@ -446,7 +446,9 @@ def test_agent_releases_a_deleted_namespace(network: ExternalNetwork, agent: Fou
         agent.event("beat", pair=pair, through=True)
 
 
-def test_forks_of_a_node_emit_no_location_event(network: ExternalNetwork, agent: FoundAgent) -> None:
+def test_child_processes_of_a_node_are_not_reported_as_a_relocation_of_the_node(
+    network: ExternalNetwork, agent: FoundAgent
+) -> None:
     agent.attach(network)
     agent.change(1, halves(network.names))
     agent.listen(0.5)

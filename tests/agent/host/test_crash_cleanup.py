@@ -319,7 +319,7 @@ def test_heal_deletes_undelivered_events(tmp_path: Path) -> None:
     assert not (tmp_path / "s").exists()
 
 
-def test_bye_and_sigterm_undo_all_faults(host: Host, victims: Victims) -> None:
+def test_daemon_undoes_all_faults_on_a_bye_request_or_sigterm(host: Host, victims: Victims) -> None:
     assert hurt(host, victims).ask("bye") == {"left": []}
     assert victims.spoilt() == []
     assert host.ended()

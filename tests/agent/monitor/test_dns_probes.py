@@ -61,7 +61,7 @@ def test_any_dns_response_counts_as_answered_and_reports_its_outcome(monitor):
     assert found["slow.example"] == {"answered": True, "why": "ok"}
 
 
-def test_monitor_serves_dns_probes_on_loopback_if_no_server_is_given(lab, monitor):
+def test_monitor_answers_dns_probes_itself_if_no_dns_server_is_given(lab, monitor):
     def ask():
         return monitor.ask("resolve", node="n0", hosts=["api.example", "other.example"], timeout=0.3)
 

@@ -136,7 +136,7 @@ def test_a_plain_http_server_is_not_taken_for_a_grpc_server():
 
 
 @given(st.lists(st.tuples(st.integers(0, 10), st.integers(0, 63), st.integers(0, 1), st.binary(max_size=12))))
-def test_damaged_frames_never_succeed_and_raise_only_malformed_response(frames):
+def test_corrupt_frames_either_raise_a_malformed_response_error_or_yield_no_successful_response(frames):
     session = started()
     try:
         session.feed(HELLO + b"".join(frame(*one) for one in frames))

@@ -6,7 +6,7 @@ from faults.agent.monitor.probes.heartbeat_pair import Pair
 
 
 @pytest.mark.parametrize(("cut", "changes"), [(False, []), (True, [(False, 10), (True, 20)])])
-def test_short_heartbeat_loss_on_a_lossy_link_is_reported_only_during_a_cut(cut, changes):
+def test_brief_heartbeat_loss_on_a_lossy_link_is_reported_only_if_the_link_is_meant_to_be_cut(cut, changes):
     pair = Pair(0, "a", "b", patience=(0.0, 100))
     for t in range(30):
         pair.cut = cut and 11 <= t < 20  # the runner's request arrives after the cut has begun

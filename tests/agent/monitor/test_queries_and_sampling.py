@@ -245,7 +245,7 @@ def test_hanging_request_does_not_block_other_requests(lab, monitor):
     }
 
 
-def test_paused_node_times_out_and_gives_a_fresh_response_on_the_same_connection(lab, monitor):
+def test_queries_to_a_paused_node_time_out_and_its_late_response_is_discarded_after_it_resumes(lab, monitor):
     pid = start(lab, monitor, 0)
     before = int(fetch(monitor, "n0", "/count")["body"])
     connection = fetch(monitor, "n0", "/who")["body"]
@@ -452,7 +452,7 @@ def test_tail_picks_up_files_created_later(monitor, tmp_path):
     assert lines(monitor, 1) == [("n0", "hit", "hit 1")]
 
 
-def test_a_flood_in_one_log_does_not_lose_a_line_of_another(monitor, log, tmp_path):
+def test_matching_log_line_is_reported_even_while_another_log_is_flooded(monitor, log, tmp_path):
     log.write_bytes(b"noise " * 20 + b"\n" + b"some noise in the log\n" * 200_000 + b"last\n")
     other = tmp_path / "n1.log"
     other.write_bytes(b"last\n")

@@ -235,7 +235,9 @@ def test_start_reports_a_missing_program_directory_or_log_per_node(agent: Agent)
     assert not [e for e in agent.events if e["event"] == "exited"]
 
 
-def test_a_node_gets_its_environment_folder_and_log(agent: Agent, tmp_path: Path) -> None:
+def test_node_starts_with_its_configured_environment_working_directory_and_log_file(
+    agent: Agent, tmp_path: Path
+) -> None:
     log = tmp_path / "log"
     code = (
         "import os, sys; print(os.environ['X'], os.getcwd(), os.getsid(0) == os.getpid());"

@@ -60,7 +60,7 @@ def test_brief_power_loss_keeps_only_synced_data_and_setup_files(agent, tmp_path
         assert line(log, cut + 1) == str({"key": "k", "wal": "S" * cut})
 
 
-def test_a_killed_node_keeps_its_page_cache_until_it_loses_power(agent, tmp_path):
+def test_unsynced_data_survives_a_kill_but_not_a_power_loss(agent, tmp_path):
     log = start(agent, tmp_path)
     agent.change(1, events=[{"do": "restart", "nodes": ["a"]}])
     assert "'wal': 'Su'" in line(log, 2)

@@ -87,7 +87,7 @@ def test_shrinking_finds_the_minimal_schedule_in_few_trials(needed):
     assert len(tried) <= 12
 
 
-def test_shrinking_keeps_a_choice_that_the_failure_needs():
+def test_shrinking_keeps_a_fault_option_that_is_needed_to_reproduce_the_failure():
     def breaks(schedules):
         return next((s for s in schedules if any(step.picks[1] == 1 for step in s)), None)
 
@@ -280,7 +280,7 @@ def test_search_targets_every_node_before_it_runs_out_of_schedules():
 
 
 @pytest.mark.parametrize("unsupported", ["", "it requires root"])
-def test_multi_round_trials_target_leaders_and_run_disk_wipes_only_in_the_last_round(
+def test_multi_round_trials_include_leader_faults_and_put_hazardous_faults_in_the_last_round(
     monkeypatch, unsupported
 ):
     monkeypatch.setattr(power, "unsupported_reason", lambda: unsupported)
@@ -340,7 +340,7 @@ def test_keep_going_option_merges_duplicate_findings_and_labels_disk_wipes_as_ha
         read_search(tmp_path, tmp_path)
 
 
-def test_symptom_depends_on_the_cause_of_a_failure_but_not_on_its_victim_or_time():
+def test_failures_with_the_same_cause_have_the_same_symptom_regardless_of_node_and_time():
     def failure(victim, at, change):
         world = journals.World(
             journals.names(3), lambda t, n: change(t, at) if n == victim else journals.chain(t)
@@ -385,7 +385,7 @@ def test_every_unusable_step_is_refused_with_its_line(tmp_path):
         load_space(tmp_path / "f.yaml", 3, load(MISSING).scenario)
 
 
-def test_only_default_faults_are_skipped_if_the_host_lacks_a_capability(tmp_path):
+def test_search_skips_an_unsupported_default_fault_but_fails_on_an_unsupported_requested_fault(tmp_path):
     one, schedule = search(tmp_path), (GeneratedStep(0, (0, 0), 0, 5),)
     (problem,) = missing_capabilities(required_capabilities(one._plan(schedule)[0]), {})
     fleet = SimpleNamespace(capabilities={"local": {}})
@@ -442,7 +442,7 @@ def test_search_counts_an_inconclusive_trial_as_passed_if_most_of_its_faults_wer
 
 
 @pytest.mark.parametrize(("fact", "gaps"), [("synced", ("fault",)), ("unreported", ("fault", "expectation"))])
-def test_search_counts_an_inconclusive_trial_as_passed_only_if_just_fault_evidence_is_missing(fact, gaps):
+def test_search_accepts_an_inconclusive_trial_only_if_an_unverified_fault_is_the_sole_cause(fact, gaps):
     journal = journals.Journal(journals.World(journals.names(2)), 40.0)
     journal.split(10, 15, [["n1"], ["n2"]], watched=False)
     verdict = judge(journals.scenario(journals.expect("always", f"{fact} == true")), journal.events())
@@ -465,13 +465,13 @@ def test_crash_points_are_dropped_if_the_nodes_never_reach_them(tmp_path):
     assert kinds(space.timeline(next(queue.trials(4, 1)))) == {"kill"}
 
 
-def test_only_faults_beyond_the_fault_model_are_labelled_as_hazards():
+def test_file_damage_and_failing_fsync_are_labelled_as_hazards_but_kill_and_power_loss_are_not():
     assert hazards([KILL, {"power_loss": "nodes"}, {"fsync": {"stall": True}}]) == ()
     assert hazards([{"damage": {"flip": 1}}, {"fsync": {"fail": True}}]) == ("file damage", "failing fsync")
 
 
 @pytest.mark.parametrize(("twins", "labels"), [(["v1"], ()), (["v1", "v2"], ("more than f twins",))])
-def test_twins_are_labelled_a_hazard_only_if_the_quorum_cannot_tolerate_them(twins, labels):
+def test_twins_are_labelled_as_a_hazard_only_if_there_are_more_than_the_quorum_tolerates(twins, labels):
     scenario = load(Path("scenarios/cometbft/twins.yaml")).scenario
     step = scenario.resolved["timeline"][0]
     plan, why = plan_timeline(scenario, [{**step, "twins": {**step["twins"], "of": twins}}], 7)

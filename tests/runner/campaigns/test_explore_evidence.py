@@ -58,7 +58,7 @@ def modelled(folder, space, *, stalls="", loses=""):
 
 
 @pytest.mark.parametrize("gap", [{"effective": None}, {"effective": False}, {"healed": None}])
-def test_coverage_omits_the_targets_of_an_unverified_fault(gap):
+def test_search_coverage_does_not_count_the_targets_of_an_unverified_fault(gap):
     fault, coverage = FaultVerdict("a", "kill", ("n1",), effective=True, healed=True), Coverage()
     coverage.add(1, [fault, replace(fault, targets=("n2",), **gap)])
     assert coverage.faults == {"kill": FaultCoverage(2, 1, ["n1"])}
@@ -80,7 +80,7 @@ def test_a_search_cannot_pass_on_unverified_faults(tmp_path, stalls, gap):
     assert search.evidence_gap() == gap
 
 
-def test_a_search_cannot_pass_after_an_outage_under_cpu_pressure(tmp_path):
+def test_search_reports_missing_evidence_if_a_trial_had_an_outage_under_cpu_pressure(tmp_path):
     search = modelled(tmp_path, SearchSpace([KILL, PAUSE]))
     search.starves = "pause"
     assert search.run(most=4, within_s=None) is None
@@ -128,7 +128,7 @@ def test_node_data_is_kept_only_for_the_first_failure_of_a_symptom(tmp_path):
     assert {path.parent.name for path in tmp_path.glob("trials/*/data")} == {"b", "d"}
 
 
-def test_search_continues_after_a_finding_caused_by_a_default_wipe_fault(tmp_path):
+def test_search_continues_after_finding_a_failure_caused_by_a_disk_wipe_from_the_default_faults(tmp_path):
     search = modelled(tmp_path, SearchSpace([PAUSE, WIPE], defaults=frozenset({0, 1})), stalls="restart")
     found = search.run(most=12, within_s=None)
     assert (found.hazards, found.confirmation_runs, search.coverage.schedules) == (("disk wipe",), 0, 12)

@@ -107,7 +107,7 @@ def test_the_measurements_table_has_a_row_per_trial_and_quantity(study):
     assert len(study.measurements()) == 7 * 17
 
 
-def test_a_combination_without_a_conclusive_trial_keeps_its_row(store):
+def test_table_has_a_row_for_a_parameter_combination_whose_trials_were_all_inconclusive(store):
     store("1", verdict())
     table = store("2", verdict(outcome="inconclusive")).table("delivery")
     assert table[["x", "trials", "inconclusive"]].values.tolist() == [[1, 1, 0], [2, 0, 1]]

@@ -46,7 +46,7 @@ def test_a_commit_hash_that_resembles_a_huge_number_is_text(tmp_path):
     assert recorded(run)["tag"] == scenario.network.groups[0].env["TAG"] == "12e3456"
 
 
-def test_a_run_that_stored_a_parameter_only_as_a_number_keeps_its_trial_identity(tmp_path):
+def test_trial_identity_is_unchanged_if_a_stored_run_lacks_the_spelling_of_a_numeric_parameter(tmp_path):
     scenario, run = stored(tmp_path)
     assert recorded(run)["tag"] == "1.50"
     document = yaml.safe_load(run.scenario.read_text())

@@ -88,7 +88,9 @@ def test_a_given_seed_applies_to_every_trial(run, started):
         ("{delay: [50ms, 10ms], jitter: [5ms, 20ms]}", "delay=10ms, jitter=20ms"),
     ],
 )
-def test_check_and_sweep_refuse_the_same_values(run, started, sweep, culprit):
+def test_check_command_rejects_the_same_invalid_sweep_values_as_the_sweep_command(
+    run, started, sweep, culprit
+):
     Path("lossy.yaml").write_text(f"{LOSSY}sweep: {sweep}\n")
     code, output = run("check lossy.yaml --json", "held")
     problems = json.loads(output)["problems"]
@@ -97,7 +99,7 @@ def test_check_and_sweep_refuse_the_same_values(run, started, sweep, culprit):
         assert (run("sweep lossy.yaml", "held")[0], started) == (2, [])
 
 
-def test_a_link_fault_with_all_settings_zero_is_planned_as_a_control_with_a_warning():
+def test_link_fault_with_only_zero_settings_is_planned_as_a_no_op_and_causes_a_warning():
     scenario = load(LOSSY, params={"delay": "0ms", "jitter": "0ms", "loss": "0%"}).scenario
     plan = make(scenario, describe_nodes(scenario.network), 1)
     assert plan.occurrences[0].fault.claims() == {"undisturbed"}

@@ -166,7 +166,7 @@ def test_files_that_nodes_write_into_an_input_folder_do_not_count_as_changed_inp
 
 
 @pytest.mark.parametrize(("module", "status"), [("elsewhere", "not applicable"), ("pkg", "passed")])
-def test_gate_skips_the_unchanged_inputs_rule_if_only_the_interpreter_of_a_node_is_known(
+def test_gate_does_not_check_for_changed_inputs_if_it_can_identify_only_a_nodes_interpreter(
     project, module, status
 ):
     use(project, f"python3, -m, {module}", {})

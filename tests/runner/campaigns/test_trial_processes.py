@@ -46,7 +46,7 @@ def test_events_of_parallel_trials_are_tagged_with_their_trial():
 
 
 @pytest.mark.timeout(60)
-def test_parent_that_does_not_read_never_blocks_the_trial(monkeypatch):
+def test_trial_is_not_blocked_if_its_parent_process_never_reads_its_events(monkeypatch):
     import os
 
     monkeypatch.setattr("runner.exporters.dispatcher.DRAIN_TIMEOUT_S", 0.1)

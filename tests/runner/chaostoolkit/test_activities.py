@@ -463,7 +463,7 @@ def test_probe_module_is_not_imported_again_for_each_run(program, tmp_path):
     assert len(guards) == 3, "each is done in a process of its own all the same"
 
 
-def test_probes_still_run_after_their_preloaded_process_is_killed(opened):
+def test_next_probe_succeeds_after_a_probe_has_killed_its_supervisor_process(opened):
     kills = probe("misbehaving", "kill_program")
     assert opened.check(kills) == ""
     assert opened.check(probe("misbehaving", "answer")) == ""

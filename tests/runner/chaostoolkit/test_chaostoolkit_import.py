@@ -100,7 +100,7 @@ def test_unknown_hypothesis_strategy_is_reported():
     assert str(left).startswith("the strategy 'weird' of the hypothesis: treated as 'default'")
 
 
-def test_network_is_imported_from_the_file_that_the_control_names(tmp_path):
+def test_network_is_imported_from_the_scenario_file_given_to_the_seatrial_control(tmp_path):
     network = "driver: local\n  nodes: {count: 3, run: [./node.sh], ports: {p2p: 7000}}\n"
     (tmp_path / "testnet.yaml").write_text(f"seatrial: 1\nnetwork:\n  {network}")
     provider = {"type": "python", "module": "runner.chaostoolkit.controls"}

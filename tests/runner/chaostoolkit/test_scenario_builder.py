@@ -88,7 +88,7 @@ def test_string_that_happens_to_equal_a_step_name_is_not_a_dependency():
     assert [e["that"] for e in document["expect"]] == ["connected"]
 
 
-def test_every_problem_names_its_activity():
+def test_every_validation_error_names_the_activity_that_caused_it():
     method = [action("partition", name="cut it", shape="halfs", for_="2s"), action("kill", of="n9", for_="5")]
     problems = scenario_of(
         NETWORK, method, [expect(name="later", after="splt", within="2s", that="connected")]

@@ -48,7 +48,7 @@ def test_scenario_with_external_programs_starts_only_with_allow_exec(call, engin
 
 
 @pytest.mark.parametrize("undisturbed", [False, True])
-def test_the_engine_refuses_external_programs_without_the_cli(folder, undisturbed):
+def test_engine_refuses_external_programs_by_default_even_if_it_is_called_directly(folder, undisturbed):
     scenario = load(Path("beside.yaml")).scenario
     outcome = run_scenario(scenario, out=folder / "runs", options=RunOptions(undisturbed=undisturbed))
     assert outcome.exit_code == 2

@@ -50,7 +50,7 @@ def test_json_output_contains_only_the_verdict(call, engine):
     assert json.loads(done.stdout)["verdict"] == "violated"
 
 
-def test_teardown_failure_appears_in_the_verdicts_exit_code(call, engine):
+def test_exit_code_in_the_json_verdict_is_5_if_the_teardown_fails(call, engine):
     engine.runs = [("held", 5)]
     assert json.loads(call("run", "good.yaml", "--json", "-q").stdout)["exit_code"] == 5
 

@@ -141,7 +141,7 @@ def test_node_never_votes_twice_in_a_layer_across_a_crash():
     assert again.voted == [first.hash]
 
 
-def test_node_does_not_vote_after_its_clock_goes_back():
+def test_node_does_not_vote_in_an_earlier_layer_after_its_clock_is_set_back():
     bench = Bench()
     later = other_layer(20)
     bench.tick(later + 0.1)

@@ -45,7 +45,9 @@ def test_run_stops_waiting_for_a_restart_if_a_fault_takes_the_node_down_again(ru
 
 
 @pytest.mark.parametrize(("back_after_s", "ends_after_s"), [(0.2, 1.0), (4.0, 4.5), (99.0, 13.0)])
-def test_a_run_waits_for_the_start_up_grace_of_a_node(monkeypatch, tmp_path, back_after_s, ends_after_s):
+def test_run_waits_for_a_restarted_node_to_respond_until_the_startup_grace_period_ends(
+    monkeypatch, tmp_path, back_after_s, ends_after_s
+):
     """Otherwise ``always: up`` would hold for a node that never responds again."""
     with simulated_run(monkeypatch, tmp_path, timeline=[KILL], expect=[{"always": "up"}]) as run:
 

@@ -83,7 +83,9 @@ def test_changes_are_sent_at_most_half_a_lease_ahead_in_monotonic_time(scheduler
     assert len(agents.sent) == 1, "nothing new"
 
 
-def test_lost_change_is_resent_even_if_it_is_overdue(scheduler, agents, clock):
+def test_undelivered_change_is_resent_after_a_reconnect_even_if_its_scheduled_time_has_passed(
+    scheduler, agents, clock
+):
     agents.lost = 1
     with pytest.raises(LinkError):
         scheduler.send_ahead()
@@ -107,7 +109,7 @@ def test_delivered_but_unacknowledged_change_is_not_resent(scheduler, agents, cl
     assert len(agents.sent) == 1
 
 
-def test_new_plan_is_not_sent_while_a_change_is_imminent(scheduler, agents, clock):
+def test_new_plan_is_sent_to_the_agents_only_after_an_imminent_change_has_begun(scheduler, agents, clock):
     scheduler.send_ahead()
     clock.t = 10.97
     scheduler.set_plan(plan(step("split", "partition", "halves", "1s", "1s")))
@@ -133,7 +135,7 @@ def test_started_change_is_journalled_once_with_each_hosts_timestamps(
     assert fields["state"]["cuts"]["cut"]
 
 
-def test_heal_takes_effect_even_before_steady_state(scheduler, agents, clock):
+def test_heal_is_sent_and_applied_even_if_the_steady_state_has_not_been_reached(scheduler, agents, clock):
     clock.zero = None
     key = scheduler.heal()
     assert agents.sent[-1][1:] == ([key], [pytest.approx(clock.to_monotonic(10.0))])
@@ -204,7 +206,7 @@ def test_journalled_change_keeps_its_planned_time(scheduler, clock, journal_even
     assert (event["asked"], event["at"]) == (pytest.approx(11.0), pytest.approx(11.012))
 
 
-def test_a_change_that_is_reported_late_does_not_replace_the_active_state(scheduler, clock):
+def test_late_report_of_an_earlier_change_does_not_overwrite_the_state_of_a_later_change(scheduler, clock):
     followed = []
     scheduler.on_begun.append(lambda change, at: followed.append(change.key))
     clock.t = 31.0

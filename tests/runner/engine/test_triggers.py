@@ -90,7 +90,7 @@ def test_step_scheduled_after_recovery_waits_for_the_condition_and_its_hold_peri
         assert 22 <= run.when("model")[2] < 22 + 2 * SEEN_WITHIN_S
 
 
-def test_a_late_recovery_ends_the_run_before_the_next_step(monkeypatch, tmp_path):
+def test_run_aborts_before_the_next_step_if_the_network_does_not_recover_in_time(monkeypatch, tmp_path):
     expect = [{"after": "faults", "within": "4s", "hold": "1s", "that": "height >= 17"}]
     with simulated_run(monkeypatch, tmp_path, timeline=IN_TURN, expect=expect) as run:
         why, detail = run.end()

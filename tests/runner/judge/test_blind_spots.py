@@ -82,7 +82,7 @@ def test_blind_spots_have_a_defect_a_period_and_a_cause(first):
     ]
 
 
-def test_rollback_blind_spot_suggests_making_the_height_rise_if_it_is_constant():
+def test_remedy_for_a_rollback_blind_spot_asks_for_a_rising_height_if_the_height_never_changes():
     verdict = analysed(journal(lambda t, node: {"height": 0}).events(), "{always: no_crash}")
     [rollback] = [spot for spot in verdict.blind_spots if spot.defect == "rollback"]
     assert rollback.remedy.startswith("make 'height' rise")
@@ -200,7 +200,7 @@ def test_a_crash_or_conflict_is_reported_although_no_expectation_checks_it(defec
     assert incident.text in render_run_report(checked, events, plain, str(tmp_path))
 
 
-def test_injected_kill_and_head_forks_are_not_reported_as_incidents():
+def test_neither_an_injected_kill_nor_a_fork_of_the_chain_head_is_reported_as_an_incident():
     def facts(t, node):
         return {**chain(t), "head": [int(t), f"{node}{int(t)}"]}
 

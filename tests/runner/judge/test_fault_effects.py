@@ -55,7 +55,7 @@ def twins():
 
 
 @pytest.mark.parametrize("journal", [blocked_port, failed_dns, limited_memory, twins])
-def test_probes_alone_verify_a_fault_only_in_journals_of_earlier_versions(journal):
+def test_fault_is_unverified_without_a_measured_effect_unless_the_journal_predates_such_measurements(journal):
     assert missing(journal()) == [EFFECT]
     assert missing(journal(), records_effects=False) == []
 

@@ -63,7 +63,7 @@ def test_never_back_predicate_is_unknown_if_a_node_reports_no_facts_after_a_rest
     assert verdict(events, expect("after", {"never_back": "finalized"}, of="crash", within="5s")) == "unknown"
 
 
-def test_fork_depth_limit_is_unknown_for_a_target_while_one_of_its_peers_is_unobserved():
+def test_fork_depth_check_of_a_node_is_unknown_while_one_of_its_peers_is_unobserved():
     events = split(lambda t, node: "status 503" if node == "n3" and t > 10 else chain(t))
     assert verdict(events, Expectation("forks", "always", Is(bound="fork_depth <= 2", of="n1"))) == "unknown"
 
@@ -83,7 +83,7 @@ def test_prefix_intact_predicate_is_unknown_until_replaced_finalized_blocks_are_
     assert run.results[0].verdict == "unknown"
 
 
-def test_limit_on_the_number_of_unchanged_nodes_is_unknown_if_sampling_stopped_early():
+def test_unchanged_predicate_with_an_at_most_node_count_is_unknown_if_sampling_stopped_early():
     events = [e for e in split(lambda t, node: {"term": 7}) if e["event"] != "sample" or e["t"] < 8]
     assert (
         verdict(events, expect("always", {"unchanged": {"fact": "term", "share": "at most 1"}})) == "unknown"
@@ -112,7 +112,7 @@ def test_recovery_is_unknown_if_its_deadline_falls_between_two_distant_samples()
     assert verdict(events, expect("after", "ok", of="split", within="2s", hold="1s")) == "unknown"
 
 
-def test_recovery_with_a_gap_in_its_hold_period_is_unknown_despite_a_failure_after_the_window():
+def test_recovery_is_unknown_if_the_hold_period_is_unobserved_and_nodes_fail_only_after_the_window():
     events = split(lambda t, node: "too large" if 21 <= t < 26 else {"ok": t < 26})
     found = judge(scenario(expect("after", "ok", of="split", within="2s", hold="1s")), events).expectations[0]
     assert {found.verdict, *(node.verdict for node in found.nodes.values())} == {"unknown"}
@@ -126,7 +126,7 @@ def simulated(script, view, *expectations):
 @pytest.mark.parametrize(
     ("forked", "bound", "expected"), [(True, 2, "unknown"), (True, 40, "held"), (False, 0, "held")]
 )
-def test_a_fork_in_alternating_slots_has_an_uncertain_depth(forked, bound, expected):
+def test_tight_fork_depth_limit_is_unknown_if_two_branches_use_alternating_slots(forked, bound, expected):
     defects = (Episode("alternating_fork", tuple(N), 9, 36),) if forked else ()
     fault = Episode("kill", tuple(N), 9, 12)  # so short that the lists of recent blocks overlap
     script = Script("chain", tuple(N), 7, 35, fault, defects, block_ticks=1, followers=("n2",), startup=1)
@@ -142,7 +142,7 @@ def test_no_conflict_predicate_is_unknown_if_the_halves_report_no_common_height(
     assert verdict(split(facts), expect("always", {"no_conflict": "finalized"})) == "unknown"
 
 
-def test_halt_during_an_extended_hold_period_is_a_violation_even_if_another_condition_is_unknown():
+def test_halted_chain_violates_recovery_even_if_another_condition_of_the_expectation_is_unknown():
     def facts(t, node):
         return {"height": int(min(t, 10)) + (t >= 21)}
 
@@ -174,7 +174,7 @@ def test_expectation_is_unknown_if_its_fact_is_stale_and_the_node_had_a_brief_ou
     assert simulated(script, view, good) == ["unknown"]
 
 
-def test_negated_prefix_intact_is_unknown_while_a_confirmation_is_pending():
+def test_negated_prefix_intact_predicate_is_unknown_while_a_rollback_is_unconfirmed():
     fault, defect = Episode("partition", ("n3",), 9, 15), Episode("rollback", ("n1",), 15, 24)
     script = Script("chain", tuple(N), 7, 23, fault, (defect,), block_ticks=1)
     broken = Generated("always", {}, (Check("prefix_intact", {}, negated=True),))
@@ -188,7 +188,7 @@ def test_log_truncation_at_the_end_of_a_recovery_window_makes_the_result_unknown
     assert simulated(script, Visibility(Queries("log"), (truncation,)), quiet) == ["unknown"]
 
 
-def test_never_back_predicate_is_unknown_if_a_node_returns_from_a_conflicting_chain():
+def test_never_back_predicate_is_unknown_if_a_node_briefly_reports_conflicting_finalized_blocks():
     def facts(t, node):
         height = int(2 * t)
         return {"finalized": [height, f"{'own' if node == 'n3' and 15 <= t < 16 else 'main'}{height}"]}
@@ -205,7 +205,7 @@ def test_expectation_is_unknown_if_one_of_its_two_conditions_has_an_observation_
     assert simulated(script, view, Generated("during", {"within": "1s"}, checks)) == ["unknown"]
 
 
-def test_adding_a_pending_condition_does_not_change_the_result_of_an_expectation_with_an_observation_gap():
+def test_adding_a_progress_condition_does_not_change_the_result_if_a_node_is_unobserved():
     script = Script("chain", tuple(N), 12, 32, Episode("kill", ("n3",), 14, 20), startup=1, catch_up=2)
     view = Visibility(Queries("chain", "tip"), (Episode("too large", ("n2",), 20, 33),))
     rises, most = (

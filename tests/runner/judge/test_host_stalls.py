@@ -75,7 +75,7 @@ def test_missed_samples_or_a_monitor_outage_count_as_a_host_stall_in_an_old_jour
     assert [result(run, expect("always", PROGRESS)).verdict for run in (unsampled, blind)] == ["unknown"] * 2
 
 
-def test_host_stall_excuses_a_block_gap_even_if_the_limit_is_exceeded_after_the_stall_ends():
+def test_host_stall_early_in_a_long_gap_between_blocks_makes_progress_unknown_instead_of_violated():
     slow = {"progress": {"fact": "height", "interval": "10s"}}
 
     def facts(t, node):
@@ -100,7 +100,7 @@ def test_permanent_failure_is_a_violation_even_if_the_deadline_falls_just_after_
     assert result(run, expect("after", "synced", of="split", within="8s", hold="1s")).verdict == "violated"
 
 
-def test_remedy_addresses_the_host_stall_if_an_observation_gap_coincides_with_the_stall():
+def test_suggested_remedy_is_about_the_host_stall_if_an_observation_gap_coincides_with_a_stall():
     run = starve(journal(lambda t, node: "timeout" if 20 < t < 26 else chain(t)), 20, 26)
     found = result(run, expect("always", "synced"))
     assert (found.verdict, found.remedy.startswith(REMEDY)) == ("unknown", True)
@@ -111,7 +111,7 @@ def test_recovery_is_unknown_if_the_run_ends_before_a_deadline_extended_by_a_hos
     assert result(run, expect("after", "synced", of="split", within="12s", hold="1s")).verdict == "unknown"
 
 
-def test_a_short_stall_does_not_excuse_a_lasting_relapse():
+def test_short_host_stall_does_not_excuse_a_node_that_recovers_and_then_fails_permanently():
     run = starve(journal(flag(25, NEVER)).split(10, 20, SIDES), 39, 40)
     assert result(run, expect("after", "synced", of="split", within="20s", hold="2s")).verdict == "violated"
 
@@ -159,13 +159,13 @@ def test_a_stall_does_not_excuse_a_rollback():
 @pytest.mark.parametrize(
     ("elections", "verdict"), [((27,), "unknown"), ((27, 50), "violated"), ((10,), "violated")]
 )
-def test_host_stall_excuses_a_term_change_only_if_the_change_follows_it_closely(elections, verdict):
+def test_change_of_the_election_term_is_excused_only_if_it_closely_follows_a_host_stall(elections, verdict):
     run = starve(journal(lambda t, node: {**chain(t), "term": sum(t >= at for at in elections)}), 20, 26)
     assert result(run, expect("always", {"unchanged": "term"})).verdict == verdict
 
 
 @pytest.mark.parametrize(("failure", "verdict"), [((12, 20), "unknown"), ((10, NEVER), "violated")])
-def test_host_stall_excuses_a_missed_progress_gain_only_in_proportion_to_its_length(failure, verdict):
+def test_host_stall_excuses_missing_blocks_only_in_proportion_to_the_length_of_the_stall(failure, verdict):
     run = starve(journal(halt(*failure)).split(10, 50, SIDES), 12, 20)
     gain = expect("during", {"progress": {"fact": "height", "gain": 36}}, of="split")
     assert result(run, gain).verdict == verdict
@@ -186,7 +186,7 @@ def test_negated_up_predicate_is_unknown_if_the_outage_was_seen_only_during_a_ho
     assert result(starve(run, 10, 20), silent).verdict == "unknown"
 
 
-def test_stalled_predicate_is_violated_by_progress_even_during_a_host_stall():
+def test_expectation_that_the_chain_halts_is_violated_by_new_blocks_even_during_a_host_stall():
     run = starve(journal(halt(10, 25)).split(10, 30, SIDES), 22, 30)
     assert result(run, expect("during", STALLED, of="split", within="3s")).verdict == "violated"
 
@@ -198,7 +198,7 @@ def test_io_pressure_from_an_injected_resource_limit_does_not_excuse_a_halt():
     assert result(run, expect("always", PROGRESS)).verdict == "violated"
 
 
-def test_live_result_stays_unknown_after_a_failure_while_a_host_stall_report_may_still_arrive():
+def test_live_judge_delays_a_violation_until_a_host_stall_could_have_been_reported():
     fresh, older = (journal(flag(start, NEVER), until=30) for start in (29, 20))
     verdicts = [result(run, expect("always", "synced"), unreported_s=2.0).verdict for run in (fresh, older)]
     assert verdicts == ["unknown", "violated"]

@@ -48,7 +48,7 @@ def test_permanent_halt_of_a_proof_of_work_chain_violates_progress(declared):
     assert always(journal(poisson(1, 2.0, 100), 200), interval="2s", **declared).verdict == "violated"
 
 
-def test_repeated_halts_do_not_make_a_regular_chain_irregular():
+def test_repeated_halts_violate_progress_and_are_not_mistaken_for_random_block_intervals():
     times = [t for t in range(1, 120) if not (t > 10 and t % 15 < 5)]
     assert always(journal(times, 120), interval="1s").verdict == "violated"
 

@@ -89,7 +89,7 @@ def test_temporary_loss_of_a_host_connection_does_not_change_the_verdict():
 
 
 @pytest.mark.parametrize("kill", [False, True])
-def test_lost_host_leaves_a_fault_verified_and_its_heal_unknown(kill):
+def test_fault_stays_verified_but_its_heal_is_unknown_if_a_host_is_lost_during_the_fault(kill):
     journal = OnTwoHosts(World(list(N), after_it(chain)), until=40.0)
     if kill:
         journal.kill(10.0, 25.0, [N[0], N[3]])
@@ -112,7 +112,7 @@ def test_fault_on_lost_nodes_is_verified_only_if_it_preceded_the_loss(lost, effe
     assert fault.reason == f"{N[2]}, {N[3]} were unreachable"
 
 
-def test_reason_for_an_unknown_heal_names_lost_nodes_even_if_they_are_not_targets():
+def test_reason_for_an_unverified_heal_names_the_nodes_of_a_lost_host_even_if_they_were_not_targets():
     journal = OnTwoHosts(World(list(N), after_it(chain)), until=40.0).kill(10.0, 25.0, [N[0]])
     (fault,) = judge(scenario(SAFE), journal.lose().events()).faults
     assert (fault.effective, fault.healed) == (True, None)
@@ -122,7 +122,9 @@ def test_reason_for_an_unknown_heal_names_lost_nodes_even_if_they_are_not_target
 @pytest.mark.parametrize(
     ("found", "verdict"), [(None, "inconclusive"), (20.0, "inconclusive"), (0, "violated")]
 )
-def test_node_on_a_host_without_an_agent_is_unknown_until_rediscovered(found, verdict):
+def test_state_of_a_node_that_moves_to_a_host_without_an_agent_is_unknown_until_it_is_rediscovered(
+    found, verdict
+):
     def facts(t, node):
         return "it has no process" if node == N[3] and LOST < t < (found or 99) else chain(t)
 
@@ -135,7 +137,7 @@ def test_node_on_a_host_without_an_agent_is_unknown_until_rediscovered(found, ve
     assert judgement.verdict == verdict, judgement.reasons
 
 
-def test_node_that_responds_from_a_host_without_an_agent_counts_as_up():
+def test_node_that_moves_to_a_host_without_an_agent_counts_as_up_if_it_responds():
     journal = OnTwoHosts(World(list(N), lambda t, node: chain(t)), until=40.0)
     journal.add("problem", 2.0, node=N[3], host="north", text="v4 is on north now", unseen=True)
     verdict = judge(scenario(expect("always", "up", name="all are up")), journal.events())

@@ -55,7 +55,9 @@ def available_without_n4(*changes, is_down=True):
         *("lost", "late", "lost, then restored", "concurrent", "a quorum either way"),
     ],
 )
-def test_an_outage_is_a_violation_only_if_every_possible_membership_has_a_quorum(changes, verdict):
+def test_outage_is_a_violation_only_if_a_quorum_exists_whichever_membership_changes_took_effect(
+    changes, verdict
+):
     assert available_without_n4(*changes) == verdict
 
 

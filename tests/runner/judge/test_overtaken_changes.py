@@ -18,7 +18,7 @@ def events(done):
 
 
 @pytest.mark.parametrize("done", [14.9, 16])
-def test_fault_start_journalled_after_its_heal_does_not_excuse_a_stuck_node(done):
+def test_stuck_node_is_a_violation_even_if_the_start_of_a_fault_is_journalled_after_its_heal(done):
     verdict = judge(
         scenario(expect("after", {"agree": "head"}, of="crash", within="10s"), steps=("crash",)), events(done)
     )

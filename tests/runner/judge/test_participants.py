@@ -23,6 +23,6 @@ EVERY_CLIENT = clients(1, 2, 3, 4)
         ("partition: {shape: halves, of: el}", "", set()),
     ],
 )
-def test_only_clients_outside_a_quorum_are_excused_from_serving_requests(fault, consensus, excused):
+def test_only_nodes_that_lack_a_quorum_are_excused_from_serving_requests(fault, consensus, excused):
     line = ModelTimeline([AppliedState(1, 1, 1, model_at(planned(f"for: 9s, {fault}"), 1).describe())])
     assert excused_intervals(line, header(consensus)).keys() - {"db"} == excused

@@ -54,7 +54,7 @@ def test_events_before_the_planted_defect_are_unchanged(defect):
 
 
 @pytest.mark.parametrize("defect", ["silence", "halt", "stuck_node", "fork", "rollback", "lost_write"])
-def test_defect_is_reported_as_unobserved_in_a_run_without_queries_or_workloads(defect):
+def test_planting_a_defect_returns_unobserved_if_the_run_has_no_queries_or_workloads(defect):
     events = Journal(World(NODES, lambda t, node: None), 20).events()
     assert plant(events, defect, "n2", 10) == UNOBSERVED
 
@@ -64,7 +64,7 @@ def test_planting_a_halt_or_fork_in_a_stopped_chain_has_no_effect():
     assert [plant(events, defect, "n2", 15) for defect in ("halt", "fork")] == [NO_EFFECT] * 2
 
 
-def test_planted_defect_persists_across_a_key_frame():
+def test_planted_defect_persists_after_a_sample_that_repeats_the_full_state_of_all_nodes():
     events = run()
     frame = next(e for e in events if e["event"] == "sample" and e["t"] == 30)
     frame |= {"key": True, "nodes": {node: {"answers": True, "facts": chain(30)} for node in NODES}}

@@ -258,7 +258,7 @@ def test_failed_heal_takes_precedence_over_a_violation():
     assert verdict.reasons[0] == "could not be healed: rule 7 of table seatrial"
 
 
-def test_a_steady_state_that_was_never_reached_is_inconclusive():
+def test_run_is_inconclusive_if_the_steady_state_is_never_reached():
     world = World(list(N), edges=lambda t: [("n1", "n2")])
     journal = Journal(world, until=30, zero=None, why="abort")
     verdict, by = run(journal, expect("before", "connected", of="faults"), expect("always", "no_crash"))
@@ -361,7 +361,7 @@ def test_slow_network_teardown_does_not_count_as_a_sample_gap():
         assert verdict.expectations[0].verdict == word
 
 
-def test_unannounced_gap_between_samples_makes_the_expectation_unknown():
+def test_gap_between_samples_makes_the_expectation_unknown_even_if_no_missed_sample_is_journalled():
     journal = Journal(World(list(N)), until=20)
     events = [e for e in journal.events() if not (e["event"] == "sample" and 10 < e["t"] < 14)]
     verdict = judge(scenario(expect("always", "connected")), events)

@@ -93,7 +93,9 @@ def test_a_custom_kind_is_accepted_only_if_the_cluster_reports_it_as_namespaced(
 
 
 @pytest.mark.skipif(shutil.which("kubectl") is None, reason="kubectl is not installed")
-def test_an_overlay_is_rendered_and_its_base_is_an_input(loaded, tmp_path, monkeypatch):
+def test_kustomize_overlay_is_rendered_and_its_base_folder_counts_as_a_trial_input(
+    loaded, tmp_path, monkeypatch
+):
     monkeypatch.setenv("KUBECONFIG", str(tmp_path / "none"))
     for name, text in (("base", "resources: [a.yaml]"), ("test", "bases: [../base]\nnamePrefix: t-")):
         (tmp_path / name).mkdir()

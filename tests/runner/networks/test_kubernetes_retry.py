@@ -78,7 +78,9 @@ def test_server_errors_are_retried_for_reads_but_not_for_writes(serving: Server)
     assert requests == ["POST"]
 
 
-def test_retries_stop_at_a_time_limit_that_the_error_states(serving: Server, monkeypatch) -> None:
+def test_retries_stop_at_the_time_limit_and_the_error_message_states_the_limit(
+    serving: Server, monkeypatch
+) -> None:
     cluster, requests = serving((429, "31"))
     with pytest.raises(ApiError, match="not now; gave up, because retries are limited to 30 s"):
         cluster.list(PODS, "net")

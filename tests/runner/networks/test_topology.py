@@ -100,6 +100,6 @@ def test_invalid_topology_gives_exactly_one_error(topology, message, tmp_path):
     assert message in str(problem)
 
 
-def test_custom_list_named_neighbours_is_rejected():
+def test_user_defined_list_cannot_be_named_neighbours_if_a_topology_is_set():
     (problem,) = loaded("ring", lists={"neighbours": {"each": "$name"}}).problems
     assert "also defined" in str(problem)

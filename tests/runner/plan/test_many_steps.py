@@ -91,6 +91,6 @@ def test_interval_index_returns_exactly_the_overlapping_intervals(times, asked, 
     assert table.within(low, high) == overlapping
 
 
-def test_model_at_negative_infinity_has_no_faults():
+def test_network_model_has_no_faults_at_a_time_of_negative_infinity():
     one = plan(step("crash", "kill", "n1", "10s", "5s"))
     assert model_at(one, float("-inf")).describe() == {}

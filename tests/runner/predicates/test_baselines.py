@@ -75,7 +75,7 @@ def test_edge_of_a_mutual_graph_exists_only_if_both_nodes_list_it(check):
     assert after_hit(mesh(lambda t: {}, outbound=True), check) is HELD
 
 
-def test_a_node_that_others_still_list_is_not_isolated():
+def test_node_does_not_count_as_isolated_while_other_nodes_list_it_as_a_peer():
     journal = mesh(lambda t: {"n4": ""} if t > 15 else {})
     assert after_hit(journal, {"isolated": {"graph": "mesh", "of": "n4"}}) is VIOLATED
 

@@ -87,7 +87,7 @@ def test_prefix_intact_predicate_holds_only_if_a_pre_fault_block_was_read_again(
 
 
 @pytest.mark.parametrize(("forked", "expected"), [(True, VIOLATED), (False, HELD)])
-def test_forks_whose_blocks_are_in_different_slots_disagree(forked, expected):
+def test_fork_is_detected_even_if_its_branches_have_no_slot_in_common(forked, expected):
     def parity(node):
         return forked and node == "n1"
 
@@ -139,7 +139,7 @@ def test_a_rewind_below_the_first_observed_height_is_a_reorg(depth, speed):
     assert result(rewound(depth, True, speed).run(12), "reorg_depth <= 3") is VIOLATED
 
 
-def test_a_replay_from_below_the_first_observed_height_is_not_a_reorg():
+def test_replaying_the_same_chain_from_below_the_first_observed_height_is_not_a_reorg():
     assert result(rewound(56, False, speed=10).run(20), "reorg_depth <= 3") is HELD
 
 
@@ -149,14 +149,16 @@ def test_reorg_depth_is_unknown_after_a_rewind_if_the_old_blocks_were_not_reread
 
 @pytest.mark.parametrize(("phase", "since"), [("always", 3.2), ("after", 14.2)])
 @pytest.mark.parametrize(("first", "expected"), [(20, VIOLATED), (25, HELD)])
-def test_prefix_intact_predicate_covers_the_blocks_up_to_the_latest_fault(phase, since, first, expected):
+def test_prefix_intact_predicate_checks_all_blocks_created_before_the_latest_fault(
+    phase, since, first, expected
+):
     chains = PolledChains(replacing(first, at=14), expect=[{"always": "prefix_intact"}])
     chains.write("step", trial="hit.1", start=3.2, end=4.2)
     chains.write("step", trial="hit.2", start=12.2, end=14.2)
     assert result(chains.run(20), "prefix_intact", since=since, phase=phase) is expected
 
 
-def test_the_genesis_block_alone_does_not_count_as_a_prefix():
+def test_prefix_intact_predicate_is_unknown_if_only_the_genesis_block_preceded_the_fault():
     chains = PolledChains(tip=lambda node, t: max(0, int(t) - 8), expect=[{"always": "prefix_intact"}])
     chains.write("step", trial="hit", start=3.2, end=6.2)
     assert result(chains.run(20), "prefix_intact", since=6.2, phase="after") is UNKNOWN

@@ -190,7 +190,7 @@ def test_operation_that_ends_before_it_starts_raises_a_journal_error():
         always(recorded(lambda node, t, row: [*row[:4], 0, *row[5:]]))
 
 
-def test_unjustified_compare_and_swap_rejection_makes_the_result_unknown():
+def test_result_is_unknown_if_a_compare_and_swap_is_rejected_although_its_expected_value_was_current():
     journal = recorded()
     index = index_of(journal.events())[0]
     done = [one for load in index.loads.values() for one in load.register.operations if one.start > 30]

@@ -178,7 +178,7 @@ def test_unresponsive_probe_is_unknown_even_if_other_predicates_hold():
         assert (verdict, "api has not responded" in reason) == ("unknown", True)
 
 
-def test_predicate_listed_with_a_probe_can_be_violated_before_the_first_probe_response():
+def test_expectation_with_a_probe_can_be_violated_by_another_predicate_before_the_probe_responds():
     def silent(t, n):
         return "timeout" if 7.5 < t < 10 else {"height": 1}
 

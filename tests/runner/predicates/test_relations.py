@@ -82,7 +82,7 @@ def test_only_the_lagging_half_violates_agree():
     assert failing(finding) == ["n1", "n2"]
 
 
-def test_a_node_on_another_chain_does_not_set_the_highest_tip():
+def test_agree_predicate_blames_only_the_forked_node_even_if_its_chain_is_the_longest():
     assert result(forked("n3", ahead=10), {"agree": {"fact": "head", "share": "most"}}).answer is HELD
     assert failing(result(forked("n3", ahead=10), {"agree": "head"})) == ["n3"]
 
@@ -93,7 +93,7 @@ def test_a_majority_that_lags_on_the_same_chain_violates_agree():
 
 
 @pytest.mark.parametrize("lag", [0, 2])
-def test_lag_tolerance_does_not_let_an_outlier_outvote_a_majority_with_equal_heights(lag):
+def test_agree_predicate_holds_for_a_majority_with_equal_heights_even_if_one_node_is_far_ahead(lag):
     check = {"agree": {"fact": "height", "share": "most", "lag": lag}}
     assert result(forked("n3", ahead=10), check).answer is HELD
 
@@ -134,7 +134,7 @@ def test_no_conflict_predicate_is_unknown_for_uncompared_heights_even_if_a_later
     assert result(facts, {"no_conflict": "finalized"}).answer is expected
 
 
-def test_heights_that_a_lagging_node_skipped_need_no_comparison():
+def test_no_conflict_predicate_holds_even_if_a_lagging_node_skips_heights_while_catching_up():
     finding = result(
         lambda t, n: chain(8 if n == "n2" and 8 < t < 20 else t), {"no_conflict": "finalized"}, 2
     )

@@ -144,7 +144,7 @@ def test_write_missing_from_an_advancing_chain_is_lost():
     )
 
 
-def test_writes_reread_on_another_host_do_not_count_as_late_inclusions():
+def test_lost_write_is_still_a_violation_if_older_writes_are_read_back_again():
     gone = ("n2", 300)
     load = chain(stored=lambda reader, node, number, due: None if (node, number) == gone else due + 2.0)
     journal = load.write(Journal(World(list(N)), until=40.0).split(15, 25, SIDES))
@@ -154,7 +154,7 @@ def test_writes_reread_on_another_host_do_not_count_as_late_inclusions():
     assert always(None, "nothing_lost", journal=journal)[0] == "violated"
 
 
-def test_write_missing_from_a_stalled_chain_is_unknown():
+def test_nothing_lost_predicate_is_unknown_if_a_write_is_missing_from_a_halted_chain():
     load = chain(
         stored=lambda reader, node, number, due: due + 2.0 if due < 30 else None,
         height=lambda t: min(int(t), 32),
@@ -167,14 +167,14 @@ def test_write_missing_from_a_stalled_chain_is_unknown():
     assert "may still be included" in always(load, "nothing_twice")[1]
 
 
-def test_blocks_read_before_a_disk_wipe_leave_the_result_unknown():
+def test_nothing_lost_predicate_is_unknown_if_a_node_is_wiped_after_its_blocks_were_read():
     journal = Journal(World(list(N)), until=40.0).split(15, 25, SIDES).kill(27.0, 30.0, ["n4"], wipe=True)
     journal.world.facts = lambda t, node: {} if node == "n4" and t > 27 else facts_of_chain(t)
     answer, reason = always(chain(), "nothing_lost", journal=journal)
     assert (answer, "the disk of n4 was wiped at 22.0 s" in reason) == ("unknown", True), reason
 
 
-def test_blocks_read_before_a_disk_wipe_count_once_the_node_has_resynced():
+def test_nothing_lost_predicate_holds_if_a_node_resyncs_after_its_disk_is_wiped():
     journal = Journal(World(list(N)), until=40.0).split(15, 25, SIDES).kill(27.0, 30.0, ["n4"], wipe=True)
     assert always(chain(), "nothing_lost", journal=journal)[0] == "held"
 
@@ -274,7 +274,7 @@ def test_latency_baseline_excludes_periods_of_cpu_pressure():
     assert (found, "short of CPU before the faults" in reason) == ("unknown", True)
 
 
-def test_serves_predicate_holds_under_cpu_pressure_if_latency_passes_whatever_the_baseline():
+def test_serves_predicate_holds_if_latency_is_low_even_though_the_baseline_was_under_cpu_pressure():
     def slow_before(node, due):
         return "ok", 90.0 if due < 15 else 8.0
 
@@ -322,7 +322,9 @@ def test_serves_predicate_allows_read_only_replicas_while_some_node_is_primary(
 
 @pytest.mark.parametrize("rate", [7.0, 10.0, 11.0, 13.0])
 @pytest.mark.parametrize(("slowdown", "verdict"), [(1, "held"), (5, "violated")])
-def test_serves_predicate_compares_latency_with_the_same_mix_of_fast_and_slow_nodes(slowdown, verdict, rate):
+def test_serves_predicate_detects_a_slowdown_even_if_the_nodes_have_very_different_latencies(
+    slowdown, verdict, rate
+):
     def answer(node, due):
         return "ok", (4.0 if node == "n1" else 80.0) * (slowdown if due > 15 else 1)
 
@@ -361,14 +363,14 @@ def test_serves_predicate_waits_for_a_request_to_every_node_if_only_some_accept_
     assert found.verdict == "held", found.reason
 
 
-def test_serves_predicate_suggests_available_if_the_only_node_that_accepted_writes_is_killed():
+def test_serves_predicate_suggests_a_failover_check_if_the_only_writable_node_is_killed():
     journal = Journal(World(list(N)), until=40.0).kill(15.0, 25.0, ["n1"])
     primary_with_replicas(lambda due: None if 15 <= due < 25 else "n1", rate=10.0).write(journal)
     verdict = judge(scenario(expect("always", "serves")), journal.events())
     assert (verdict.exit_code, CHECK_FAILOVER in str(verdict)) == (3, True)
 
 
-def test_serves_violation_quotes_the_measured_baseline_whatever_the_recent_mix_of_nodes():
+def test_reason_for_a_serves_violation_quotes_the_success_rate_measured_before_the_faults():
     load = primary_with_replicas(lambda due: "n1" if due < 15 else None, rate=10.0)
     verdict, reason = always(load, "serves")
     assert (verdict, "before the faults: 34%" in reason) == ("violated", True), reason

@@ -116,7 +116,7 @@ def test_labelled_secrets_are_masked(tmp_path, line):
     assert timed(merged(tmp_path)) == [(1, line.removesuffix("@db") % "***")]
 
 
-def test_symlinked_log_is_replaced_by_the_agents_excerpt_or_the_journal(tmp_path):
+def test_symlinked_log_is_ignored_and_its_lines_come_from_the_agent_or_the_journal_instead(tmp_path):
     (tmp_path / "outside").write_text("not redacted\n")
     for node in NODES:
         (tmp_path / f"{node}.log").symlink_to(tmp_path / "outside")

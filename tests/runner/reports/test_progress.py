@@ -33,7 +33,7 @@ def test_incomplete_partition_is_reported(run):
     assert any("12 of 18 pairs that should be cut are cut" in line for line in progress_lines(run))
 
 
-def test_probes_that_never_passed_are_not_reported_as_cut(run):
+def test_node_pairs_that_were_never_reachable_are_not_reported_as_cut(run):
     text = "\n".join(progress_lines([{**e, "through": False} if e["event"] == "beat" else e for e in run]))
     assert "no evidence for 4 pairs whose probes have never passed" in text
     assert "pairs cut" not in text
@@ -220,7 +220,7 @@ def test_each_leave_join_and_upgrade_is_reported(run):
     assert lines[1:] == ["n2 left", "n2 joined", "n5 joined", "n1 was started as v2"]
 
 
-def test_expectation_that_needs_the_final_read_back_is_not_settled_early():
+def test_expectation_that_needs_the_final_read_back_is_not_shown_as_decided_during_the_run():
     journal = Journal(World(names(4)), until=40.0).split(15, 25, [["n1", "n2"], ["n3", "n4"]])
     Load(names(4), until=38.0).write(journal)
     expectation = (
@@ -231,7 +231,7 @@ def test_expectation_that_needs_the_final_read_back_is_not_settled_early():
     assert {row["name"] for row in rows if row["settled"]} == {"isolated (split)"}
 
 
-def test_storage_outcomes_are_reported_without_the_random_seed_of_a_bit_flip(run):
+def test_progress_reports_the_outcome_of_a_storage_fault_but_omits_its_random_seed(run):
     from tests.runner.reports.example_run import model, step
 
     flip = step(ZERO, "flip", "damage", ["n2"], 26.0, 40.0, ["flip"]) | {"draws": {"seed": {"n2": 7.0}}}
@@ -244,6 +244,6 @@ def test_storage_outcomes_are_reported_without_the_random_seed_of_a_bit_flip(run
     assert outcome.endswith("n2: no file matches")
 
 
-def test_late_joiner_is_not_announced_as_waiting_for_the_steady_state(run):
+def test_progress_reports_that_all_nodes_started_even_if_the_last_node_starts_late(run):
     late = next(e for e in run if e["event"] == "started")
     assert progress_lines([*(e for e in run if e is not late), late])[-1].endswith("all 6 nodes started")

@@ -33,7 +33,7 @@ def test_bar_order_and_width_match_the_fault_intervals(run, held):
     assert split_x < crash_x
 
 
-def test_bar_of_a_fault_without_a_verified_heal_ends_when_the_fault_was_removed(run, held):
+def test_fault_bar_ends_at_the_removal_of_the_fault_if_its_heal_is_unverified(run, held):
     held["faults"][0]["intervals"][0]["healed_s"] = None
     _, root = drawn(run, held)
     applied_end, verified_end = (

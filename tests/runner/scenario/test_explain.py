@@ -71,7 +71,7 @@ def test_every_field_has_a_description(topic):
     assert [f["name"] for f in explain(topic).get("fields", ()) if not f["about"].endswith(".")] == []
 
 
-def test_a_field_has_the_effective_default_from_its_docstring():
+def test_explain_takes_the_description_and_the_default_of_a_field_from_its_docstring():
     rate = next(field for field in explain("workload")["fields"] if field["name"] == "rate")
     assert (rate["about"], rate["default_text"]) == ("Total request rate across all nodes.", "``10/s``")
 

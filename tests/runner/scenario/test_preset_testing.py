@@ -24,7 +24,7 @@ def test_preset_names_a_program_version_only_if_it_was_tested_against_the_real_p
 
 
 @pytest.mark.parametrize("name", PRESETS)
-def test_the_reference_entry_states_what_the_preset_ran_against(name):
+def test_reference_entry_of_a_preset_names_the_program_that_the_preset_was_tested_against(name):
     page, _, title = name.partition("/")
     entry = (REFERENCE / f"{page}.md").read_text().partition(f"\n## {title}\n")[2].partition("```")[0]
     assert (PRESETS[name].ran_against or "not run against a real program") in entry

@@ -495,7 +495,7 @@ def test_invalid_scenario_is_reported_with_its_message_line_and_column(name):
     assert message in loaded.problems[0].message
 
 
-def test_base_scenario_of_the_error_cases_is_valid():
+def test_scenario_from_which_the_error_cases_are_derived_is_itself_valid():
     good = load(scenario(step=SPLIT, expect="{during: split, that: connected}"), file="x.yaml")
     assert good.problems == []
 

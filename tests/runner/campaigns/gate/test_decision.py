@@ -119,7 +119,7 @@ def test_trials_of_different_series_are_interleaved():
 
 
 @pytest.mark.parametrize("seed", range(40))
-def test_gate_terminates_with_a_reason_for_random_outcomes(seed):
+def test_gate_always_reaches_a_decision_that_obeys_its_rules_for_random_trial_outcomes(seed):
     """The gate never passes unless its rules are met."""
     rng = random.Random(seed)
     definition = gate(

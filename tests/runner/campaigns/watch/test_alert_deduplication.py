@@ -5,7 +5,7 @@ from runner.campaigns.watch.alert_deduplication import AlertDeduplicator
 HEALTHY, UNHEALTHY = ("run", "steady", "step", "exit"), ("run", "log", "exit")
 
 
-def test_repeated_failed_health_checks_are_suppressed_until_recovery():
+def test_repeated_health_check_failures_cause_only_one_alert_until_the_network_recovers():
     events = []
     deduplicator = AlertDeduplicator(events.append)
     for number, trial in enumerate([HEALTHY, UNHEALTHY, UNHEALTHY, UNHEALTHY, HEALTHY, HEALTHY, UNHEALTHY]):

@@ -78,14 +78,14 @@ def test_setting_the_clock_back_does_not_delay_the_next_trial():
         assert (begins - now).total_seconds() == pytest.approx(waits_s, abs=6)
 
 
-def test_trial_starts_only_if_its_usual_duration_ends_before_quiet_hours():
+def test_trial_is_postponed_if_its_usual_duration_would_extend_into_quiet_hours():
     long, short = past(took_s=7200, series="long"), past(took_s=60, series="short")
     now = berlin("2026-12-24 20:30")
     assert Pace(60, NIGHT).next([long, short], "short", now).begins == now
     assert Pace(60, NIGHT).next([long, short], "long", now).begins == berlin("2026-12-25 06:00")
 
 
-def test_series_alternate_by_weight_and_a_trial_is_retried_after_a_failed_health_check():
+def test_watch_alternates_series_by_weight_and_retries_a_trial_after_a_failed_health_check():
     series, done = [Series("a", "", 2), Series("b", "", 1)], []
     for _ in range(6):
         done.append(past(series=next_trial(series, done).series))

@@ -49,7 +49,7 @@ def test_injected_step_can_be_given_as_yaml_text(run):
     assert "step:2:1: " in wrong[2][0][1]["error"]
 
 
-def test_duplicate_name_past_start_time_and_unknown_step_are_rejected(run):
+def test_requests_with_a_duplicate_step_name_a_past_start_time_or_an_unknown_step_are_rejected(run):
     twice = run.ask(10.0, "inject", step={**CUT, "name": "split"})
     late = run.ask(10.0, "inject", step={**CUT, "at": "1s"})
     unknown = run.ask(10.0, "begun", step="nobody")

@@ -24,7 +24,7 @@ def test_the_crash_line_is_extracted_from_the_log_written_since_the_last_start(t
     assert crash_line(str(tmp_path / "*.log"), len(earlier)) == expected
 
 
-def test_an_excerpt_keeps_the_first_and_the_latest_lines():
+def test_full_log_excerpt_keeps_its_first_and_last_lines_and_drops_the_middle():
     kept = LogExcerpt(330)
     for t in range(100):
         kept.add(b"%d" % t, Interval(t, t + 1))

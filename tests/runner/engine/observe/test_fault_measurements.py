@@ -320,7 +320,7 @@ def test_nat_check_is_retried_until_it_has_two_samples_from_every_host(outage, e
     assert [check["done"] for check in run.events("nat_check")] == done
 
 
-def test_nat_check_completes_early_in_a_long_partition():
+def test_nat_bypass_check_finishes_in_the_first_seconds_of_a_long_partition_and_is_not_repeated():
     run = Run(step("apart", "isolate", "n1", "1s", "60s"))
     run.fleet.several = True
     run.play(7.0)

@@ -29,7 +29,9 @@ def test_log_drain_completes_once_the_agents_have_reached_the_end_of_the_logs():
 
 
 @pytest.mark.parametrize(("attached", "covered"), [(False, {"n1": 7, "n2": 0}), (True, {"n1": 7})])
-def test_missing_log_file_counts_as_read_only_for_a_local_node(attached, covered):
+def test_missing_log_file_counts_as_fully_read_for_a_local_node_but_not_for_an_attached_node(
+    attached, covered
+):
     journal = []
     logs(journal, attached=attached).handle_event(report(1))
     assert journal == [("log_read", {"t": 1, "nodes": covered, "behind": {}})]

@@ -97,14 +97,14 @@ def test_memory_limit_is_judged_by_the_kernel_limit_and_memory_usage(during, ans
     assert (found.effective, found.healed) == (answer, True)
 
 
-def test_limit_sampled_only_in_the_first_half_of_the_fault_is_unverified():
+def test_resource_limit_is_unverified_if_it_was_sampled_only_in_the_first_half_of_the_fault():
     held = memory(60 * MIB, memory_limit=64 * MIB)
     found, _ = fault(starved((12.0, held), memory=64 * MIB))
     assert (found.effective, "not sampled in the second half" in found.reason) == (None, True)
     assert fault(starved((12.0, held), (19.5, held), memory=64 * MIB))[0].effective is True
 
 
-def test_limit_is_unverified_if_the_journal_has_none_for_one_of_its_targets():
+def test_resource_fault_is_unverified_if_the_journal_records_no_limit_for_one_of_its_targets():
     journal = healthy_journal().step("bad", "starve", 10.0, 20.0, claims=("starved",), targets=["n1", "n2"])
     journal.model(10.0, {"limits": {"n1": {"memory": MIB}}}).model(20.0, {})
     for t, limit in ((17.0, MIB), (20.5, None)):
@@ -178,7 +178,9 @@ def test_heal_of_a_resource_limit_is_checked_when_the_planned_limit_is_first_rel
 
 @pytest.mark.parametrize("overlapping", [{"cpu": 0.1}, {"disk_bytes_s": MIB}, {"disk_full": True}])
 @pytest.mark.parametrize(("cpu_s", "effective"), [(4.5, True), (9.0, False)])
-def test_limit_is_not_checked_against_a_shorter_overlapping_limit(overlapping, cpu_s, effective):
+def test_cpu_limit_is_verified_independently_of_a_shorter_resource_limit_that_overlaps_it(
+    overlapping, cpu_s, effective
+):
     fast = disk(True, bytes_s=50 * MIB)
     samples = (10.4, fast | cpu(0.0, 0.1)), (19.8, fast | cpu(cpu_s, 4.0)), (20.5, cpu(9.0, cpu_limit=None))
     journal = starved(*samples, cpu=0.5)
@@ -248,7 +250,7 @@ def test_disk_heal_requires_a_removed_kernel_limit_and_restored_throughput():
     assert fault(starved((7.0, FAST), (12.0, gone), (20.5, FAST), disk_bytes_s=MIB))[0].effective is False
 
 
-def test_disk_limit_counts_as_healed_when_throughput_reaches_a_weaker_limit_that_is_still_active():
+def test_disk_limit_counts_as_healed_if_throughput_rises_to_the_higher_limit_of_another_fault():
     journal = starved((7.0, FAST), (12.0, SLOW), disk_bytes_s=MIB)
     journal.model(20.0, {"limits": {"n1": {"disk_bytes_s": 4 * MIB // 3}}})
     journal.add("usage_check", 20.5, nodes={"n1": {"at": 20.5, **disk(True, bytes_s=int(1.3 * MIB))}})

@@ -126,7 +126,7 @@ def test_unimpaired_links_need_no_probe_tolerance():
     assert link_tolerances([NetworkModel(NAMES), NetworkModel(NAMES).with_cut(LEFT, RIGHT)], NAMES) is None
 
 
-def test_probe_tolerance_covers_the_worst_phase_in_each_direction():
+def test_probe_tolerance_of_each_link_direction_allows_for_its_worst_planned_delay_and_loss():
     lossy = NetworkModel(NAMES).with_link(["n1"], RIGHT, LinkCondition(loss=0.3, delay_s=0.02, jitter_s=0.01))
     found = link_tolerances([NetworkModel(NAMES), halves(), lossy], NAMES)
     assert allowed(found, "n1", "n11") == (0.1, 12)
@@ -136,7 +136,7 @@ def test_probe_tolerance_covers_the_worst_phase_in_each_direction():
 
 
 @pytest.mark.parametrize(("loss", "corrupt"), [(0.02, 0.0), (0.3, 0.0), (0.0, 0.2), (0.5, 0.5), (0.9, 0.0)])
-def test_consecutive_loss_threshold_is_the_smallest_within_the_false_alarm_rate(loss, corrupt):
+def test_probe_tolerance_is_the_fewest_consecutive_losses_that_meet_the_false_alarm_limit(loss, corrupt):
     found = link_tolerances([halves(LinkCondition(loss=loss, corrupt=corrupt))], NAMES)
     _, row = allowed(found, "n1", "n11")
     lost = 1 - (1 - loss) * (1 - corrupt)

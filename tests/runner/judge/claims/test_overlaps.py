@@ -57,7 +57,9 @@ def test_upgrade_is_unverified_if_the_node_is_wiped_before_it_starts_the_new_ver
 @pytest.mark.parametrize(
     ("at", "node", "wipe"), [(15.0, "n1", True), (11.0, "n2", True), (11.0, "n1", False)]
 )
-def test_an_upgrade_that_started_on_the_old_data_is_verified(step, at, node, wipe):
+def test_upgrade_is_verified_if_no_wipe_removed_the_nodes_data_before_the_new_version_started(
+    step, at, node, wipe
+):
     found, verdict = fault(step(upgraded(13.0), at, node, wipe=wipe))
     assert (found.effective, verdict) == (True, "held")
 

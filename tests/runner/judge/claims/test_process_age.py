@@ -124,7 +124,7 @@ def test_node_reported_as_resumed_but_still_stopped_is_not_healed():
     assert fault(journal)[0].effective is False
 
 
-def test_the_end_of_a_clock_fault_does_not_disprove_a_pause():
+def test_paused_node_may_run_briefly_while_its_clock_skew_is_removed_without_disproving_the_pause():
     def effective(runs_from, runs_until):
         def samples(t, node):
             return "stopped" if node == "n1" and 10 < t < 20 and not runs_from < t < runs_until else "running"
@@ -165,7 +165,7 @@ def test_upgrade_is_verified_only_by_a_new_process_that_keeps_running():
     assert "n1 was reported as rolled back" in stays.reason
 
 
-def test_remaining_clock_offset_overrides_a_reported_heal():
+def test_clock_fault_is_not_healed_if_an_offset_is_still_measured_after_the_reported_heal():
     journal = Journal(World(names(4)), until=30.0)
     state = {"offset_s": 30.0, "drifts": [], "strobes": [], "frozen_since": None}
     journal.step("ahead", "clock", 10.0, 20.0, targets=["n1"], claims=("clock",))

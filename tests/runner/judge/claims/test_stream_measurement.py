@@ -38,5 +38,5 @@ def test_sampling_waits_for_the_packets_in_flight_on_a_slow_link():
     assert first_sample_s("loss: 20%", heal_s=10) == pytest.approx(SETTLE_S)
 
 
-def test_a_partition_that_ends_before_the_packets_have_arrived_is_not_sampled():
+def test_partition_is_not_sampled_if_it_ends_while_earlier_packets_may_still_be_in_flight():
     assert first_sample_s("delay: 2s", heal_s=6) is None

@@ -100,7 +100,7 @@ def test_node_still_reporting_the_old_version_disproves_the_upgrade():
     assert verdict.exit_code == 3
 
 
-def test_stale_version_is_also_detected_from_a_journal_on_disk(tmp_path):
+def test_node_that_still_reports_the_old_version_is_also_detected_in_a_journal_read_from_disk(tmp_path):
     made = started(started(upgraded(world=world_with_versions((0.0, "v1"))), 10.3, "v2"), 20.4, "v1")
     with Writer(tmp_path / "j") as journal:
         for event in made.events():

@@ -84,7 +84,7 @@ def test_per_node_timestamps_in_a_reply_are_converted():
     assert convert_reply("members", {"at": [{"pid": 3}]}, lambda t: -t) == {"at": [{"pid": 3}]}
 
 
-def test_converting_a_state_between_host_clocks_shifts_only_the_timestamps_of_clock_faults():
+def test_converting_a_fault_state_to_a_hosts_clock_shifts_the_timestamps_of_clock_faults_only():
     clock = {"offset_s": 3.0, "drifts": [[10.0, 50.0]], "strobes": [[20.0, 1.0, 2.0]], "frozen_since": 30.0}
     state = {"clocks": {"n1": clock, "n2": {**clock, "frozen_since": None}}, "status": {"n1": {"is": "down"}}}
     out = moved_state(state, lambda t: t + 1)

@@ -66,7 +66,7 @@ def test_workload_and_read_back_are_routed_to_the_hosts_of_their_nodes():
     assert merge("seek", replies, NAMES, HOSTS.get) == {"nodes": {"a": True, "c": "refused"}}
 
 
-def test_pair_is_watched_by_both_hosts_and_measured_by_the_receiving_host():
+def test_watch_request_goes_to_both_hosts_of_a_node_pair_and_measure_request_only_to_the_receiver():
     pairs = [["a", "b"], ["b", "c"], ["d", "a"]]
     assert routed("watch", "east", pairs=pairs)["pairs"] == pairs
     assert routed("watch", "west", pairs=pairs)["pairs"] == pairs[1:]
@@ -77,7 +77,7 @@ def test_pair_is_watched_by_both_hosts_and_measured_by_the_receiving_host():
     assert routed("watch", "east", pairs=[], ports=ports)["ports"] == ports
 
 
-def test_host_receives_all_link_state_but_only_its_own_node_state():
+def test_host_receives_the_state_of_all_links_but_only_the_state_of_its_own_nodes():
     state = {
         "cuts": {"blocks": [["a", "b"], ["c", "d"]], "cut": [[0, 1]]},
         "links": {"blocks": [["a"], ["c"]], "shaped": []},
@@ -207,7 +207,7 @@ def test_samples_of_a_single_host_pass_through_unchanged():
     assert samples.take("here", merged) == [merged]
 
 
-def test_bridged_container_is_identified_by_the_unique_addresses_of_its_host():
+def test_container_with_an_ambiguous_bridge_address_is_identified_by_the_address_of_its_host():
     host_of = {"a": "east", "b": "west", "c": "west"}.get
     inner = {"a": ["172.17.0.2"], "b": ["172.17.0.2"], "c": ["172.17.0.3"]}
     hosts = {"east": ["172.17.0.1", "192.0.2.1"], "west": ["172.17.0.1", "192.0.2.2"]}

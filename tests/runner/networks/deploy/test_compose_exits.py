@@ -67,7 +67,7 @@ def test_failure_and_successful_retry_of_a_container_are_both_recorded(project):
     assert (failure["may_retry"], failure["text"], success["failed"]) == (True, "last line", False)
 
 
-def test_success_of_a_replacement_container_does_not_count_as_a_retry(project):
+def test_container_failure_is_recorded_even_if_a_replacement_container_succeeds(project):
     project.die("tracer", 1)
     project.die("new", 0, **{"name": "tracer", SERVICE: "tracer"})
     assert project.finish() == [("tracer", "one_shot", 1)]

@@ -59,7 +59,7 @@ def test_only_isolated_deployments_run_in_parallel(read):
     assert shared_network(read(nodes={"find": {"netns": "fixed"}}).scenario.network)
 
 
-def test_a_stored_scenario_keeps_the_deployment_variable(read):
+def test_deployment_variable_in_a_stored_scenario_resolves_to_the_name_of_the_new_deployment(read):
     nodes = {"find": {"service": "a"}, "names": ["a-1"]}
     scenario = read(driver="docker", project="$deployment", nodes=nodes).scenario
     driver = drivers.driver_of(load(scenario.resolved).scenario.network, folder=".")
@@ -76,7 +76,9 @@ def test_an_edited_compose_input_changes_the_trial_identity(read, tmp_path, file
 
 
 @pytest.mark.parametrize("name", ["NOTE", "UNSET", "TAG", "SEATRIAL_DEPLOYMENT", "UNUSED"])
-def test_only_shell_variables_that_reach_compose_change_the_identity(read, tmp_path, monkeypatch, name):
+def test_trial_identity_depends_only_on_the_shell_variables_that_compose_reads(
+    read, tmp_path, monkeypatch, name
+):
     (tmp_path / "v1.yaml").write_text("services: {n: {command: [$NOTE, $UNSET, $TAG, $SEATRIAL_DEPLOYMENT]}}")
     scenario = read(**{**COMPOSE, "deploy": {"compose": "v1.yaml", "env": {"TAG": "$tag"}}}).scenario
     monkeypatch.setenv("NOTE", "first-password")

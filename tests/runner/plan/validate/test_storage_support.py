@@ -35,7 +35,7 @@ def test_a_restore_needs_an_earlier_backup_of_its_target(node, at, warned):
     assert any("no backup of n1" in warning for warning in plan_warnings(plan)) is warned
 
 
-def test_a_backup_with_undecided_targets_causes_no_warning():
+def test_restore_causes_no_missing_backup_warning_if_the_backup_targets_are_chosen_at_run_time():
     backup = step("copy", "backup", {"where": "leader"}, "1s", "2s")
     restore = step("x", "damage", {"of": "n1", "restore": True}, "10s", "2s")
     assert not any("no backup" in w for w in plan_warnings(make(scenario(backup, restore), nodes(4), 1)))
