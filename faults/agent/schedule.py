@@ -44,6 +44,7 @@ def without_nodes(change: Change, names: Container[str]) -> Change:
             {"nodes": [name for name in event["nodes"] if name not in names]} if "nodes" in event else {}
         )
         events.append({**event, **remaining_nodes})
+    # ``prepared`` has data that was precomputed from the old state, so it is dropped.
     return change._replace(state=state, events=events, prepared=None)
 
 
@@ -52,15 +53,16 @@ class Schedule:
 
     def __init__(self) -> None:
         self.generation = -1
+        """The version of the list of changes, which rises with each replacement; -1 before the first."""
         self._pending: list[Change] = []
         self._started: dict[str, Change] = {}
         """The started changes of the current generation, by key."""
 
     def replace(self, generation: int, changes: Sequence[Change]) -> None:
-        """Replace all pending changes. Raises StaleGeneration unless the generation is newer.
+        """Replace all pending changes. Raises StaleGeneration unless ``generation`` is newer than the last.
 
-        A CPU-starved sender may resend a change that has already started. Such a change is skipped unless a
-        new change precedes it.
+        A CPU-starved runner may resend changes that have already started. Those at the front of the new
+        schedule are skipped, and stay recorded as started. Those that follow a new change run again.
         """
         self.check(generation)
         self.generation = generation

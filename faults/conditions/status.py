@@ -38,7 +38,11 @@ class NodeStatus(OnNodes, key="status"):
     disk: frozenset[DiskOperation] = frozenset()
 
     def __or__(self, other: NodeStatus) -> NodeStatus:
-        """Take the more severe status. If both are equal, prefer SIGKILL and wiping."""
+        """Combine the statuses that two overlapping faults give a node, by taking the more severe one.
+
+        If they are equally severe, SIGKILL takes precedence over other signals, and otherwise the
+        alphabetically first signal does. The wipes and disk operations of both faults apply.
+        """
         if self.status != other.status:
             return max(self, other, key=lambda s: s.status)
         signal = "kill" if "kill" in (self.signal, other.signal) else min(self.signal, other.signal)

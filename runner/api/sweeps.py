@@ -92,7 +92,12 @@ def _new_sweep(
     overrides: Assignments,
     session: Session,
 ) -> Sweep:
-    """Build a sweep, and check every value against the scenario."""
+    """Build the definition of a new sweep, and check every value against the scenario in ``file``.
+
+    ``values`` maps each swept parameter to its values, and ``times`` is the number of trials per combination.
+    ``budget`` limits the number of trials or the time. ``params`` and ``overrides`` correspond to ``--param``
+    and ``--set``.
+    """
     network = session.network
     param_pairs, sets = arguments.assignments("params", params), arguments.assignments("overrides", overrides)
     (scenario,) = loading.load(
@@ -120,7 +125,8 @@ def _new_sweep(
         network=str(network.absolute()) if network else "",
         params=loading.parse_pairs("--param", param_pairs),
         sets=loading.parse_pairs("--set", sets),
-        shares=shared_network(scenario.network),
+        shares=shared_network(scenario.network),  # identifies the existing network, if the trials use one
+        # Without a given seed, every combination counts its trials' seeds up from this random one.
         first_seed=random.SystemRandom().randrange(1, 2**30) if has_no_seed else None,
     )
     sweep_setup.check_size(definition, has_budget=bool(budget))
@@ -141,11 +147,17 @@ def _describe_size(definition: Sweep, chosen: int) -> str:
 
 
 def outcome_of(scheduler: CampaignScheduler, gate: Gate) -> tuple[int, str]:
-    """Return a sweep's exit code, and why the sweep is incomplete. A spent time budget completes it."""
+    """Return a sweep's exit code, and why the sweep ended early (an empty string if it did not).
+
+    Running out of the time budget is a regular end. ``gate`` is the sweep expressed as a gate, with one
+    series of trials per combination of values.
+    """
     is_budget_spent = scheduler.ended_by.startswith(TIME_LIMIT_REACHED)
     results = scheduler.results
+    # ``invalid`` says why the trials cannot be pooled, if they cannot.
     ended_by = scheduler.decision().invalid or ("" if is_budget_spent else scheduler.ended_by)
-    # Each combination (series) needs a conclusive trial; once the budget is spent, only those that ran do.
+    # Each series needs a conclusive trial, which is one that ``counts``. Once the budget is spent, only the
+    # series that ran need one.
     conclusive = {result.trial.series for result in results if result.counts}
     required = (
         {result.trial.series for result in results}

@@ -68,11 +68,10 @@ class Rules:
 
     def allowed_inconclusive(self, trials: int) -> int:
         """Return how many of ``trials`` trials may be inconclusive."""
-        return (
-            self.inconclusive
-            if isinstance(self.inconclusive, int)
-            else math.floor(trials * self.inconclusive)
-        )
+        limit = self.inconclusive  # a count, or a fraction of the trials
+        if isinstance(limit, int):
+            return limit
+        return math.floor(trials * limit)
 
 
 @dataclass(frozen=True)

@@ -106,6 +106,8 @@ def read(campaign: Path) -> tuple[list[Attempt], list[str]]:
 
 def from_legacy_result(sequence: int, result: Result) -> Attempt:
     """Return a record for a trial that an earlier version listed in ``gate.json`` or ``sweep.json``."""
-    ending = TrialExit(result.exit_code, result.outcome, "; ".join(result.reasons[:1]), broken=result.broken)
+    first_reason = result.reasons[0] if result.reasons else ""
+    ending = TrialExit(result.exit_code, result.outcome, first_reason, broken=result.broken)
+    # An imported record also keeps whether the trial found the network unhealthy, and whether it left it so.
     health_flags = result.unhealthy, result.left_unhealthy
     return Attempt(sequence, result.trial, result.run, ending=ending, imported=health_flags)

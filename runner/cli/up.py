@@ -82,12 +82,13 @@ class _AddressPrinter:
         if event["event"] == "run":
             self._nodes = event.get("nodes", [])
             self._run = str(event.get("run", ""))
-        if event["event"] == "kept":
+        is_planned_end = event["event"] == "end" and event.get("why") == "plan"
+        if event["event"] == "kept":  # the network is now being kept running
             for node in self._nodes:
                 console.out(f"{node['name']}  {node.get('address', '')}")
             console.note(
                 "the network is up until Ctrl-C or 'seatrial down'; see also 'seatrial inject' and 'exec'\n"
                 f"logs and journal: {clean(self._out / self._run)}"
             )
-        elif event["event"] != "end" or event.get("why") != "plan":
+        elif not is_planned_end:
             self._listener(event)

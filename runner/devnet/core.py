@@ -45,11 +45,14 @@ class Core(Consensus):
     def __init__(self, config: Config, records: Iterable[Sequence[Any]] = ()) -> None:
         super().__init__(config)
         self.syncing: int | None = None
+        """The ID of the link from which a range of blocks is awaited."""
         self.sync_until = 0.0
+        """The monotonic time at which that request times out."""
         self.sync_from = 0
+        """The height from which to request blocks; 0 means just above the finalized block."""
         self.learn(dict(config.peers), store=False)
         self.restore(records)
-        self.out.clear()
+        self.out.clear()  # discard the actions that replaying the records has queued
 
     # -- recovery from disk --
 
@@ -176,7 +179,8 @@ class Core(Consensus):
         link.version = -1  # matches no version of this node's state, and marks the next frame as the first
         # ``news`` holds the transactions that are still to be sent to the peer.
         link.news = dict(self.pool)
-        # A node without a vote history counts only the votes of layers after its first connection.
+        # A node without a vote history may vote again once it has seen enough fresh votes. Votes are fresh if
+        # their layer is after ``recall_after``, which the first connection sets.
         if self.recall_after is None:
             self.recall_after = self.layer + 1
 
@@ -392,8 +396,9 @@ class Core(Consensus):
     def due_s(self, now: Now) -> float:
         """Return the seconds until the next tick: at least 0.002, and at most 0.25, as the clock may jump.
 
-        The tick is due at the next proposer's turn while the layer lacks a block or this node's ack, and
-        otherwise at the end of the layer. A phase is a fraction of the layer.
+        A layer is the time slot for one block, and a phase is the fraction of it that has passed. While the
+        layer lacks a block or this node's ack, the tick is due at the next proposer's turn. Otherwise it is
+        due at the end of the layer.
         """
         config = self.config
         layer_s = config.layer_s

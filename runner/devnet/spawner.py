@@ -130,6 +130,7 @@ class Spawner:
     def _handle_request(self, line: bytes) -> None:
         """Fork the node that a request line describes, and respond with its PID or an error."""
         name = None
+        # Take this request's two descriptors from the queue of those received on the socket.
         fds, self._fds = self._fds[:2], self._fds[2:]
         try:
             request = json.loads(line)

@@ -80,6 +80,8 @@ class AgentEvents:
         self.waiting: dict[int, list[Callable[[Mapping[str, Any]], None]]] = {}
         """PID of a running ``exec`` command → callbacks that wait for its exit."""
         self.codes: dict[int, int] = {}
+        """PID of a finished ``exec`` command → its exit code."""
+        # Event kind → its handler. The lambdas look up the parts of ``live`` only when an event arrives.
         self._handlers: dict[str, Callable[[Mapping[str, Any]], None]] = {
             **dict.fromkeys(JOURNALLED_EVENTS, self._on_node_event),
             "sample": self._on_sample,
@@ -158,6 +160,7 @@ class AgentEvents:
         # ``since`` is when the node's first process started on the new host, and ``at`` when that was
         # reported.
         moved_at = self._run_time(event["at"] if event["since"] is None else event["since"])
+        # A node that active faults target ran without them from its move until ``applied_at``.
         leaked_s = max(0.0, applied_at - moved_at) if self._live.scheduler.affects(event["node"]) else 0.0
         fields = {key: event[key] for key in ("node", "host", "addresses", "pids", "netns")}
         emit(
@@ -241,14 +244,15 @@ class AgentEvents:
     def _on_sample(self, event: Mapping[str, Any]) -> None:
         """Journal a sample, pass it to the workloads, update the queries, and evaluate the triggers."""
         live, reachability = self._live, self._live.reachability
-        # A run that is being abandoned does not work off a backlog. Samples are deltas, so once one is
-        # dropped, all later ones are dropped too.
+        # An abandoned run must end quickly, so it drops a sample that is more than ``MAX_BACKLOG_S`` old.
+        # Samples are deltas, so once one is dropped, all later ones are dropped too.
         self.drops_samples |= (
             live.is_abandoned and live.clock.now() - self._run_time(event["at"]) > MAX_BACKLOG_S
         )
         if self.drops_samples:
             return
         is_stale = event["at"] < reachability.changed_at  # the heartbeat state is newer than this sample
+        # Unless each sample includes a scan of all pairs, infer reachability from the heartbeats.
         inferred_reachability = (
             None
             if reachability.scans_every_sample or is_stale

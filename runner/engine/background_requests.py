@@ -30,8 +30,12 @@ class BackgroundRequests:
     def ask(
         self, do: str, then: Callback, *, otherwise: Callable[[], None] = lambda: None, **fields: Any
     ) -> None:
-        """Submit a ``Fleet.request``; ``then`` gets the result, or ``otherwise`` runs on failure."""
-        self._waiting.append((self._pool.submit(self._fleet.request, do, **fields), then, otherwise))
+        """Send the request named ``do``, with the content ``fields``, to the agents in a background thread.
+
+        ``deliver_results`` later calls ``then`` with the result, or ``otherwise`` if the request failed.
+        """
+        future = self._pool.submit(self._fleet.request, do, **fields)
+        self._waiting.append((future, then, otherwise))
 
     def deliver_results(self) -> None:
         """Run the callbacks of completed requests."""

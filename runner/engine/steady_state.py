@@ -50,6 +50,7 @@ class SteadyStateWait:
         self._warm_up_s = 0.0
         """The time spent waiting for workloads, which does not count against the network's deadline."""
         self._warming_since: float | None = None
+        """The time of the previous check, if it was waiting for workloads."""
         self._notices = WaitNotices(repeat=False)
         self._has_announced = False
 
@@ -70,11 +71,14 @@ class SteadyStateWait:
         # Workloads start as soon as all nodes respond, since the steady state is measured under load.
         if live.loads.unstarted and (state.reached or live.watch.all_respond):
             live.loads.begin(now)
+        # Why the workloads are not ready yet, if they are not. ``learnt`` has the values that were measured
+        # while waiting for the steady state, such as the time for which it must hold.
         workload_reason = live.loads.pending_reason(now, state.learnt.get("hold_s", 0.0))
         self._warming_since = now if workload_reason else None
         if state.reached and not workload_reason:
             if live.run_control.may_begin():
                 live.begin_timeline(now, state.learnt)
+        # An externally controlled run may temporarily lose a steady state that it had reached.
         elif state.failed and not live.run_control.tolerates_unsteady(now):
             live.end("abort", f"the steady state was not reached: {state.reason}")
         else:

@@ -97,6 +97,7 @@ class _Run:
         scenario = (self._run.get("scenario") or {}).get("name")
         data = {key: value for key, value in event.items() if key not in ("event", "wall", RUN_KEY)}
         custom = {"run": self.name, "scenario": scenario, "seed": self._run.get("seed"), **attributes}
+        # ``fault-began`` and ``fault-ended`` are derived from an event whose own document has its data.
         if not action.startswith("fault-"):
             custom["data"] = data
         return {

@@ -98,38 +98,16 @@ def judge(
         within_and_hold(expectation, units) for expectation in scenario.expect if expectation.phase == "after"
     )
     index.loads.recovery_s = max((within_s for within_s, _ in recovery_windows), default=0.0)
-    proofs = prove(index)
+    proofs = prove(index)  # for each fault occurrence, the evidence that it took effect and healed
     if index.header.get("undisturbed"):  # No fault was injected, so 'during' does not apply.
         scenario = replace(
             scenario,
             expect=tuple(expectation for expectation in scenario.expect if expectation.phase != "during"),
         )
-    history = _new_history(scenario, index)
-    rolling_steps = {step.name for step in scenario.timeline if step.roll is not None}
     stalls = HostStalls(index, unreported_s)
-    # Replay the journal into the expectations' windows. Progress checks depend on the block intervals, so a
-    # second replay follows if the first one learned more about these than the steady state had shown.
-    for is_second_replay in (False, True):
-        cases = [
-            case
-            for expectation in scenario.expect
-            for case in _cases(expectation, index, proofs, units, rolling_steps)
-        ]
-        cases = cases if stages else [replace(case, stages={}) for case in cases]
-        cases = [replace(case, extended=extended_window(case.window, stalls)) for case in cases]
-        stop_conditions = list(conditions(scenario, index))
-        peer_comparisons = PeerComparisons(history)
-        # Events that arrived since the first reading belong to a run in progress, not to this verdict.
-        _replay(islice(journal, event_count), history, peer_comparisons, cases, stop_conditions, units)
-        # The intervals that became known only after the steady state, and the longest natural gaps of the
-        # facts that failed ``progress`` but turned out to rise irregularly.
-        late_intervals = history.learned_late(facts_needing_interval(scenario))
-        possible_gaps_s = history.irregular_in_hindsight(_stalled_facts(cases))
-        if is_second_replay or not (late_intervals or possible_gaps_s):
-            break
-        history = _new_history(scenario, index)
-        history.memory.late_intervals = late_intervals
-        history.memory.possible_gaps_s = possible_gaps_s
+    history, cases, stop_conditions, peer_comparisons = _evaluate_windows(
+        scenario, journal, index, proofs, units, stalls, event_count=event_count, stages=stages
+    )
     stall_review = StallReview(stalls, index, history.memory, units)
     expectations = tuple(_verdict(case, index, proofs, units, stall_review) for case in cases)
     injected_proofs = [] if index.header.get("undisturbed") else list(proofs.values())
@@ -165,6 +143,49 @@ def judge(
     )
 
 
+def _evaluate_windows(
+    scenario: Scenario,
+    journal: Iterable[Event],
+    index: JournalIndex,
+    proofs: Mapping[str, Proof],
+    units: Mapping[str, float],
+    stalls: HostStalls,
+    *,
+    event_count: int,
+    stages: bool,
+) -> tuple[History, list[Case], list[WatchedCondition], PeerComparisons]:
+    """Replay the journal into new expectation windows, stop conditions and peer comparisons; return those.
+
+    Progress checks depend on the block intervals. If the replay learns more about these than the steady state
+    had shown, it is repeated once with that knowledge. Only the ``event_count`` indexed events are replayed,
+    because the journal of a run in progress may have grown. ``stages`` also times the recovery stages.
+    """
+    history = _new_history(scenario, index)
+    rolling_steps = {step.name for step in scenario.timeline if step.roll is not None}
+    for is_second_replay in (False, True):
+        cases = [
+            case
+            for expectation in scenario.expect
+            for case in _cases(expectation, index, proofs, units, rolling_steps)
+        ]
+        cases = cases if stages else [replace(case, stages={}) for case in cases]
+        # Add a copy of each window whose deadline is extended by the host's stalls.
+        cases = [replace(case, extended=extended_window(case.window, stalls)) for case in cases]
+        stop_conditions = list(conditions(scenario, index))
+        peer_comparisons = PeerComparisons(history)
+        _replay(islice(journal, event_count), history, peer_comparisons, cases, stop_conditions, units)
+        # The block intervals that became known only after the steady state.
+        late_intervals = history.learned_late(facts_needing_interval(scenario))
+        # The longest natural gaps of the facts that failed ``progress`` but turned out to rise irregularly.
+        possible_gaps_s = history.irregular_in_hindsight(_stalled_facts(cases))
+        if is_second_replay or not (late_intervals or possible_gaps_s):
+            break
+        history = _new_history(scenario, index)
+        history.memory.late_intervals = late_intervals
+        history.memory.possible_gaps_s = possible_gaps_s
+    return history, cases, stop_conditions, peer_comparisons
+
+
 def _new_history(scenario: Scenario, index: JournalIndex) -> History:
     """Return an empty history for one replay of the journal."""
     history = History(index, required_facts(scenario), groups=declarations(scenario.network))
@@ -186,6 +207,8 @@ def _stalled_facts(cases: Iterable[Case]) -> set[str]:
 def index_of(journal: Iterable[Event]) -> tuple[JournalIndex, int]:
     """Return a journal's index and event count. Raise JournalError if it is damaged."""
     index, number = JournalIndex(), 0
+    # While ``brief`` returns True, the reader saves time by omitting the samples' node entries, unless they
+    # report a version.
     events = journal.events(brief=index.waits_for_no_node) if isinstance(journal, Reader) else journal
     for number, event in enumerate(events, 1):
         if number == 1 and event.get("event") != "run":
@@ -208,15 +231,20 @@ def _cases(
     units: Mapping[str, float],
     rolling: Collection[str],
 ) -> list[Case]:
-    """Return the cases of an expectation, one for each of its windows."""
+    """Return the cases of an expectation, one for each of its windows.
+
+    A frame holds the times of one window. ``proofs`` has the evidence of each fault occurrence, ``units`` the
+    protocol time units in seconds, and ``rolling`` the names of the steps that have ``roll``.
+    """
     expectation = as_checked(expectation, index)
     frames = list(frames_of(expectation, index, proofs, units, rolling))
 
     def ramp_window(frame: Frame) -> Window | None:
-        """Return a window for the conditions that also apply during a staggered fault's onset and heal.
+        """Return an extra window for those conditions that can be checked during a staggered fault's ramps.
 
-        If any condition cannot be checked during these ramps, ``frame`` omits them for all conditions, and
-        says so in ``caveats``. Return None if it omits nothing, or if no condition can be checked then.
+        The ramps are the periods in which the fault is being applied or healed. If one condition of a list
+        cannot be checked then, ``frame`` omits the ramps for the whole list, and has ``caveats``. Return None
+        if ``frame`` omits nothing, or if no condition can be checked during the ramps.
         """
         if not frame.caveats:
             return None
@@ -263,20 +291,20 @@ def view_of(
     the window in which gaps are excused.
     """
     return View(
-        now,
-        history.memory,
-        history.roster_at(now.t, begun, occurrence),
-        phase,
-        since,
-        begun,
-        history.zero or 0.0,
-        history.hold_s(),
-        units,
-        counted,
-        onset,
-        until,
-        missing,
-        reopened,
+        now=now,
+        memory=history.memory,
+        roster=history.roster_at(now.t, begun, occurrence),
+        phase=phase,
+        since=since,
+        begun=begun,
+        zero=history.zero or 0.0,
+        lately_s=history.hold_s(),
+        units=units,
+        first_onset=counted,
+        onset=onset,
+        until=until,
+        missing=missing,
+        reopened=reopened,
     )
 
 
@@ -289,9 +317,11 @@ def _replay(
     units: Mapping[str, float],
 ) -> None:
     """Replay the journal, passing each expectation window and stop condition its relevant samples."""
+    # ``spans`` are the periods in which a window's samples count. A window without any needs no samples.
     windows = [window for case in cases for window in case.windows() if window.frame.spans]
 
     def view(window: Window, now: Snapshot, until: float) -> View:
+        """Return the window's view at the snapshot ``now``. Log lines and crashes count up to ``until``."""
         frame = window.frame
         return view_of(
             history,
@@ -309,7 +339,11 @@ def _replay(
         )
 
     def close(window: Window, t: float) -> None:
-        """Finish a window that has ended before ``t``; a second time if its forbidden events count longer."""
+        """Finish the window if it ended before ``t``.
+
+        If forbidden events, such as crashes, count beyond the window's end, the window is finished a second
+        time at the end of that period.
+        """
         while history.snapshot is not None and (until := window.closing_time(t)) is not None:
             window.finish(view(window, history.snapshot, until))
 
@@ -329,14 +363,13 @@ def _replay(
                     window.feed(view(window, snapshot, snapshot.t))
             for condition in stop_conditions:
                 if condition.start <= snapshot.t <= condition.end:
-                    since = condition.start
                     condition.feed(
                         view_of(
                             history,
                             snapshot,
                             phase="trigger",
-                            since=since,
-                            begun=since,
+                            since=condition.start,
+                            begun=condition.start,
                             units=units,
                             until=snapshot.t,
                         )
@@ -368,8 +401,10 @@ def _verdict(
     if result.answer is not Answer.HELD:
         result = result._replace(reason=result.reason + wall_clock_hint(window, index, nodes))
     within_s = expectation.within.seconds(units) if expectation.within else None
+    # In an ``after`` window, ``result.start`` is when the network recovered.
     recovery_s = result.start - frame.opens if result.start is not None and window.phase == "after" else None
     distance = None if result.distance is None else BoundDistance(result.distance, result.unit)
+    # The time from the fault's end until packets passed again.
     flow_s = recovery.flow_s(proofs.get(frame.occurrence), frame.opens) if window.phase == "after" else None
     stages: dict[str, float | None] = {}
     if case.stages:
@@ -377,25 +412,26 @@ def _verdict(
     # The reported end of an ``after`` window is its deadline.
     end = frame.limit if window.phase == "after" else frame.closes
     recovered_at = late_recovery(window) if result.answer is Answer.VIOLATED else None
+    # The recovery time again, but counted from the fault's planned end instead of its verified end.
     since_planned_s = None
     if recovery_s is not None and frame.occurrence:
         since_planned_s = recovery.since_planned_s(result.start, frame, index)
     return ExpectationVerdict(
-        case.name,
-        expectation.phase,
-        result.answer.value,
-        result.reason,
-        within_s,
-        recovery_s,
-        flow_s,
-        distance,
-        nodes,
-        frame.occurrence,
-        stages,
-        since_planned_s,
-        tuple(CoverageCount(item.unit, item.examined, item.required) for item in result.coverage),
-        result.caveats,
-        result.remedy if result.answer is Answer.UNKNOWN else "",
+        name=case.name,
+        phase=expectation.phase,
+        verdict=result.answer.value,
+        reason=result.reason,
+        within_s=within_s,
+        recovery_s=recovery_s,
+        flow_s=flow_s,
+        bound_distance=distance,
+        nodes=nodes,
+        of=frame.occurrence,
+        stages=stages,
+        since_planned_s=since_planned_s,
+        coverage=tuple(CoverageCount(item.unit, item.examined, item.required) for item in result.coverage),
+        caveats=result.caveats,
+        remedy=result.remedy if result.answer is Answer.UNKNOWN else "",
         window_s=(frame.opens - frame.zero, end - frame.zero) if frame.origin else None,
         failed_s=result.failed_at - frame.zero if result.causes and result.failed_at is not None else None,
         causes=result.causes,
@@ -407,9 +443,10 @@ def _verdict(
 def _only_with_evidence(
     result: Resolution, window: Window, index: JournalIndex, proofs: Mapping[str, Proof]
 ) -> Resolution:
-    """Downgrade a violated ``during`` or ``after`` to unknown if a relevant fault is unproved.
+    """Downgrade a violated ``during`` or ``after`` result to unknown if a relevant fault was not verified.
 
-    The window's own fault and all faults that overlap the window are relevant.
+    The window's own fault and all faults that overlap the window are relevant. A window for ``faults``
+    belongs to all faults. A fault without ``intervals`` never began, and is ignored.
     """
     if window.phase not in ("during", "after"):
         return result

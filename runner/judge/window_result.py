@@ -20,9 +20,11 @@ def resolve(window: Window) -> Resolution:
     frame = window.frame
     if frame.why_unknown:
         return unknown(frame.why_unknown, frame.remedy)
+    # A track is a condition's series of results, one per sample. Each condition has a member track, and the
+    # joint track is their conjunction.
     resolve_track = resolve_deadline if window.phase == "after" else resolve_invariant
     results = [resolve_track(window, track) for track in window.tracks()]
-    # The result of the conjunction, if there is one, precedes those of the single conditions.
+    # Skip the joint track's result, which comes first if it is included.
     member_results = results[-len(window.member_tracks) :]
     errors = [unknown(track.error, FIX_CUSTOM_CODE) for track in window.member_tracks if track.error]
     resolution = worst([*errors, *results])
@@ -44,7 +46,8 @@ def resolve(window: Window) -> Resolution:
         *(frame.caveats if sample_coverage else ()),
     ]
     unchecked = window.unchecked_nodes()
-    # A pass without any result for some node is unknown if the window began with a gap, else it has a caveat.
+    # A window that held without any result for some nodes gets a caveat. It becomes unknown instead if it
+    # began with a gap, and the expectation allows no ``missing`` observations.
     if unchecked and resolution.answer is Answer.HELD:
         text = f"no result in this window for {names(unchecked)}"
         if not window.expectation.missing and _starts_with_gap(window):
@@ -84,9 +87,10 @@ def _still_starting(window: Window) -> list[str]:
 
 
 def _starts_with_gap(window: Window) -> bool:
-    """Return whether any condition's first sample result is a gap.
+    """Return whether the first sample of any of the window's conditions is a gap in the observations.
 
-    It is not if the condition has a ``share`` of nodes that was met without the unobserved ones.
+    An unobserved node does not always cause a gap: a condition that needs only a ``share`` of the nodes can
+    be met without it.
     """
     return any(sample.is_gap for track in window.tracks() for sample in track.sample_results[:1])
 

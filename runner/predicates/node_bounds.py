@@ -25,16 +25,17 @@ def examine_fact(view: View, node: str, bound: Bound) -> tuple[NodeEvidence, flo
     A computed ``lag`` or ``fork_depth`` depends on the other nodes. While one of them is unobserved, the
     value is only a lower bound, and the outcome is a gap if a greater value would change it.
     """
-    view = view.of_layer(node)
+    view = view.of_layer(node)  # only the nodes whose heights are comparable with this node's
     result, value = _examine_observed(view, node, bound)
-    is_relative = bound.fact in ("lag", "fork_depth") and view.fact(node, bound.fact) is None
-    (outcome, _), _ = result
-    if not is_relative or outcome not in (Observed.MATCH, Observed.MISMATCH):
+    depends_on_other_nodes = bound.fact in ("lag", "fork_depth") and view.fact(node, bound.fact) is None
+    (outcome, _description), _distance = result
+    if not depends_on_other_nodes or outcome not in (Observed.MATCH, Observed.MISMATCH):
         return result
     _, some_height_is_unobserved = view.top_height
     if not some_height_is_unobserved:
         return result
-    # The outcome can only change at the bound itself, or beyond it.
+    # The true value may be greater. The outcome can change only at the bound's own value or beyond it, so
+    # test just that value and infinity.
     possible_values = (
         possible for possible in (bound.value, inf) if isinstance(possible, int | float) and possible > value
     )
@@ -50,12 +51,13 @@ def _outcome_of(view: View, bound: Bound, value: float) -> Observed:
 
 
 def _examine_observed(view: View, node: str, bound: Bound) -> tuple[tuple[NodeEvidence, float], Any]:
-    """Compare a bound with the value derived from observed nodes only; return the outcome and value."""
-    if (
-        bound.fact in DEPTHS
-        and view.fact(node, bound.fact) is None
-        and (depth := _depth(view, node, bound.fact))
-    ):
+    """Compare a node's fact with a bound, ignoring that unobserved nodes could change a computed value.
+
+    Return the result, as ((outcome, description), distance from the bound), and the compared value.
+    """
+    # A reorg or fork depth that the node does not report itself is computed, as a range of possible values.
+    is_computed_depth = bound.fact in DEPTHS and view.fact(node, bound.fact) is None
+    if is_computed_depth and (depth := _depth(view, node, bound.fact)):
         return _examine_depth(view, bound, depth), depth.least
     value = compared_value(view, node, bound)
     if value is None:
@@ -64,7 +66,10 @@ def _examine_observed(view: View, node: str, bound: Bound) -> tuple[tuple[NodeEv
 
 
 def _depth(view: View, node: str, fact: str) -> Depth | None:
-    """Return the bounds on ``reorg_depth`` or ``fork_depth``; None if the node reports no head."""
+    """Return the least and greatest possible value of a node's ``reorg_depth`` or ``fork_depth``.
+
+    ``fact`` says which of the two. Return None if the node reports no head.
+    """
     ledger = view.memory.ledgers.get("head")
     if ledger is None or view.fact(node, "head") is None:
         return None
@@ -74,7 +79,8 @@ def _depth(view: View, node: str, fact: str) -> Depth | None:
     if fact == "fork_depth":
         possible = view.possible_fork_depths.get(node, Depth())
         depth = deepest(depth, ledger.fork_depth(node, view.running()), possible)
-    # Earlier versions did not journal unchanged blocks, which the upper bound needs.
+    # The greatest depth is derived from unchanged blocks, which only journals of versions with a final audit
+    # record. For an older journal, return the least depth as both limits.
     journals_unchanged_blocks = view.memory.has_final_audit
     return depth if journals_unchanged_blocks else Depth(depth.least, depth.least)
 
@@ -86,8 +92,9 @@ def _examine_depth(view: View, bound: Bound, depth: Depth) -> tuple[NodeEvidence
     still narrow the range, and a gap after that or once the window has closed.
     """
     result = examine_value(view, bound, depth.least)
-    (outcome, _), _ = result
-    # The outcome can only change at the bound itself or at the end of the range.
+    (outcome, _description), _distance = result
+    # ``outcome`` is that of the least depth. A greater depth can change it only at the bound's own value or
+    # at the end of the range, so test just those two.
     possible_depths = (
         possible
         for possible in (bound.value, depth.most)
@@ -101,17 +108,19 @@ def _examine_depth(view: View, bound: Bound, depth: Depth) -> tuple[NodeEvidence
 
 
 def compared_value(view: View, node: str, bound: Bound) -> Any:
-    """Return the value to compare with a bound.
+    """Return the node's value to compare with a bound.
 
-    For a bare fact that names a node, such as ``leader``, return whether it names this node.
+    A bound without an operator, such as ``leader``, tests whether a fact is true. If that fact's value is the
+    name of a node, return whether it names this node.
     """
     value = value_of(view, node, bound.fact)
     if bound.op is not None or isinstance(value, bool):
         return value
-    # A node that lacks only this fact may still be named by the other nodes.
+    # If the node reports nothing at all, the value is unknown. If it lacks only this fact, the other nodes
+    # may still name it.
     if value is None and not _reports_anything(view.node(node)):
         return None
-    if value == "":
+    if value == "":  # the fact names no node, as when there is no leader
         return False
     is_named_by_node = view.names(bound.fact)  # empty if the fact names no node
     return is_named_by_node.get(node, value)
@@ -161,7 +170,11 @@ def comparable(view: View, node: str) -> dict[str, Any]:
 
 
 def examine_value(view: View, bound: Bound, value: Any) -> tuple[NodeEvidence, float]:
-    """Compare a value with a bound. Return the outcome and the distance (0 if met or undefined)."""
+    """Compare a fact's value with a bound, such as ``lag <= 2``. Return ((outcome, description), distance).
+
+    The outcome is a gap if the value is missing or cannot be compared. The distance is how far the value
+    misses the bound: 0 if the bound is met or has no distance.
+    """
     if value is None:
         return (Observed.GAP, f"does not report {bound.fact}"), 0.0
     try:

@@ -82,16 +82,17 @@ class Propagates(NodePredicate, name="propagates", short="match"):
 
     def examine(self, view: View) -> Evidence:
         """Check the messages whose deadline has just passed, or else the latest one before them."""
-        # A message is due if it was first logged by this time, because its deadline has then passed.
+        # A message is due once its deadline has passed, so only if it was first logged by ``due_until``.
         due_until = view.now.t - self.latency.seconds(view.units)
         interval_s = self.interval.seconds(view.units)
         # In 'before', earlier messages count too, because the hold may be shorter than ``latency``.
         window_start = 0.0 if view.phase == "before" else view.span_start
-        # Reach back beyond the previous sample, so that no deadline falls into a sampling gap.
+        # The messages first logged after ``newly_due_from`` are newly due. That time reaches back beyond the
+        # previous sample, so that no deadline falls between two samples.
         previous_sample_t, _ = view.memory.last_two_sample_times
         since_previous_sample_s = view.now.t - previous_sample_t
         newly_due_from = due_until - view.sample_s - max(view.sample_s, since_previous_sample_s)
-        # Also search one whole message interval, in case no message is newly due.
+        # Also search one whole message interval, to fall back to the latest message if none is newly due.
         since = max(window_start, min(newly_due_from, due_until - interval_s))
         candidates = view.memory.logs.arrivals[self.pattern].between(since, due_until)
         messages = [message for message in candidates if message.latest > newly_due_from] or candidates[-1:]
@@ -99,17 +100,9 @@ class Propagates(NodePredicate, name="propagates", short="match"):
             return Evidence(nodes={})
         if not messages:
             gap = Gap(f"no node logged a new message that matches {self.match!r}", _NO_MESSAGES)
+            # Until a whole message interval has passed in the window, the first message may still come.
             return Evidence(pending=gap) if due_until - window_start < interval_s else Evidence(gaps=(gap,))
-        # All running nodes' logs must be complete: any node may be the origin of a message that reached no
-        # other.
-        view_until_now = replace(view, until=view.now.t)
-        earliest = min(message.earliest for message in messages)
-        watched = dict.fromkeys((*targets, *view.running()))
-        log_gaps = {
-            node: log_problem
-            for node in watched
-            if (log_problem := log_gap(view_until_now, node, self.pattern, earliest))
-        }
+        log_gaps = self._log_gaps(view, targets, messages)
         gaps = [Gap(f"{node}: {gap.text}", gap.remedy) for node, gap in log_gaps.items()]
         if view.memory.logs.arrivals[self.pattern].undated(newly_due_from, due_until):
             gaps.append(Gap("the logs were read too late to time the messages", _IMPRECISE))
@@ -141,6 +134,19 @@ class Propagates(NodePredicate, name="propagates", short="match"):
             coverage=(Coverage("deliveries checked per sample", deliveries),),
             gaps=tuple(gaps),
         )
+
+    def _log_gaps(self, view: View, targets: Sequence[str], messages: Sequence[Message]) -> dict[str, Gap]:
+        """Return the gap of each node whose log is incomplete since the earliest of these messages.
+
+        Besides the targets, all running nodes are checked, because any of them may be the origin of a message
+        that reached no other node.
+        """
+        view_until_now = replace(view, until=view.now.t)
+        earliest = min(message.earliest for message in messages)
+        watched = dict.fromkeys((*targets, *view.running()))
+        return {
+            node: gap for node in watched if (gap := log_gap(view_until_now, node, self.pattern, earliest))
+        }
 
     def _classify(
         self, view: View, message: Message, receivers: Sequence[str], unread: Mapping[str, Gap]

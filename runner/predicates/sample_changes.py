@@ -44,12 +44,15 @@ class SampleChanges:
     def __init__(self, changes: Sequence[Change], about: frozenset[str] | None) -> None:
         self._changes = changes
         self._numbers: dict[tuple[str, float], Parts] = {}
+        """(Fact, number) → the groups of nodes that report that number."""
         self._texts: dict[str, list[tuple[Sequence[str], str]]] = {}
+        """Fact → each group of nodes with the text that it reports."""
         self._points: dict[tuple[Any, ...], tuple[Point | None, Sequence[Sequence[Any]], Parts]] = {}
+        """A fact with its reported blocks → the tip, the other blocks, and the groups that report them."""
         self.gone: list[tuple[str, str]] = []
         """The (fact, node) pairs that are no longer reported."""
         for nodes, facts, points in _group_changes(changes, about):
-            self._classify_facts(nodes, facts, points, about)
+            self._classify_facts(nodes, facts, points, retained_facts=about)
 
     @cached_property
     def order(self) -> dict[str, int]:
@@ -80,9 +83,10 @@ class SampleChanges:
         points: Mapping[str, Sequence[Sequence[Any]]],
         retained_facts: frozenset[str] | None,
     ) -> None:
-        """Sort the changed facts of a group of nodes by type: absent, number, block or text.
+        """Record the changed ``facts`` of a group of nodes by type of value: absent, number, block or text.
 
-        ``points`` has further (height, hash) pairs by fact. Only ``retained_facts`` are kept; None keeps all.
+        A point is a block's (height, hash). A fact whose value is a point gives a chain's tip, and ``points``
+        has further blocks by fact. Only ``retained_facts`` are recorded; None means all.
         """
         for name, value in facts.items():
             if retained_facts is not None and name not in retained_facts:
@@ -133,23 +137,30 @@ class SampleChanges:
 def _group_changes(
     changes: Sequence[Change], retained_facts: frozenset[str] | None
 ) -> Iterator[tuple[list[str], Any, Any]]:
-    """Yield groups of nodes with equal relevant changes, with the first node's facts and points."""
+    """Group the nodes whose changes are equal, and yield each group as (nodes, facts, points).
+
+    ``facts`` are the changed facts, and ``points`` the newly reported (height, hash) pairs by fact; both are
+    those of the group's first node. Only ``retained_facts`` are compared among the facts; None means all.
+    """
     fact_names = None if retained_facts is None else tuple(retained_facts)
     # ``...`` stands for an unchanged fact, because None means that a fact is no longer reported.
     defaults = (...,) * len(fact_names or ())
     groups: dict[bytes | str, tuple[list[str], Any, Any]] = {}
-    by_identity: dict[tuple[int, int], list[str]] = {}  # Identical objects need no comparison.
+    # A shortcut for nodes that share the very same objects: their IDs → the nodes of their group.
+    by_identity: dict[tuple[int, int], list[str]] = {}
     for node, facts, points in changes:
         ids = id(facts), id(points)
         if ids in by_identity:
             by_identity[ids].append(node)
             continue
+        # Build a hashable key from the values to compare. All empty mappings become None.
         new_points: Any = points or None
         values: Any = (facts or None) if fact_names is None else [*map(facts.get, fact_names, defaults)]
         try:
-            # marshal is the fastest way to key nested lists. Its version 2 emits no object references.
+            # marshal is the fastest way to make nested lists hashable. Its version 2 emits no object
+            # references, which would give equal values different keys.
             key: bytes | str = marshal.dumps((values, new_points), 2)
-        except ValueError:  # The value cannot occur in a stored journal.
+        except ValueError:  # A value that no stored journal can contain: give the node a group of its own.
             key = node
         group = groups.get(key)
         if group is None:

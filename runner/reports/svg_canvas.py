@@ -26,7 +26,9 @@ _DARK = {
 
 
 def _colours(palette: Mapping[str, str]) -> str:
-    """Return the CSS rules for a palette."""
+    """Return the CSS rules that colour text and the canvas's classes from a palette of named colours."""
+    # These classes are filled with the colour of the same name. ``soft`` is for secondary text, ``force`` for
+    # the time in which a fault was verified to be active, and ``ground`` for the background.
     filled = ("soft", "fault", "force", "held", "violated", "unknown", "ground")
     rules = [f"text{{fill:{palette['ink']}}}", *(f".{kind}{{fill:{palette[kind]}}}" for kind in filled)]
     rules += [f".inconclusive{{fill:{palette['unknown']}}}", f".band{{fill:{palette['curve']}}}"]

@@ -41,13 +41,14 @@ def names() -> list[str]:
 
 
 def example_with(file: Path) -> str | None:
-    """Return the example whose default copy would create ``file``, if there is one."""
+    """Return the name of the example that creates ``file`` when copied to the default folder, or None."""
     try:
         relative = file.relative_to(FOLDER)
-        # The portable scenarios are copied with the example ``local``.
-        name = "local" if relative.parts[0] in _PORTABLE else relative.parts[0]
-        return name if name in names() and relative in _files(relative.parts[0]) else None
-    except (ValueError, IndexError, ExampleError):
+        top_level = relative.parts[0]
+        # The scenarios that work with several drivers (``_PORTABLE``) are copied with the example ``local``.
+        name = "local" if top_level in _PORTABLE else top_level
+        return name if name in names() and relative in _files(top_level) else None
+    except (ValueError, IndexError, ExampleError):  # the file is not inside the folder, or no examples exist
         return None
 
 

@@ -57,9 +57,11 @@ class _Invalid(Exception):
 def read_participants(
     network: Mapping[str, Any], loc: Loc, groups: tuple[ParsedGroup, ...], context: Context
 ) -> tuple[ParsedGroup, ...]:
-    """Return the groups with the participant of each member, or unchanged if that is not known yet.
+    """Parse ``network.participants``, and return the groups with each node's participant, stake and zone.
 
-    A participant is a set of clients, one from each listed group (its layers).
+    A participant consists of nodes from each of the listed groups, which are called layers. The groups are
+    returned unchanged if no participants are declared, if the declaration or a group is invalid, or if the
+    nodes are not discovered yet.
     """
     raw = network.get("participants")
     loc = (*loc, "participants")
@@ -84,6 +86,7 @@ def read_participants(
         _check_declaration(fields, groups, staked_groups)
         if not all(group.members for group in layers.values()):  # the nodes are not discovered yet
             return groups
+        # Group → the participant of each of its nodes.
         numbers = (
             _participants_by_label(layers, fields.label)
             if fields.label
@@ -181,10 +184,11 @@ def _assign(
     ``layers`` has the groups by name, and ``numbers`` the participant of each of their nodes. The stakes come
     from ``staked_groups``. ``consensus`` names the group whose links carry the votes. Raises _Invalid.
     """
-    stakes: dict[str, float] = {}
+    stakes: dict[str, float] = {}  # by participant
     for name in staked_groups:
         for number, stake in zip(numbers[name], layers[name].stakes, strict=True):
-            if stakes.setdefault(number, stake) != stake:
+            first_stake = stakes.setdefault(number, stake)
+            if first_stake != stake:
                 raise _Invalid(f"the nodes of '{name}' give participant {number} two stakes: make them equal")
     zones: dict[str, str] = {}
     for name, group in layers.items():
@@ -192,7 +196,7 @@ def _assign(
         group_zones = {
             participant: zone for participant, zone in zip(numbers[name], group.zones, strict=True) if zone
         }
-        zones = group_zones | zones
+        zones = group_zones | zones  # the zones from earlier groups take precedence
         without_stake = [participant for participant in numbers[name] if participant not in stakes]
         if staked_groups and without_stake:
             raise _Invalid(

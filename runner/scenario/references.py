@@ -27,17 +27,19 @@ def names_in(value: Any) -> frozenset[str]:
 
 
 def _referenced_names(value: Any) -> Iterator[str]:
-    """Yield every selector and step name in a parsed value, recursively."""
+    """Yield the step, node and group names that a parsed value refers to, recursively."""
     if isinstance(value, Moment):
-        if value.anchor in ("start", "end"):
+        if value.anchor in ("start", "end"):  # a time relative to the start or end of a step
             yield value.name
     elif isinstance(value, BaseModel):
         if isinstance(value, Targets):
+            # The nodes and groups that a selector includes (``of``) and excludes (``but``).
             yield from (*(value.of or ()), *(value.but or ()))
         for name in type(value).model_fields:
             yield from _referenced_names(getattr(value, name))
     elif is_dataclass(value):
         if isinstance(value, Expectation):
+            # The step that an expectation refers to (``of``), and those named in its ``despite``.
             yield from (value.of, *value.despite)
         for field in fields(value):
             yield from _referenced_names(getattr(value, field.name))

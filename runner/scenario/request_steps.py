@@ -47,9 +47,10 @@ def _read_operation(name: str, raw: Any, loc: Loc, context: Context) -> Request 
         text = "an operation cannot refer to another: give it one of http, rpc, grpc and command"
         context.report.add((*loc, "operation"), text, key=True)
     else:
+        # Some fields must keep their spelling, which YAML loses when it converts a scalar.
         verbatim = restore_source_text(raw, loc, Request.verbatim_fields, context)
         if request := validate_model(Request, verbatim, loc, context.report, what=f"operation '{name}'"):
-            collect(request, raw, loc, context)
+            collect(request, raw, loc, context)  # record the names that it refers to, for checking later
             _check_request_fields(request, loc, context)
             return None if context.report.found_within(loc) else request
     return None
@@ -65,13 +66,15 @@ def read_request(request: Request, lasting: Duration | str | None, loc: Loc, con
         if (declared := _declared_operation(request.operation, (*loc, "operation"), context)) is None:
             return request
         request = request.based_on(declared)
-    undo, for_loc = _undo_of(request, loc, context), (*loc[:-1], "for")
+    undo = _undo_of(request, loc, context)
+    for_loc = (*loc[:-1], "for")  # ``for`` is a sibling of ``request`` in the step
     if lasting is not None and request.undo is None:
         text = "'request' takes no 'for' without 'undo': it runs until it finishes or reaches its 'timeout'"
         context.report.add(for_loc, text, key=True)
     elif isinstance(lasting, Duration) and not lasting.is_protocol:
-        request = request.reversed_by(Reversal(undo, lasting.seconds())) if undo else request
-    elif lasting is not None:
+        if undo:  # an invalid ``undo`` has already been reported
+            request = request.reversed_by(Reversal(undo, lasting.seconds()))
+    elif lasting is not None:  # a keyword or protocol time, rather than a clock time
         text = f"a request cannot last for '{lasting}': write a time such as 10s, or remove 'for' to keep it"
         context.report.add(for_loc, text)
     check_request(request, loc, context)
@@ -98,7 +101,11 @@ def _declared_operation(name: str, loc: Loc, context: Context) -> Request | None
 
 
 def _undo_of(request: Request, loc: Loc, context: Context) -> Request | None:
-    """Return the operation that undoes a request, if it has a valid one."""
+    """Return the declared operation that a request's ``undo`` names; None if there is no valid one.
+
+    If the request changes the network's membership (``new_stake``), the operation must set the ``stake`` that
+    it restores. That is reported only if the request has no other problem.
+    """
     undo = None if request.undo is None else _declared_operation(request.undo, (*loc, "undo"), context)
     if undo and request.new_stake is not None and undo.stake is None and not context.report.found_within(loc):
         text = f"'{request.undo}' undoes a membership change, so it needs 'stake': the stake that it restores"

@@ -107,6 +107,7 @@ def _read_one_workload(
     fields = validate_model(WorkloadFields, with_parsed_requests, loc, context.report, what="'workload'")
     if fields is None:
         return None
+    # Record the nodes and facts that the fields refer to, which are checked later.
     collect(fields, with_source_text, loc, context)
     _check_static_selectors(raw, loc, context)
     preset = None
@@ -122,6 +123,8 @@ def _read_one_workload(
             context.report.add(
                 (*loc, "send"), "'$height' reads a block, so it is allowed in 'find' but not in 'send'"
             )
+    # A register workload reads and overwrites shared keys. Any other workload writes unique keys, which
+    # ``find`` reads back in the final audit, and ``read`` during the run.
     register = preset.register if preset else None
     find = read = None
     if fields.register_ or register:
@@ -187,9 +190,11 @@ def _preset_with_overrides(
 def _variables_of(preset: WorkloadPreset) -> set[str]:
     """Return the variables that a preset's requests use, except ports."""
     register = preset.register
-    templates = preset.send, preset.find, preset.read, *((register.read, register.cas) if register else ())
-    request_texts = " ".join(request_text(template) for template in templates if template).replace("$$", "")
-    return {name for name in _NAMED.findall(request_texts) if not name.startswith("port_")}
+    register_requests = (register.read, register.cas) if register else ()
+    templates = preset.send, preset.find, preset.read, *register_requests
+    request_texts = " ".join(request_text(template) for template in templates if template)
+    without_escapes = request_texts.replace("$$", "")  # ``$$`` is a literal dollar sign
+    return {name for name in _NAMED.findall(without_escapes) if not name.startswith("port_")}
 
 
 def _override_requests(preset: WorkloadPreset, send: SendFields) -> WorkloadPreset:
@@ -198,9 +203,9 @@ def _override_requests(preset: WorkloadPreset, send: SendFields) -> WorkloadPres
     register = preset.register
 
     def with_overrides(request: RequestTemplate) -> RequestTemplate:
-        # ``ask`` is the request's query, with its ports and credentials.
-        # Each request is overridden on its own, so it is also passed as the preset's only query.
-        return replace(request, ask=apply_overrides(request.ask, (request.ask,), overrides))
+        query = request.ask  # the part of the request that has its ports and credentials
+        # Consider each request on its own, so that the ports of the preset's other requests do not matter.
+        return replace(request, ask=apply_overrides(query, preset_queries=(query,), overrides=overrides))
 
     if register:
         register = replace(
@@ -303,7 +308,11 @@ def _validate_requests(
 
 
 def _restore_arguments(raw: Any, loc: Loc, context: Context) -> Any:
-    """Restore the requests' command arguments, environment and body to their source text."""
+    """Restore the requests' command arguments, environment and body to their source text.
+
+    YAML would otherwise turn an unquoted argument into a number or a boolean, and lose its spelling. Return a
+    copy of the workload ``raw``, including its ``register``.
+    """
     if not isinstance(raw, dict):
         return raw
     if "register" in raw:
@@ -320,12 +329,15 @@ def _check_static_selectors(raw: Any, loc: Loc, context: Context) -> None:
     """Report node selectors of a workload that depend on facts or on the seed."""
     fields = raw if isinstance(raw, dict) else {}
     lookups = [key for key in ("find", "read") if isinstance(fields.get(key), dict)]
+    # Each selector with its position: ``to`` selects the nodes to write to, and ``at`` those to read from.
     selectors = [
         ((*loc, "to"), fields.get("to")),
         *(((*loc, key, "at"), fields[key].get("at")) for key in lookups),
     ]
     for selector_loc, selector in selectors:
-        for key in selector if isinstance(selector, dict) else ():
+        if not isinstance(selector, dict):
+            continue
+        for key in selector:
             if key in _RUNTIME_FIELDS:
                 text = (
                     f"'{key}' is not allowed in a workload, which uses a fixed set of nodes: select them by "
@@ -369,16 +381,16 @@ def _parse_preset(file: PresetFile) -> WorkloadPreset | None:
         return None
     name = Path(file.name).stem
     return WorkloadPreset(
-        name,
-        file.about,
-        file.source,
-        file.tried,
-        send,
-        find,
-        requests["read"],
-        file.text,
-        file.ran_against,
-        register,
+        name=name,
+        about=file.about,
+        source=file.source,
+        tried=file.tried,
+        send=send,
+        find=find,
+        read=requests["read"],
+        text=file.text,
+        ran_against=file.ran_against,
+        register=register,
     )
 
 

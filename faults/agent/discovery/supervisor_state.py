@@ -24,12 +24,21 @@ class SupervisorState(NamedTuple):
 
 
 def parse_state(line: str) -> SupervisorState:
-    """Parse ``STATUS CODE RESTARTS INSTANCE``, or a unit's properties as ``NAME=VALUE`` words."""
+    """Parse the output of the command that reports a node's state.
+
+    For a systemd unit, the line has ``NAME=VALUE`` properties. Otherwise it has the form ``STATUS EXIT_CODE
+    RESTART_COUNT INSTANCE``, where the rest of the line identifies the running instance.
+    """
     fields = line.split()
     if fields and "=" in fields[0]:
         return _parse_unit_properties(fields)
     status, code, restarts, *instance = (*fields, "", "", "")  # missing fields are empty
-    return SupervisorState(status, _parse_int(code) or 0, _parse_int(restarts), " ".join(instance).strip())
+    return SupervisorState(
+        status=status,
+        code=_parse_int(code) or 0,
+        restarts=_parse_int(restarts),
+        instance=" ".join(instance).strip(),
+    )
 
 
 def _parse_unit_properties(fields: list[str]) -> SupervisorState:

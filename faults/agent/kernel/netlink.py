@@ -80,6 +80,7 @@ class Netlink:
     """A netlink socket, permanently bound to the network namespace in which it was opened."""
 
     def __init__(self, protocol: int = socket.NETLINK_ROUTE, buffer: int = 4 << 20) -> None:
+        """Open the socket, with send and receive buffers of ``buffer`` bytes each."""
         socket_type = socket.SOCK_RAW | socket.SOCK_CLOEXEC
         self.socket = socket.socket(socket.AF_NETLINK, socket_type, protocol)
         for privileged_option, option in (
@@ -90,9 +91,10 @@ class Netlink:
                 self.socket.setsockopt(socket.SOL_SOCKET, privileged_option, buffer)
             except PermissionError:  # unprivileged: the size is capped at the system maximum
                 self.socket.setsockopt(socket.SOL_SOCKET, option, buffer)
+        # Make ACKs omit the request's payload (CAP_ACK), and include the kernel's error text (EXT_ACK).
         self.socket.setsockopt(_SOL_NETLINK, _NETLINK_CAP_ACK, 1)
         self.socket.setsockopt(_SOL_NETLINK, _NETLINK_EXT_ACK, 1)
-        self.socket.bind((0, 0))
+        self.socket.bind((0, 0))  # the kernel assigns the address; no multicast groups
         self._sequence = 0
 
     def close(self) -> None:
@@ -176,9 +178,10 @@ def _link_header(index: int = 0, flags: int = 0, change: int = 0) -> bytes:
 
 
 def veth(name: str, address: bytes, peer: str, peer_address: bytes, peer_namespace: int, group: int) -> bytes:
-    """Build a request that creates a veth pair.
+    """Build a request that creates a veth pair. ``address`` and ``peer_address`` are the MAC addresses.
 
-    ``name`` is in the socket's namespace, up and in ``group``. ``peer`` is in ``peer_namespace`` and down.
+    The interface ``name`` is created up, in the socket's namespace and in the interface group ``group``. The
+    interface ``peer`` is created down, in the namespace whose file descriptor is ``peer_namespace``.
     """
     queues = attr(_IFLA_NUM_TX_QUEUES, u32(1)) + attr(_IFLA_NUM_RX_QUEUES, u32(1))
     peer_link = (
@@ -281,7 +284,7 @@ def list_qdiscs(socket_: Netlink, link: int = 0) -> list[Qdisc]:
     """List the qdiscs of the interface with index ``link``, or of the socket's whole namespace if it is 0."""
     qdiscs = []
     for body in socket_.ask(RTM_GETQDISC, DUMP, _traffic_header(0, 0, 0)):
-        index, handle, parent = struct.unpack_from("=iII", body, 4)
+        index, handle, parent = struct.unpack_from("=iII", body, 4)  # skip the address family and padding
         if link in (0, index):
             # The 20-byte struct tcmsg is followed by TCA_KIND (1) and TCA_OPTIONS (2).
             fields = attributes(body[20:])

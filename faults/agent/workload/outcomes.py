@@ -130,7 +130,9 @@ class ResponseCondition:
             raise Refused(f"'ok' needs an 'op', one of {' '.join(_OPS)}, not {op!r:.50}")
         self._json_path, self._op, self._value = tuple(json_path), str(op), _as_number(described.get("value"))
         self.is_exact_body = not json_path and op == "=="
+        """Whether the condition gives the exact value of the whole body."""
         self.is_about_errors = json_path[:1] in (["error"], ["errors"])
+        """Whether the condition checks the response's top-level error field."""
 
     def mismatch(self, answer: Any, fill: Fill) -> str:
         """Return "" if the condition holds for the parsed response ``answer``, else describe the value.
@@ -210,6 +212,7 @@ class ResponseClassifier:
         is_definite = status in (_MISSING if self._is_lookup else _REFUSALS)
         reason = f"status {status}"
         kind = REFUSED if is_definite else UNKNOWN
+        # Mark 500 to 503 as errors of the node, to distinguish them from time-outs such as 504.
         return kind, (ErrorResponse(reason) if status in _SERVER_ERRORS else reason)
 
     def _judge_text(self, body: bytes, fill: Fill) -> Outcome:

@@ -34,6 +34,7 @@ def parse_seconds(text: str) -> float:
             duration = parse_duration(text)
         except PydanticCustomError as error:
             raise ValueError(error.message()) from None
+        # Protocol time, such as a number of slots, has no known length here; 0 gets it rejected below.
         seconds = 0.0 if duration.is_protocol else duration.seconds()
     if seconds <= 0:
         raise ValueError(f"invalid duration '{text}': expected a positive time such as 30m, 12h or 7d")

@@ -30,10 +30,13 @@ class EmptySlots:
 
     def __init__(self) -> None:
         self._tips: deque[int] = deque(maxlen=TIPS_KEPT)
+        """The heights that the node has reported as its chain's tip, in ascending order."""
         self._height = 0
+        """The height whose block is missing, and which is being verified."""
         self._controls: list[tuple[Lookup, list[int]]] = []
-        """The remaining controls: the expected result, and the heights to try."""
+        """The control queries that must still pass: each one's expected result, and the heights to try."""
         self._backoff = 0
+        """The number of missing blocks that are still to be ignored after a failed verification."""
 
     def saw_tip(self, height: int) -> None:
         """Remember a height at which the node had a block, and drop higher tips, which a reorg abandoned."""
@@ -42,7 +45,7 @@ class EmptySlots:
         self._tips.append(height)
 
     def fresh_copy(self) -> EmptySlots:
-        """Return a verifier that knows the same tips and has no verification in progress."""
+        """Return a verifier that knows the node's former tip heights, but has no verification in progress."""
         copy = EmptySlots()
         copy._tips.extend(self._tips)
         return copy
@@ -65,15 +68,16 @@ class EmptySlots:
             if result == "absent":
                 self._start_verification(height)
             return None
-        expected, heights = self._controls[0]
+        expected_result, candidate_heights = self._controls[0]
         if height == self._height and result == "found":
-            self._controls = []
-        elif height == heights[0] and result == expected:
-            del self._controls[0]
+            self._controls = []  # the slot has a block after all
+        elif height == candidate_heights[0] and result == expected_result:
+            del self._controls[0]  # this control has passed
             return None if self._controls else self._height
-        elif height == heights[0]:
-            del heights[0]
-            if not heights:
+        elif height == candidate_heights[0]:
+            del candidate_heights[0]  # this control failed here, so try its next height
+            if not candidate_heights:
+                # Give up, and ignore the next ``BACKOFF`` missing blocks.
                 self._controls, self._backoff = [], BACKOFF
         return None
 
@@ -81,13 +85,15 @@ class EmptySlots:
         """Plan the queries that prove a missing block to be an empty slot, rather than pruned or unindexed.
 
         A nearby higher block must be served, the height must be missing again, and a nearby lower block must
-        be served. Nothing is planned without former tips on both sides, or while backing off after a failure.
+        be served. These blocks are chosen among the node's former chain tips, which are known to have
+        existed. Nothing is planned without such tips on both sides, or while ``_backoff`` counts down the
+        missing blocks to ignore after a failed verification.
         """
         if self._backoff:
             self._backoff -= 1
             return
         above = [tip for tip in self._tips if height < tip <= height + NEARBY]
-        # Nodes keep the genesis block even if they prune.
+        # Exclude the genesis block: nodes keep it even if they prune, so it would prove nothing.
         below = [tip for tip in reversed(self._tips) if max(1, height - NEARBY) <= tip < height]
         if above and below:
             self._height = height

@@ -12,10 +12,15 @@ _ZERO_OFFSET_CLOCK = {"host": "", "offset_s": 0.0, "error_s": 0.0}
 
 
 def register_problems(results: Sequence[Mapping[str, Any]], *, has_cas: bool) -> dict[str, str]:
-    """Map ``send``, ``read`` and ``cas`` to their problems, given one node's entries of ``load`` events."""
+    """Return the problem of each register request (``send``, ``read``, ``cas``) that does not work.
+
+    ``results`` are one node's entries in the ``load`` events of a short run. ``has_cas`` says whether the
+    workload uses compare-and-swap.
+    """
     history = RegisterHistory("", has_cas)
     for result in results:
         history.record(node="", stream=0, rows=result.get("operations", ()), clock=_ZERO_OFFSET_CLOCK)
+    # The distinct reasons for which requests were refused or had an unknown outcome.
     reasons = {
         reason for result in results for kind in ("refused", "unknown") for reason in result.get(kind, ())
     }

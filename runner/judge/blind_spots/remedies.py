@@ -61,16 +61,17 @@ def for_unobserved(defect: Defect, index: JournalIndex, *, has_chain: bool, has_
 def for_missed(
     defect: Defect, latest: Onset, planted: Planted | None, replays: Replays, index: JournalIndex
 ) -> str:
-    """Return the expectation to add so that a missed defect would be caught, as an instruction.
+    """Return an instruction that changes the scenario's expectations so that they catch a missed defect.
 
-    ``latest`` is the last onset at which it was missed, and ``planted`` the journal with the defect at that
-    onset.
+    Blind spots are found by inserting (planting) a defect into the run's journal and judging it again, which
+    ``replays`` does. ``latest`` is the last start time at which the defect was missed, and ``planted`` the
+    journal with the defect at that time.
     """
     facts = planted.facts if planted else frozenset()
     if invariant := _invariant(defect, facts):
         return f"add 'always: {invariant}'"
     check = _condition(defect, facts, has_only_workload=bool(planted and index.loads))
-    # A step that lasts to the end of the run has no ``after`` window.
+    # If the defect began during a step that lasts to the end of the run, no ``after`` window can catch it.
     if step := latest.period.open_step:
         return f"add '{{during: {step}, that: {check}}}'"
     fault_ends = [
@@ -85,7 +86,9 @@ def for_missed(
         extended = [replace(last_recovery, that=All((last_recovery.that, check.parsed())))]
         if replays.failing(planted.events, extended) and not replays.failing(replays.events, extended):
             return f"add '{check}' to '{last_recovery.name}'"
-    if check.predicate == "serves":  # It needs every node to fail, and a workload that notices.
+    # ``serves`` would catch the defect only if every node failed and a workload noticed. Advise observing a
+    # suitable fact instead.
+    if check.predicate == "serves":
         return _TO_OBSERVE[defect]
     within_s = max(MIN_WITHIN_S, ceil(index.closed - max(fault_ends)))
     return f"add '{{after: faults, within: {within_s}s, that: {check}}}'"

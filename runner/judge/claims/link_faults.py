@@ -66,6 +66,7 @@ class ParameterResult:
 def link_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -> ClaimResult:
     """Verify the link conditions in one interval of a fault occurrence."""
     end = index.closed if interval.end is None else interval.end
+    # A check is one link measurement. Its ``trial`` names the fault occurrence that it was taken for.
     checks_during_fault = [
         check
         for check in _checks(index, interval.start, end + TOLERANCE_S)
@@ -92,6 +93,7 @@ def link_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) 
     )
     evidence = tuple(item for result in (*results, *heal_results) for item in result.evidence)
     measured = ClaimResult(effective, healed, evidence=evidence, why=reason, why_left=heal_problem)
+    # Date the effect and the heal by when the agents finished applying and removing the fault.
     return as_commanded(index, interval, end, measured)
 
 
@@ -104,16 +106,13 @@ class _Check:
     """A label suffix for a measurement taken while the fault is not active."""
 
     def stats_by_pair(self) -> Iterator[tuple[Pair, PacketStats]]:
-        """Yield each measured node pair with its packet statistics.
-
-        ``late_s`` is the measurement's scheduling delay, and ``over`` the period over which its packets were
-        sent.
-        """
-        late_s = float(self.event.get("late_s") or 0.0)
-        duration_s = self.event.get("over") or self.until - self.since
-        for name, data in self.event["pairs"].items():
-            a, _, b = name.partition(" ")
-            yield (a, b), PacketStats.read(data, late_s, float(duration_s))
+        """Yield each measured (sender, receiver) pair with its packet statistics."""
+        scheduling_delay_s = float(self.event.get("late_s") or 0.0)
+        # ``over`` is the time spent sending. Without it, take the length of the whole measurement.
+        sending_s = self.event.get("over") or self.until - self.since
+        for pair_name, data in self.event["pairs"].items():
+            sender, _, receiver = pair_name.partition(" ")
+            yield (sender, receiver), PacketStats.read(data, scheduling_delay_s, float(sending_s))
 
 
 def _checks(index: JournalIndex, start: float, end: float, when: str = "") -> list[_Check]:
@@ -144,12 +143,11 @@ def _has_cut_pair(index: JournalIndex, check: _Check) -> bool:
 def _affected_pairs(
     index: JournalIndex, occurrence: Occurrence, check: _Check, interval: Interval, end: float
 ) -> Iterator[MeasuredPair]:
-    """Yield the measured node pairs whose link conditions the fault occurrence changes.
+    """Yield the node pairs in the measurement ``check`` whose link conditions the fault occurrence changes.
 
-    If any pairs involve the nodes faulted in this interval, consider only those.
-
-    Each has its statistics from the measurement ``check``, its expected condition, and the condition without
-    the fault. ``case.parameters`` lists the parameters in which these two differ.
+    The fault is active in ``interval``, until ``end``. If any pairs involve the nodes faulted in this
+    interval, only those are considered. Pairs that were cut, or whose condition changed during the
+    measurement, are skipped.
     """
     cases = []
     for pair, stats in check.stats_by_pair():
@@ -158,27 +156,37 @@ def _affected_pairs(
             alternative = _condition_without_fault(index, check, pair, interval.start)
             baseline_stats, baseline_condition = _baseline(index, occurrence, pair, interval.start, end)
             cases.append(MeasuredPair(pair, stats, expected, alternative, baseline_stats, baseline_condition))
-    faulted_nodes = interval.units
+    faulted_nodes = interval.units  # None if the fault applies to all its targets
     faulted_cases = [case for case in cases if faulted_nodes is None or set(case.pair) & faulted_nodes]
+    # ``parameters`` lists the link parameters that differ with and without the fault.
     yield from (case for case in faulted_cases or cases if case.parameters)
 
 
 def _condition_without_fault(index: JournalIndex, check: _Check, pair: Pair, start: float) -> LinkCondition:
-    """Return a node pair's link condition without this fault: as journaled, else as before the fault."""
+    """Return the link condition that a node pair would have had without the fault that began at ``start``.
+
+    The measurement ``check`` normally records it in ``without``. Otherwise use the pair's condition just
+    before the fault.
+    """
     journaled = (check.event.get("without") or {}).get(" ".join(pair))
     if journaled is not None:
-        return LinkCondition(**{k: v for k, v in journaled.items() if k in SHAPES})
-    return condition(index.model_timeline.state(start - 0.01), *pair)
+        parameters = {name: value for name, value in journaled.items() if name in SHAPES}
+        return LinkCondition(**parameters)
+    state_before_fault = index.model_timeline.state(start - 0.01)
+    return condition(state_before_fault, *pair)
 
 
 def _baseline(
     index: JournalIndex, occurrence: Occurrence, pair: Pair, start: float, end: float
 ) -> tuple[PacketStats | None, LinkCondition]:
-    """Return the pair's baseline measurement and its condition at that time.
+    """Return a measurement of the pair outside the fault, and the pair's link condition at that time.
 
-    Use the last valid measurement before the fault, otherwise the first one after it.
+    The fault lasts from ``start`` to ``end``. Use the last reliable measurement before it, otherwise the
+    first one after it. Without any, return None and a link without impairments.
     """
-    for check in (*reversed(_checks(index, 0.0, start + 0.01)), *_checks(index, end, float("inf"))):
+    checks_before = _checks(index, 0.0, start + 0.01)  # with a tolerance of 10 ms
+    checks_after = _checks(index, end, float("inf"))
+    for check in (*reversed(checks_before), *checks_after):
         for measured_pair, stats in check.stats_by_pair():
             if measured_pair == pair and not stats.unreliable_reason and stats.median is not None:
                 baseline_condition = _constant_condition(index, check, pair)
@@ -204,13 +212,13 @@ def _findings(check: _Check, cases: list[MeasuredPair], times: int = 1) -> Itera
 
 
 def _finding(check: _Check, parameter: str, group: list[MeasuredPair], level: float) -> ParameterResult:
-    """Combine the pairs' results for one link parameter.
+    """Combine the results of the node pairs in ``group`` for one link parameter, such as the delay.
 
-    One mismatching pair refutes the fault. A probability is confirmed only if the pooled packets also rule
-    out the alternative.
-
-    Each pair's ``agrees`` is True for a match, False for a mismatch, and None if it is inconclusive.
+    One mismatching pair refutes the fault. Otherwise one matching pair confirms it. A probability, such as
+    loss, needs more: no pair may be inconclusive, and the pooled packets must rule out the alternative link
+    condition. ``level`` is the confidence level of these tests.
     """
+    # A comparison's ``agrees`` is True for a match, False for a mismatch, and None if it is inconclusive.
     compared = [(case, compare_parameter(parameter, case, level)) for case in group]
     refuting = [(case, comparison) for case, comparison in compared if comparison.agrees is False]
     agreeing = [(case, comparison) for case, comparison in compared if comparison.agrees]
@@ -222,6 +230,7 @@ def _finding(check: _Check, parameter: str, group: list[MeasuredPair], level: fl
     reason = next((comparison.why for _, comparison in compared if comparison.agrees is None), "")
     if agreeing and parameter in PROBABILITIES and not reason:
         reason = ambiguity_reason(parameter, [case for case, _ in agreeing], level)
+    # The evidence describes the matching pairs, or all pairs if none matches.
     reported = agreeing or compared
     cases = [case for case, _ in reported]
     comparisons = [comparison for _, comparison in reported]
@@ -243,15 +252,17 @@ def _summarize_pairs(parameter: str, matches: list[Match], cases: list[MeasuredP
 
 def _evidence(check: _Check, parameter: str, cases: list[MeasuredPair], match: Match) -> Evidence:
     """Build the evidence entry for one link parameter, measured on these pairs."""
-    pairs = names([f"{a}→{b}" for a, b in (case.pair for case in cases)], 4)
+    links = [f"{sender}→{receiver}" for sender, receiver in (case.pair for case in cases)]
+    pairs = names(links, most=4)
+    # ``by`` names the mechanism that shaped the links.
     method = f", by {check.event['by']}" if check.event.get("by") else ""
-    expected = format_parameter(parameter, cases[0].expected)
+    expected = format_parameter(parameter, cases[0].expected)  # the same for all these pairs
     return Evidence(
-        f"{LABELS.get(parameter, parameter)} {pairs}{check.when}",
-        expected,
-        match.seen + method,
-        check.since,
-        match.agrees,
+        what=f"{LABELS.get(parameter, parameter)} {pairs}{check.when}",
+        expected=expected,
+        seen=match.seen + method,
+        at_s=check.since,
+        agrees=match.agrees,
     )
 
 
@@ -280,7 +291,7 @@ def _verify_heal(
     findings: list[ParameterResult] = []
     # For each pair, use the first measurement in which its condition differs from that during the fault.
     # The fault's condition is now the alternative to rule out.
-    for check in _checks(index, end, float("inf"), " after the heal"):
+    for check in _checks(index, end, float("inf"), when=" after the heal"):
         after_heal = []
         for pair, stats in check.stats_by_pair():
             during_fault = unchecked_pairs.get(pair)
@@ -291,9 +302,9 @@ def _verify_heal(
                         pair,
                         stats,
                         expected,
-                        during_fault.expected,
-                        during_fault.base,
-                        during_fault.base_condition,
+                        alternative=during_fault.expected,
+                        base=during_fault.base,
+                        base_condition=during_fault.base_condition,
                     )
                 )
                 del unchecked_pairs[pair]
@@ -343,14 +354,19 @@ class LinkMeasurement(Measurement):
             self._measure(occurrence="", conditions=baseline_conditions, available_s=room_s, without={})
 
     def begun(self, phase: Phase) -> None:
-        """At the start of a phase, schedule measurements of the links that changed since their last one."""
+        """At the start of a phase, schedule the measurements of each link fault.
+
+        An active fault's links are measured if they changed since their last measurement. The links of a
+        fault that has ended are measured to verify the heal.
+        """
         for occurrence in phase.plan.occurrences:
             if "shaped" not in occurrence.fault.claims():
-                continue
+                continue  # the fault does not change link conditions
             if phase.has(occurrence):
                 self._schedule_during(occurrence, phase)
             elif self._conditions.get(occurrence.name):  # the fault is inactive and awaits its heal check
-                # Only a packet train faster than the old bandwidth limit shows that the limit is gone.
+                # Expect the links' present conditions. A link keeps the fault's bandwidth limit in the
+                # request, because only a burst faster than that limit can show that the limit is gone.
                 conditions_after_heal = {
                     pair: _with_rate(phase.change.model.link(*pair), during_fault.rate_bit_s)
                     for pair, during_fault in self._conditions[occurrence.name].items()
@@ -390,6 +406,8 @@ class LinkMeasurement(Measurement):
         measure = partial(
             self._measure_phase, occurrence.name, link_states, per_measurement_s, conditions_without_fault
         )
+        # The first measurement waits for the change to take effect, and is skipped if these link states have
+        # already been measured.
         if pairs and self._last_measured_states.get(occurrence.name) != link_states:
             self._run.at(phase.now_s + SETTLE_S, measure)
         if pairs and second_at_s is not None:
@@ -445,9 +463,14 @@ class LinkMeasurement(Measurement):
     def _measure_after(
         self, occurrence: str, after: Mapping[Pair, LinkCondition], available_s: float
     ) -> None:
-        """Measure the links after the heal. If not all pairs fit, the next phase measures them again."""
+        """Measure the links of a healed fault ``occurrence``, which should have the conditions ``after``.
+
+        If all pairs fit in ``available_s`` seconds, the occurrence is finished and forgotten. Otherwise the
+        next phase measures them again.
+        """
         self._last_measured_states.pop(occurrence, None)
-        if self._measure(occurrence, after, available_s, without={}):
+        all_pairs_fit = self._measure(occurrence, after, available_s, without={})
+        if all_pairs_fit:
             self._conditions.pop(occurrence, None)
 
     def _same_host(self, a: str, b: str) -> bool:
@@ -470,6 +493,7 @@ class LinkMeasurement(Measurement):
             self._run.ask(
                 "measure",
                 partial(self._journal_result, occurrence, request, without),
+                # On failure, forget what was measured, so that the next phase sees the links as changed.
                 otherwise=lambda: self._last_measured_states.update({occurrence: {}}),
                 eye=True,  # send it to the agent's monitor process
                 within_s=request.within_s,

@@ -46,21 +46,26 @@ def own_effect(occurrence: PlannedOccurrence, names: Iterable[str], t: float) ->
     A momentary fault, such as a restart, leaves the model unchanged.
     """
     model = NetworkModel(tuple(names))
-    active = active_units(occurrence.spans, t).items() if not occurrence.fault.momentary else ()
-    for since, units in active:
-        model = occurrence.fault.effect(model, Hit(occurrence.chosen, since, units))
+    if occurrence.fault.momentary:
+        return model
+    # The faulted nodes or links are grouped by the time at which the fault began on them.
+    for began_s, nodes_or_links in active_units(occurrence.spans, t).items():
+        hit = Hit(chosen=occurrence.chosen, since_s=began_s, units=nodes_or_links)
+        model = occurrence.fault.effect(model, hit)
     return model
 
 
 def chosen_pairs(
     own: NetworkModel, total: NetworkModel, seed: int, together: Callable[[str, str], bool]
 ) -> list[Pair]:
-    """Choose, by seed, the node pairs on which to measure a link fault.
+    """Choose at random, by ``seed``, the node pairs on which to measure a link fault.
 
-    ``own`` is the fault's effect and ``total`` the combined link conditions, defined between groups of nodes.
+    ``own`` is the network with only this fault, and ``total`` the network with all link conditions. A link
+    here joins two groups of nodes (``blocks``) that have one condition between them. A pair is usable if the
+    fault affects it, and ``together`` says that its nodes are on one host.
 
-    Take two pairs per link. Above ``MAX_PAIRS``, take one per link, and then only a sample of the links. Only
-    nodes that are ``together`` (on one host) can be measured.
+    Take up to ``PAIRS_PER_LINK`` pairs from each of at most ``MAX_PAIRS`` links. If that exceeds
+    ``MAX_PAIRS`` pairs, keep only one per link.
     """
     order = {node: i for i, node in enumerate(total.nodes)}
     blocks, condition_by_link = total.on_links(LinkCondition)
@@ -69,8 +74,8 @@ def chosen_pairs(
     shuffled_links = random.Random(seed).sample(list(condition_by_link), len(condition_by_link))
     # A link is (source index, destination index) into ``blocks``, the groups of nodes.
     for i, j in shuffled_links:
-        # Stop once enough links have a pair.
-        if sum(map(bool, pairs_by_link.values())) == MAX_PAIRS:
+        links_with_pairs = sum(1 for chosen in pairs_by_link.values() if chosen)
+        if links_with_pairs == MAX_PAIRS:
             break
         rng = random.Random(f"{seed} measure {sorted_blocks[i]} {sorted_blocks[j]}")
         # Random picks may be unusable, so the attempts are limited.
@@ -139,11 +144,16 @@ def requests(
 
 
 def _bandwidth_test_s(pairs: int, rate: float, wait_s: float) -> float:
-    """Return the seconds that the bandwidth test's packet bursts take for this number of node pairs."""
+    """Return the seconds that a bandwidth test takes for this number of node pairs.
+
+    The test sends each pair a burst of packets (a train). ``rate`` is the bandwidth limit in bit/s, and
+    ``wait_s`` the time to wait for a burst's last packet.
+    """
     burst_s = min(max(TRAIN_S, TRAIN_BITS / rate), TRAIN_MAX_S)
     # Pairs are tested in rounds, with as many at once as the total bandwidth of the test allows.
     rounds = math.ceil(pairs / max(1, TRAIN_TOTAL_BIT_S // rate))
-    return rounds * (burst_s + wait_s + 0.3)
+    margin_s = 0.3
+    return rounds * (burst_s + wait_s + margin_s)
 
 
 def link_tolerances(models: Iterable[NetworkModel], names: tuple[str, ...]) -> dict[str, Any] | None:
@@ -163,12 +173,13 @@ def link_tolerances(models: Iterable[NetworkModel], names: tuple[str, ...]) -> d
     ]
     if not link_models:
         return None
-    # Each block of the combined model lies within one block of every single model.
+    # Combine all rules, to split the nodes into groups (blocks) that every single model treats alike.
     combined = NetworkModel(
         names, rules=tuple(dict.fromkeys(rule for model in link_models for rule in model.rules))
     )
     order = {node: i for i, node in enumerate(names)}
     blocks = [sorted(block, key=order.__getitem__) for block in combined.blocks()]
+    # (Source block, destination block) → the longest transit time and the longest run of losses so far.
     worst: dict[tuple[int, int], tuple[float, int]] = {}
     for model in link_models:
         model_blocks, shaped = model.on_links(LinkCondition)
@@ -176,6 +187,7 @@ def link_tolerances(models: Iterable[NetworkModel], names: tuple[str, ...]) -> d
         tolerances_by_link = {
             link: (_longest_transit_s(condition), _loss_run(condition)) for link, condition in shaped.items()
         }
+        # For each combined block, the index of this model's block that contains it.
         model_block_index = [block_of[block[0]] for block in blocks]
         for i, j in ((i, j) for i in range(len(blocks)) for j in range(len(blocks))):
             if i == j and len(blocks[i]) <= 1:

@@ -33,7 +33,11 @@ RESTART_S = 30.0
 
 
 def process_claim(claim: ProcessClaim) -> Callable[[JournalIndex, Occurrence, Interval], ClaimResult]:
-    """Return the function that verifies one effect of a fault on processes, such as a kill or pause."""
+    """Return the function that verifies one effect of a fault on processes.
+
+    The claims ``down`` and ``paused`` last for an interval, while ``restarted`` and ``started`` are
+    momentary.
+    """
 
     def verify_lasting(index: JournalIndex, occurrence: Occurrence, interval: Interval) -> ClaimResult:
         return _verify_lasting(index, occurrence, interval, claim)
@@ -41,7 +45,7 @@ def process_claim(claim: ProcessClaim) -> Callable[[JournalIndex, Occurrence, In
     def verify_momentary(index: JournalIndex, occurrence: Occurrence, interval: Interval) -> ClaimResult:
         return _verify_momentary(index, occurrence, interval, claim)
 
-    is_down_or_paused = claim in EXPECTED
+    is_down_or_paused = claim in ("down", "paused")
     return verify_lasting if is_down_or_paused else verify_momentary
 
 
@@ -78,6 +82,7 @@ def _verify_lasting(
     already_exited: list[str] = []
     unsampled: list[str] = []
     for node in nodes:
+        # The agent reports the fault with an event named like the claim: ``down`` or ``paused``.
         event = _first_event(index, claim, node, interval.start - TOLERANCE_S, end)
         if event is not None:
             report_times.append(float(event["t"]))
@@ -91,40 +96,53 @@ def _verify_lasting(
         stopped_at = report_times[-1] if event is not None else interval.start
         was_sampled, contradiction = _check_samples(index, occurrence, node, claim, stopped_at, end)
         if contradiction is not None:
-            t, state = contradiction
-            text = f"{node} {'had no process' if state == 'none' else 'ran'} at {t - index.start:.2f} s"
-            evidence.append(Evidence(f"sampled processes of {node}", EXPECTED[claim], text, t, False))
+            sampled_at, state = contradiction
+            evidence.append(_contradicting_sample_evidence(index, node, claim, sampled_at, state))
         elif not was_sampled:
             unsampled.append(node)
         early_return = _premature_return(index, node, claim, stopped_at, end)
         if early_return is not None:
-            t = float(early_return["t"])
-            summary = (
-                f"{node} was started again ({early_return.get('why')})"
-                if claim == "down"
-                else f"{node} resumed"
-            )
-            text = f"{summary} at {t - index.start:.2f} s while '{occurrence.name}' should have been active"
-            evidence.append(Evidence(f"processes of {node}", EXPECTED[claim], text, t, False))
-    disproved = bool(evidence)
+            evidence.append(_early_return_evidence(index, occurrence, node, claim, early_return))
+    disproved = bool(evidence)  # so far, the evidence consists only of counterexamples
+    effective_at = max(report_times, default=interval.start)
     if not unreported and not already_exited and nodes:
-        text = f"{names(nodes, 6)}: {'gone' if claim == 'down' else 'stopped'}"
+        text = f"{names(nodes, most=6)}: {'gone' if claim == 'down' else 'stopped'}"
         evidence.append(
-            Evidence("processes", EXPECTED[claim], text, max(report_times, default=interval.start), True)
+            Evidence("processes", expected=EXPECTED[claim], seen=text, at_s=effective_at, agrees=True)
         )
     healed, healed_at, heal_problem = _verify_heal(index, nodes, claim, interval.start, end)
-    # If the runner stalled before it sent the fault, no report of a heal can follow.
+    # If no node was reported and no network change was applied at the fault's start, the runner stalled
+    # before it sent the fault. No report of a heal can follow then.
     if healed is False and unreported == nodes and index.model_timeline.near(interval.start) is None:
         healed, heal_problem = None, "the fault was never applied"
+    is_unverified = bool(unreported or already_exited or unsampled)
     return ClaimResult(
-        three_valued(disproved=disproved, unverified=bool(unreported or already_exited or unsampled)),
-        healed,
-        max(report_times, default=interval.start),
-        healed_at,
-        tuple(evidence),
-        _unverified_reason(claim, unreported, already_exited) or _unsampled_reason(unsampled),
-        heal_problem,
+        effective=three_valued(disproved=disproved, unverified=is_unverified),
+        healed=healed,
+        effective_at=effective_at,
+        healed_at=healed_at,
+        evidence=tuple(evidence),
+        why=_unverified_reason(claim, unreported, already_exited) or _unsampled_reason(unsampled),
+        why_left=heal_problem,
     )
+
+
+def _contradicting_sample_evidence(
+    index: JournalIndex, node: str, claim: ProcessClaim, t: float, state: str
+) -> Evidence:
+    """Return the counterexample that a node's process ``state``, sampled at ``t``, contradicts the claim."""
+    text = f"{node} {'had no process' if state == 'none' else 'ran'} at {t - index.start:.2f} s"
+    return Evidence(f"sampled processes of {node}", expected=EXPECTED[claim], seen=text, at_s=t, agrees=False)
+
+
+def _early_return_evidence(
+    index: JournalIndex, occurrence: Occurrence, node: str, claim: ProcessClaim, event: LifeEvent
+) -> Evidence:
+    """Return the counterexample that a node started or resumed (``event``) before its fault ended."""
+    t = float(event["t"])
+    summary = f"{node} was started again ({event.get('why')})" if claim == "down" else f"{node} resumed"
+    text = f"{summary} at {t - index.start:.2f} s while '{occurrence.name}' should have been active"
+    return Evidence(f"processes of {node}", expected=EXPECTED[claim], seen=text, at_s=t, agrees=False)
 
 
 def _unverified_reason(claim: ProcessClaim, missing: list[str], already_exited: list[str]) -> str:
@@ -153,20 +171,27 @@ def _late_evidence(
         return None
     status = index.model_timeline.state(float(event["t"])).get("status", {}).get(node) or {}
     delay_s = float(event["t"]) - interval.start
-    if delay_s <= LATE_S or (claim == "down" and status.get("signal", "kill") != "kill"):
+    may_exit_slowly = claim == "down" and status.get("signal", "kill") != "kill"
+    if delay_s <= LATE_S or may_exit_slowly:
         return None
     text = f"{node} was {VERBS[claim]} only {delay_s:.2f} s after the fault began"
-    return Evidence(f"processes of {node}", f"{VERBS[claim]} at once", text, float(event["t"]), False)
+    return Evidence(
+        f"processes of {node}",
+        expected=f"{VERBS[claim]} at once",
+        seen=text,
+        at_s=float(event["t"]),
+        agrees=False,
+    )
 
 
 def _check_samples(
     index: JournalIndex, occurrence: Occurrence, node: str, claim: ProcessClaim, start: float, end: float
 ) -> tuple[bool, tuple[float, str] | None]:
-    """Check the monitor process's samples of a node that should not be running.
+    """Check the sampled process states of a node that should be down or paused from ``start`` to ``end``.
 
-    Return whether any sample exists, and (time, state) of the first one in the interval that contradicts the
-    claim. The agent's report alone is insufficient. A flap too short to be sampled is accepted if another
-    interval of the occurrence was sampled.
+    Return whether the node was sampled, and the (time, state) of the first sample that contradicts the claim,
+    or None. A sample in any interval of the occurrence counts as having sampled the node, because a single
+    interval of a flapping fault can be too short to be sampled.
     """
     # The sampled state "none" means that the node had no process.
     allowed_states = {"down": ("none",), "paused": ("none", "stopped")}[claim]
@@ -178,18 +203,21 @@ def _check_samples(
         == index.model_timeline.status(sample.t + TOLERANCE_S, node)
         == claim
     ]
+    # A sample is suspect if the node ran, or if a paused node lost its processes without a reported exit.
     suspect = [
         (t, state)
         for t, state in samples
         if state not in allowed_states or _vanished(index, node, t, state, claim)
     ]
     suspect = [(t, state) for t, state in suspect if start + TOLERANCE_S <= t <= end - TOLERANCE_S]
+    # Changing a paused node's clock wakes it briefly, which does not contradict the pause.
     if claim == "paused":
         suspect = [
             (t, state)
             for t, state in suspect
             if state != "running" or not _woken_by_tracer(index, node, t, samples)
         ]
+    # A process that the agent immediately killed or paused again is no contradiction either.
     contradiction = next(
         (
             (t, state)
@@ -291,8 +319,13 @@ def _was_already_stopped(index: JournalIndex, node: str, claim: ProcessClaim, st
 def _premature_return(
     index: JournalIndex, node: str, claim: ProcessClaim, start: float, end: float
 ) -> LifeEvent | None:
-    """Return the event with which a node ran again while it should still have been down or paused."""
+    """Return the event with which a node ran again while it should still have been down or paused.
+
+    The node stopped at ``start``, and the fault ended at ``end``. Return None if there is no such event.
+    """
     kind = "started" if claim == "down" else "resumed"
+    # Skip the first millisecond, so that only events after ``start`` count. An event just before ``end`` is
+    # the regular heal.
     for event in _events(index, kind, node, start + 1e-3, end - TOLERANCE_S):
         t = float(event["t"])
         if claim == "down":
@@ -308,18 +341,20 @@ def _premature_return(
 def _verify_heal(
     index: JournalIndex, nodes: list[str], claim: ProcessClaim, start: float, end: float
 ) -> tuple[bool | None, float | None, str]:
-    """Check that the processes run again. Return (result, time of heal, problem).
+    """Check that the nodes run again after a fault that lasted from ``start`` to ``end``.
 
-    Without later samples, the agent's report is accepted. A node that another fault keeps down or paused is
-    checked once that fault ends.
+    Return whether they do (None if unknown), the time of the heal, and the problem if there is one. Without
+    later samples, the agent's report is accepted. A node that another fault keeps down or paused is checked
+    once that fault ends.
     """
     due_times = {node: _due_to_run_at(index, node, end) for node in nodes}
     if not nodes or None in due_times.values():
         return None, None, "another fault keeps the targets down or paused"
+    # Node → the time at which it ran again, or None. An expired lease may have restored it early.
     resume_times = {
-        node: _resumed_at(index, node, claim, end, float(t or end))
-        or _restored_early(index, node, claim, start, t)
-        for node, t in due_times.items()
+        node: _resumed_at(index, node, claim, end, due=float(due_at or end))
+        or _restored_early(index, node, claim, start, due=due_at)
+        for node, due_at in due_times.items()
     }
     not_resumed = [node for node, t in resume_times.items() if t is None]
     for node, t in resume_times.items():
@@ -332,23 +367,26 @@ def _verify_heal(
     verb = "started again" if claim == "down" else "resumed"
     problem = f"{names(not_resumed)} {'was' if len(not_resumed) == 1 else 'were'} not {verb}"
     # With less than 2 s of observation, the run may have ended before the report.
-    if index.observed_until - max(float(due_times[node] or end) for node in not_resumed) < 2.0:
+    observed_s = index.observed_until - max(float(due_times[node] or end) for node in not_resumed)
+    if observed_s < 2.0:
         return None, None, problem
     return False, None, problem
 
 
 def _heal_contradiction(index: JournalIndex, node: str, claim: ProcessClaim, start: float, t: float) -> str:
-    """Describe a sample that contradicts the report at ``t`` that a node runs again, if any.
+    """Describe how the first sample after ``t`` contradicts the report at ``t`` that a node runs again.
 
-    ``start`` is the start of the fault. Return an empty string if nothing contradicts the report.
+    ``start`` is the start of the fault. Return an empty string if the sample agrees, if there is none, or if
+    another fault has stopped the node by then.
     """
     sample = first_sample_after(index, node, t)
     if sample is None or index.model_timeline.status(sample.t, node) != "running":
         return ""
     if claim == "down":
-        # A surviving pre-fault process means that the node was never down, so nothing needs healing.
-        agrees, finding = verify_new_processes(index, node, start, t)
-        return finding if agrees is False and sample.state == "none" else ""
+        # Only the absence of any process (the state "none") contradicts the heal. A surviving pre-fault
+        # process also fails this check, but then the node was never down, and nothing needs healing.
+        has_new_processes, finding = verify_new_processes(index, node, start, t)
+        return finding if has_new_processes is False and sample.state == "none" else ""
     return "its processes were still stopped" if sample.state == "stopped" else ""
 
 
@@ -362,12 +400,12 @@ def _due_to_run_at(index: JournalIndex, node: str, end: float) -> float | None:
 
 
 def _resumed_at(index: JournalIndex, node: str, claim: ProcessClaim, end: float, due: float) -> float | None:
-    """Return the time at which the node's processes ran again, from ``due`` on.
+    """Return when the agent first reported, from ``due`` on, that the node runs again; None if it never did.
 
-    An overlapping fault may end with a different event (``started`` or ``resumed``) than this fault.
-
-    ``end`` is the end of this fault, and ``due`` the time from which no fault keeps the node stopped.
+    ``end`` is the end of this fault, and ``due`` the time from which no fault keeps the node stopped. An
+    overlapping fault may end with a different event (``started`` or ``resumed``) than this fault.
     """
+    # A killed node must be started, unless another fault delayed its return (``due`` is after ``end``).
     kinds: tuple[str, ...] = ("started",) if claim == "down" and due == end else ("started", "resumed")
     events = [_first_event(index, kind, node, due - TOLERANCE_S, index.last_t) for kind in kinds]
     return min((float(event["t"]) for event in events if event is not None), default=None)
@@ -406,9 +444,12 @@ def _start_deadline(index: JournalIndex, node: str, due: float) -> float:
 def _reported_start(
     index: JournalIndex, node: str, claim: ProcessClaim, interval: Interval
 ) -> LifeEvent | None:
-    """Return the agent's report that a node was started or restarted in time, if there is one."""
+    """Return the agent's report that a node was started or restarted in time, if there is one.
+
+    The start is due when the fault's ``interval`` begins. For a restart, the agent must first report an exit
+    within ``RESTART_S``, and the start is due from that exit on.
+    """
     due = interval.start - TOLERANCE_S
-    # A restart must report an exit first. The start is then due from that exit on.
     if claim == "restarted":
         exited = _first_event(index, "exited", node, due, interval.start + RESTART_S)
         if not exited:
@@ -436,20 +477,27 @@ def _verify_momentary(
         if agrees is False:
             expected = f"only processes started after '{occurrence.name}' began"
             evidence.append(
-                Evidence(f"sampled processes of {node}", expected, finding, start_times[-1], False)
+                Evidence(
+                    f"sampled processes of {node}", expected, seen=finding, at_s=start_times[-1], agrees=False
+                )
             )
         elif agrees is None:
             unverified_reasons.append(finding)
+    # If every start was reported and nothing contradicts it, add one entry for all nodes.
     if not missing and not evidence and nodes:
-        text = f"{names(nodes, 6)} {claim}"
         evidence.append(
             Evidence(
-                "processes", f"are {claim}", text, max(start_times), None if unverified_reasons else True
+                "processes",
+                expected=f"are {claim}",
+                seen=f"{names(nodes, most=6)} {claim}",
+                at_s=max(start_times),
+                agrees=None if unverified_reasons else True,
             )
         )
     reason = unverified_reasons[0] if unverified_reasons else ""
     overlap_reason = ""
     if missing:
+        # A restart may be missing because it was due while the node's container was being replaced.
         overlap_reason = early_restart(index, missing[0], interval.start) if claim == "restarted" else ""
         reason = overlap_reason or (
             f"the agent did not report that {names(missing)} {'was' if len(missing) == 1 else 'were'} {claim}"
@@ -474,13 +522,15 @@ class ProcessMeasurement(Measurement):
     """Measurement of process states. Regular samples include them but may miss a short phase."""
 
     def begun(self, phase: Phase) -> None:
-        """Schedule a sample shortly after the phase starts."""
+        """Schedule a sample of the process states of the nodes that are down or paused in this phase.
+
+        The sample is taken shortly after the phase starts, and no later than halfway through it.
+        """
         for occurrence in phase.present:
-            nodes = list(phase.state_of(occurrence).get(NodeStatus.key, ()))
-            if nodes:
-                self._run.look(
-                    phase.now_s + min(SAMPLE_DELAY_S, phase.length_s / 2), partial(self._sample, nodes)
-                )
+            stopped_nodes = list(phase.state_of(occurrence).get(NodeStatus.key, ()))
+            if stopped_nodes:
+                sample_at_s = phase.now_s + min(SAMPLE_DELAY_S, phase.length_s / 2)
+                self._run.look(sample_at_s, partial(self._sample, stopped_nodes))  # schedules a quick job
 
     def _sample(self, nodes: list[str]) -> None:
         """Request the nodes' process states from the monitor process (``eye``), and journal them."""

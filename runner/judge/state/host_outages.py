@@ -42,18 +42,24 @@ class Outages:
         return (outage for outage in self._all.values() if outage.why or outage.reconnected_at is None)
 
     def record(self, event: LinkEvent) -> None:
-        """Record a ``link`` event. A later event for the same outage updates it."""
+        """Record the loss or recovery of the connection to a host's agent, from a ``link`` event.
+
+        The host and the time of the loss identify an outage. A later event for the same outage updates it,
+        but keeps the earlier reason if it gives none.
+        """
         host = str(event["host"])
-        since = float(event["lost"])
-        back = event.get("back")
-        earlier = self._all.get((host, since))
+        lost_at = float(event["lost"])
+        back_at = event.get("back")  # None while the host is unreachable
+        earlier = self._all.get((host, lost_at))
         reason = str(event.get("why") or (earlier.why if earlier else ""))
-        self._all[host, since] = Outage(host, since, None if back is None else float(back), reason)
+        reconnected_at = None if back_at is None else float(back_at)
+        self._all[host, lost_at] = Outage(host, lost_at, reconnected_at, reason)
 
     def hides(self, host: str, t: float) -> Outage | None:
         """Return the outage that makes a host's nodes unobservable at ``t``, if any.
 
-        A temporary loss of the agent connection hides nothing, because its events are delivered later.
+        Iterating over ``self`` skips temporary losses of the agent connection. They hide nothing, because the
+        agent's events are delivered later.
         """
         return next(
             (

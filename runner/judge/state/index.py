@@ -128,11 +128,13 @@ class JournalIndex(Timeline):
         self._drop_unobservable_samples()
         self._end_unobservable_heartbeats()
         problems = (event for event in self.problems if self.end is None or event["t"] <= self.end["t"])
+        # Find the stop and start commands that failed before the run ended.
         self.commands = list(
             failed_commands(problems, self.lifecycle_events, self.model_timeline, self.processes)
         )
         for replies in self.replies.values():
             replies.until = self.closed
+        # Give the workloads the faults' periods, and the periods in which each node need not serve reads.
         workload_writes.finalize(self.loads, self.occurrences.values(), self.begun, self.closed)
         workload_writes.excuse(
             self.loads, self.model_timeline, self.header, self.lifecycle_events, self.ready_times
@@ -157,6 +159,7 @@ class JournalIndex(Timeline):
     def _end_unobservable_heartbeats(self) -> None:
         """Mark the heartbeats of each pair as unknown from when either node became unobservable."""
         for item in (*self.heartbeats.items(), *self.port_beats.items()):
+            # A transition is (time, whether the heartbeats pass from then on); None means unknown.
             (a, b, *_), transitions = item
             loss_times = [self.unobservable_since[node] for node in (a, b) if node in self.unobservable_since]
             if loss_times:
@@ -167,21 +170,24 @@ class JournalIndex(Timeline):
                 ]
 
     def waits_for_no_node(self) -> bool:
-        """Check that no restarted node still has to confirm its version.
+        """Return whether no restarted node still has to confirm its version.
 
-        If so, the node entries of the next sample matter only if they contain a version.
+        If True, the index needs a sample's node entries only if they contain a version, so the journal reader
+        may skip the others.
         """
-        # Only a node that has reported a version before (``reports``) has one to confirm.
+        # ``_version_due`` has the nodes that started and have not reported a version since. Only those that
+        # reported one earlier (``reports``) have a version to confirm.
         return self.reports.keys().isdisjoint(self._version_due)
 
     def feed(self, event: Event) -> None:
-        """Index one event."""
+        """Index one event: add it to the collections for its kind, and call the method ``_KIND``, if any."""
         self.last_t = max(self.last_t, float(event["t"]))
         kind = event["event"]
         if kind in LOG_EVENTS:
             self.logs.record(typed(event))
         if kind in PROCESS_EVENTS:
             self.processes.record(typed(event))
+        # ``_LISTS`` maps a kind to the name of the list attribute that collects its events.
         if kind in _LISTS:
             getattr(self, _LISTS[kind]).append(event)
         if kind in HANDLED:
@@ -213,7 +219,11 @@ class JournalIndex(Timeline):
         self.check_origins[event["name"]] = event.get("origin")
 
     def _anew(self, event: run.AnewEvent) -> None:
-        """Begin a new experiment, dropping the measurements of the forgotten occurrences."""
+        """Begin a new experiment on a network that was left running.
+
+        The event's ``forgotten`` names earlier fault occurrences that are no longer judged. Their
+        measurements, which name the occurrence in ``trial``, are dropped.
+        """
         if self.end is not None:
             return  # The judged run had already ended.
         super()._anew(event)
@@ -247,10 +257,12 @@ class JournalIndex(Timeline):
         self.heartbeats.setdefault((a, b), []).append((float(event["since"]), bool(event["through"])))
 
     def _port_beat(self, event: evidence.PortBeatEvent) -> None:
-        """Record that the probes of one port stopped or resumed."""
-        a, b = event["pair"]
-        key = (a, b, event["port"], event["way"])
-        self.port_beats.setdefault(key, []).append((float(event["since"]), bool(event["through"])))
+        """Record that the probes from one node to another node's port stopped or resumed passing."""
+        source, destination = event["pair"]
+        key = (source, destination, event["port"], event["way"])  # ``way`` is the protocol and direction
+        transitions = self.port_beats.setdefault(key, [])
+        changed_at, probes_pass = float(event["since"]), bool(event["through"])
+        transitions.append((changed_at, probes_pass))
 
     def _sweep(self, event: evidence.SweepEvent) -> None:
         """Record the time and result of a reachability scan."""
@@ -265,18 +277,26 @@ class JournalIndex(Timeline):
             if "version" in facts or node in self._version_due:
                 self._record_version(t, node, facts)
         self._record_processes(t, event)
-        # ``swept`` is the time of the latest reachability scan. Each scan is recorded only once.
+        # ``swept`` is the time of the latest reachability scan, which probes all pairs of nodes.
         scan_time = float(event.get("swept", t))
+        # A large or multi-host network is not scanned with each sample. Its reachability is inferred from
+        # heartbeats, which already count as evidence.
         if len(self.nodes) > MAX_NODES_SCANNED_PER_SAMPLE or len({node.host for node in self.nodes}) > 1:
-            return  # Reachability was derived from heartbeats, which already count as evidence.
+            return
+        # A sample has the scan's result (``reach``) only if it changed.
         if event.get("reach"):
             self._last_reach = as_reach(event["reach"])
+        # Several samples can refer to the same scan, which is recorded only once.
         previous_scan_time, _ = self.reachability_scans[-1] if self.reachability_scans else (None, None)
         if self._last_reach is not None and scan_time != previous_scan_time:
             self.reachability_scans.append((scan_time, self._last_reach))
 
     def _record_processes(self, t: float, event: SampleEvent) -> None:
-        """Record process states. A sample from one host covers only that host's nodes."""
+        """Record the nodes' process states from the sample at ``t``.
+
+        A sample that names a ``host`` covers only that host's nodes. ``born`` is the start time of a node's
+        oldest process.
+        """
         states, start_times = event.get("processes") or {}, event.get("born") or {}
         for host, times in self._process_sample_times.items():
             if event.get("host") in (None, host):
@@ -291,20 +311,18 @@ class JournalIndex(Timeline):
             samples = self.sampled_processes.get(node.name)
             if samples is None:
                 if node.name not in states:
-                    continue
+                    continue  # a node's series must begin with a state
                 samples = self.sampled_processes[node.name] = ProcessSamples(
                     self._process_sample_times[node.host]
                 )
             samples.add(states.get(node.name), start_times.get(node.name, samples.born))
 
     def _record_version(self, t: float, node: str, facts: Mapping[str, Any]) -> None:
-        """Record a node's version.
+        """Append a node's version to ``reports`` if it has changed, or is the first since the node started.
 
-        Samples contain only changed facts. A responding node always has some, so any fact confirms an
-        unchanged version.
-
-        The version is recorded when it changes, and once more after each start of the node (from
-        ``_version_due`` on).
+        ``facts`` are the node's changed facts in the sample at ``t``. If they lack the version, any other
+        fact shows that the node responded, and so confirms the previous version. ``_version_due`` has, for
+        each started node, the time from which its responses come from the new process.
         """
         reports = self.reports.get(node)
         _, last_version = reports[-1] if reports else (None, None)

@@ -50,22 +50,27 @@ class ReportedGraphTracker:
         return self._graphs
 
     def _learn_ids(self, nodes: Iterable[NodeView], live: list[NodeView]) -> None:
-        """Record the IDs that nodes report, and discard the resolved lists if that may change them."""
+        """Record the peer IDs that nodes report for themselves, and whether all ``live`` nodes have one.
+
+        Both affect how peer lists resolve to node names, so any change clears the cache ``_resolved``.
+        """
         known_ids = self._directory.identified
         for node in nodes:
             if (reported := node.facts.get(ID_FACT)) and reported != known_ids.get(node.name):
                 self._directory.add_id(node.name, reported)
                 self._resolved.clear()
-        if (complete := all(node.name in known_ids for node in live)) != self._ids_complete:
-            self._ids_complete = complete
+        all_have_ids = all(node.name in known_ids for node in live)
+        if all_have_ids != self._ids_complete:
+            self._ids_complete = all_have_ids
             self._resolved.clear()
 
     def _graph(self, graph: str, live: list[NodeView]) -> ReportedGraph:
-        """Build a graph from the running nodes' lists.
+        """Build the peer graph named ``graph`` from the peer lists that the ``live`` nodes report.
 
-        Until some entry has matched a node, a list of only unmatched peers counts as unknown rather than
-        empty.
+        Until some entry of this graph has matched a node, Seatrial may be unable to map its peer IDs at all.
+        A list of only unmatched peers then counts as unknown rather than empty.
         """
+        # Node → the set of its peers, or a string that says why they are unknown.
         peers_by_node = {node.name: self._peers(graph, node) for node in live}
         if graph not in self._graphs_with_match:
             for node in live:

@@ -31,10 +31,14 @@ class ContainerLedger:
     """
 
     def __init__(self, mask: Callable[[str], str] = str) -> None:
+        """Create an empty ledger. ``mask`` removes secrets from a text. The default leaves the text
+        unchanged.
+        """
         self._mask = mask
         self._lock = threading.Lock()
         self._events: list[dict[str, Any]] = []
         self._failing: set[Container] = set()
+        """The containers that have failed and not succeeded since."""
 
     def failed(
         self, container: Container, *, code: int | None, text: str = "", may_retry: bool = False
@@ -52,9 +56,10 @@ class ContainerLedger:
     def unfinished(
         self, container: Container, text: str = "its result is unknown", *, is_cut_short: bool = False
     ) -> None:
-        """Record that a task still runs at the end. ``is_cut_short``: the run could not wait for it.
+        """Record that a task's container is still running at the end of the run, as a failure without a code.
 
-        The kind ``service`` marks a container that may or may not be a task.
+        ``is_cut_short`` means that the run could not wait for the task, so that the failure is not final
+        (``may_retry``). If ``container.kind`` is ``service``, it is unknown whether the container is a task.
         """
         fields = {"failed": True, "code": None, "unfinished": True, "may_retry": is_cut_short}
         with self._lock:

@@ -39,7 +39,7 @@ class Containers(DiscoveredGroup):
 
     def wrong(self, network: Mapping[str, Any]) -> Iterator[GroupProblem]:
         """Yield the group's conflicts, within itself and with the ``network`` settings."""
-        selector_keys = self.ways()
+        selector_keys = self.ways()  # the keys of ``find`` that are set
         if len(selector_keys) != 1:
             yield GroupProblem(
                 f"'find' needs exactly one of {', '.join(ContainerFind.model_fields)}", ("find",)

@@ -65,9 +65,12 @@ class DockerDriver(FoundDriver):
     def open(self, folder: Path, *, run: str, lease_s: float, on_event: OnEvent) -> None:
         """Repeat discovery, attach the agent to the containers, and watch for exits and replacements."""
         self._on_event = on_event
+        # The audit sees the agent's events, and checks the exits that Docker reports against them.
         audit = ExitAudit(on_event, lambda: self.link)
         super().open(folder, run=run, lease_s=lease_s, on_event=audit.forward)
-        if "deployment" in self.network.place:  # this run deployed the containers, so any restart counts
+        # If this run deployed the containers, the restarts that they have had so far belong to it too.
+        # ``place`` holds the driver's settings.
+        if "deployment" in self.network.place:
             audit.report_deployment_exits(
                 name for name, container in self._containers.items() if container.restarts
             )
@@ -80,7 +83,7 @@ class DockerDriver(FoundDriver):
         self._watcher = ContainerWatcher(self._engine, ids_by_name, self._containers_changed, exits)
 
     def close(self) -> list[str]:
-        """Heal, disconnect, and remove the agent's container if there is one."""
+        """Heal, disconnect, and remove any agent container. Return what could not be cleaned up."""
         if self._watcher is not None:
             self._watcher.end()
             self._watcher = None
@@ -97,7 +100,8 @@ class DockerDriver(FoundDriver):
 
     def _link_log(self, name: str, container: Container) -> None:
         """Symlink the container's log file, if it has one, into the run directory."""
-        log = self._complaints.with_name(f"{name}.log")  # beside the agent's log
+        agent_log = self._complaints
+        symlink = agent_log.with_name(f"{name}.log")
         path = container.log
         if container.state == "created":  # the engine reports the path only after the first start
             # Derive it from another container's log path, which differs only in the ID.
@@ -110,8 +114,8 @@ class DockerDriver(FoundDriver):
                 "",
             )
         if path:
-            log.unlink(missing_ok=True)
-            log.symlink_to(path)
+            symlink.unlink(missing_ok=True)
+            symlink.symlink_to(path)
 
     # -- FoundDriver hooks
 

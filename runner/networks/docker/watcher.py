@@ -28,8 +28,9 @@ class ExitEvents:
     def __init__(self, containers: Iterable[Container], exited: OnExit) -> None:
         self._exited = exited
         self._latest_ns = {container.name: container.started_ns for container in containers}
-        """By container name, on the engine's clock. Earlier events are replays."""
+        """Container name → the time of its latest event, on the engine's clock. Older events are replays."""
         self._signalled: set[str] = set()
+        """The containers whose latest event was ``kill``, so that their next exit counts as requested."""
 
     def read(self, line: bytes) -> None:
         """Handle one line of ``docker events`` in JSON, and report a container's exit to the callback.
@@ -42,7 +43,8 @@ class ExitEvents:
             name, action, at_ns = attributes["name"], event["Action"], event["timeNano"]
         except (ValueError, LookupError, TypeError):
             return
-        # The default makes the events of unknown containers count as replays.
+        # Ignore an event that is not newer than the container's latest. For an unknown container the default
+        # is the event's own time, so its events are ignored too.
         if action not in ("start", "kill", "die") or at_ns <= self._latest_ns.get(name, at_ns):
             return
         self._latest_ns[name] = at_ns

@@ -37,10 +37,11 @@ class HostProbes:
         self._probes: dict[str, tuple[ExecStream, float]] = {}
 
     def unreachable_reason(self, host: str) -> str:
-        """Return why the host is unreachable, once per failed probe, or else an empty string.
+        """Return why the host is unreachable, or an empty string if that is not known.
 
-        A probe runs a no-op command on the host in the background. Each call collects a finished probe, and
-        starts the next unless that one failed. A host's first connection attempt needs no probe.
+        A probe runs a no-op command on the host in the background. If the host's probe has failed, return the
+        cause, and leave the next probe to the next call. If it is still running, do nothing. Otherwise start
+        a new probe. The first call for a host, which is its first connection attempt, starts none.
         """
         if host not in self._attempted_hosts:
             self._attempted_hosts.add(host)
@@ -48,10 +49,11 @@ class HostProbes:
         probe, started_at = self._probes.get(host, (None, 0.0))
         reason = ""
         if probe is not None:
-            is_fresh = time.monotonic() - started_at < MAX_AGE_S
-            if is_fresh and not probe.wait(0):
-                return ""
+            is_fresh = time.monotonic() - started_at < MAX_AGE_S  # an old probe may be of an earlier outage
             if is_fresh:
+                has_finished = probe.wait(0)
+                if not has_finished:
+                    return ""
                 reason = dial_failure(str((probe.status or {}).get("message", "")))
             self._close_probe(host)
         return reason or self._start_probe(host)
@@ -62,12 +64,16 @@ class HostProbes:
             self._close_probe(host)
 
     def _start_probe(self, host: str) -> str:
-        """Start a probe. If the request itself fails to dial, return why, to avoid a second wait."""
+        """Start a background probe of the host, and return an empty string.
+
+        If the API server reports at once that it cannot reach the host's kubelet, return the cause instead,
+        so that the caller does not wait for the same failure again.
+        """
         try:
             stream = ExecStream(self._execute(host))
         except NetworkError as error:
             return dial_failure(str(error))
-        os.close(stream.write_fd)
+        os.close(stream.write_fd)  # the command needs no input
         self._probes[host] = stream, time.monotonic()
         return ""
 

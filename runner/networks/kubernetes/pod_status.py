@@ -47,9 +47,14 @@ def obstacle(pod: Json) -> Obstacle | None:
 
 
 def _container_obstacle(container: Json) -> Obstacle | None:
-    """Return why a container is not running, or None if it runs, is starting, or is held by Seatrial."""
+    """Return why a container is not running, according to its status in the pod.
+
+    Return None if it runs, is starting, or is deliberately kept from starting. The result is ``final`` if
+    waiting will not help.
+    """
     name, state = container["name"], container.get("state", {})
     waiting = state.get("waiting", {})
+    # Seatrial keeps a container from starting by adding the invalid suffix ``HELD`` to its image name.
     if waiting.get("reason") == "InvalidImageName" and HELD in waiting.get("message", ""):
         return None
     reason = waiting.get("reason")

@@ -125,7 +125,12 @@ def missing(cluster: Cluster, namespace: str, agents: str, mechanism: str | None
 
 
 def missing_to_deploy(cluster: Cluster, agents: str, mechanism: str | None = None) -> Iterator[str]:
-    """Describe each additional permission that the user lacks for a network with ``deploy``."""
+    """Describe each additional permission that the user lacks for a network with ``deploy``.
+
+    ``agents`` is the agents' namespace, and ``mechanism`` the network's setting for how link faults are
+    applied. The permissions inside a trial's namespace are checked cluster-wide, because that namespace does
+    not exist yet.
+    """
     # A user who can bind the trial role gets these permissions in each trial's namespace.
     in_trial = () if _can_bind(cluster, agents) else (*_IN_TRIAL, *_network_permissions(mechanism))
     yield from _missing_permissions(cluster, (*_EVERYWHERE, *in_trial), namespace="")
@@ -262,6 +267,9 @@ def manifests(
     """Return the objects that the cluster administrator must create, in dependency order.
 
     ``namespaces`` hold the networks, and ``agents`` is the namespace of the agents and the service account.
+
+    ``mechanism`` is the networks' setting for how link faults are applied. ``deploy`` adds the roles with
+    which each trial deploys its network into a namespace of its own.
     """
     by_namespace: dict[str, tuple[Permission, ...]] = {agents: FOR_AGENTS}
     for namespace in dict.fromkeys(namespaces):  # may include the agents' namespace

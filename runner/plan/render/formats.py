@@ -67,7 +67,11 @@ def _baseline_link_lines(plan: Plan, width: int) -> Iterator[str]:
 
 
 def _fault_lines(plan: Plan, estimated: Estimate, width: int) -> Iterator[str]:
-    """Describe each step: its fault, its times or what it waits for, and its targets."""
+    """Describe each step: its fault, its times or what it waits for, and its targets.
+
+    An open step is scheduled only at run time. ``estimated`` has the occurrences that it would have at its
+    estimated time.
+    """
     for step in plan.scenario.timeline:
         is_estimate = step.name in estimated.steps
         occurrences = [
@@ -90,7 +94,8 @@ def _fault_lines(plan: Plan, estimated: Estimate, width: int) -> Iterator[str]:
         # Modifiers get their own line if several occurrences share them; otherwise they follow the times.
         if modifiers and len(occurrences) > 1:
             yield from _wrapped("; ".join(modifiers), "      ", width)
-        redrawn = step.repeat is not None and step.repeat.redraw
+        # List the targets only once, unless they are chosen again for each occurrence.
+        targets_vary = step.repeat is not None and step.repeat.redraw
         for number, occurrence in enumerate(occurrences):
             prefix = f"{occurrence.name} " if step.repeat is not None else ""
             prefix += "estimated: " if is_estimate else ""
@@ -98,7 +103,7 @@ def _fault_lines(plan: Plan, estimated: Estimate, width: int) -> Iterator[str]:
             if modifiers and len(occurrences) == 1:
                 times += "; " + "; ".join(modifiers)
             yield from _wrapped(prefix + times, "      ", width)
-            if number == 0 or redrawn:
+            if number == 0 or targets_vary:
                 for line in descriptions.describe_targets(occurrence, plan):
                     yield from _wrapped(line, "      ", width)
 
@@ -146,9 +151,9 @@ class _Scale:
 
 
 def _timeline_lines(estimated: Estimate, width: int) -> Iterator[str]:
-    """Draw one row per step, followed by the expectation windows.
+    """Draw the timeline as text: a time axis, a bar for each step, and a bar for each expectation.
 
-    A bar is solid while the fault applies to all its units, and shaded while it applies to some.
+    A step whose time is unknown until the run gets a note instead of a bar.
     """
     if estimated.assumptions:
         yield from _wrapped(f"({'; '.join(estimated.assumptions)})", "  ", width)
@@ -156,14 +161,10 @@ def _timeline_lines(estimated: Estimate, width: int) -> Iterator[str]:
     if not plan.occurrences:
         return
     windows = _windows(plan)
-    label_width = min(
-        24,
-        max(
-            len(name)
-            for name in [*(step.name for step in steps), *(window.expectation for window in windows)]
-        ),
-    )
-    scale = _Scale(label_width, width - label_width - 4, _horizon(plan, windows))
+    labels = [*(step.name for step in steps), *(window.expectation for window in windows)]
+    label_width = min(24, max(map(len, labels)))
+    # A row has two spaces on each side of its label, and the bar takes the remaining width.
+    scale = _Scale(label=label_width, columns=width - label_width - 4, end_s=_horizon(plan, windows))
     yield " " * (label_width + 4) + _axis(scale)
     for step in steps:
         bar = [" "] * (scale.columns + 1)
@@ -219,21 +220,22 @@ def _axis(scale: _Scale) -> str:
         if candidate / scale.end_s * scale.columns >= 12
     )
     line = [" "] * (scale.columns + 12)
-    count = 0
-    while count * interval_s <= scale.end_s:
-        mark = "|" + descriptions.format_time(count * interval_s)
-        column = scale.column(count * interval_s)
-        if column + len(mark) <= scale.columns:
-            line[column : column + len(mark)] = mark
-        count += 1
+    tick_number = 0
+    while (tick_s := tick_number * interval_s) <= scale.end_s:
+        label = "|" + descriptions.format_time(tick_s)
+        column = scale.column(tick_s)
+        if column + len(label) <= scale.columns:  # omit a label that would overhang the axis
+            line[column : column + len(label)] = label
+        tick_number += 1
     return "".join(line).rstrip()
 
 
 def _draw_occurrence(bar: list[str], occurrence: PlannedOccurrence, scale: _Scale) -> None:
-    """Draw a fault occurrence into the characters of ``bar``.
+    """Draw a fault occurrence into the characters of ``bar``, one per column of the time axis.
 
-    ``█`` means active on all its units, ``▒`` on some, ``▌`` only briefly, and ``·`` not at present. ``▲``
-    marks a momentary fault.
+    ``█`` means active on all the fault's nodes or links, ``▒`` on some, ``▌`` only briefly, and ``·`` not at
+    present. ``▲`` marks a momentary fault. Each of the occurrence's ``spans`` is a period in which it is
+    active on some nodes or links (``units``; None means all).
     """
     end = scale.end_s if occurrence.end_s is None else occurrence.end_s
     # ``beside`` marks a fault that runs outside the agents, such as a request, and reports its own end.
@@ -250,6 +252,7 @@ def _draw_occurrence(bar: list[str], occurrence: PlannedOccurrence, scale: _Scal
         column_start_s = column / scale.columns * scale.end_s
         column_end_s = (column + 1) / scale.columns * scale.end_s
         middle_s = (column_start_s + column_end_s) / 2
+        # The spans that touch this column. The last clause keeps a span of zero length at its left edge.
         overlapping = [
             span
             for span in occurrence.spans
@@ -261,6 +264,7 @@ def _draw_occurrence(bar: list[str], occurrence: PlannedOccurrence, scale: _Scal
             if has_start:
                 bar[column] = "▲"
             continue
+        # The column shows the state at its middle.
         active = [
             span
             for span in overlapping
@@ -308,7 +312,7 @@ def _phase_lines(plan: Plan, estimated: Estimate, width: int) -> Iterator[str]:
         yield from textwrap.wrap(
             head + (text or "–"),
             width,
-            subsequent_indent=" " * 60,
+            subsequent_indent=" " * 60,  # continue below the last column
             drop_whitespace=False,
             break_on_hyphens=False,
         )
@@ -330,17 +334,18 @@ def _truncate(content: str, width: int) -> str:
 
 def _merge_phases(planned: Sequence[PlannedPhase], plan: Plan) -> Iterator[tuple[PlannedPhase, list[str]]]:
     """Yield phases with their fault counts, merging neighbours that would display identically."""
-    last: tuple[PlannedPhase, list[str]] | None = None
+    pending: tuple[PlannedPhase, list[str]] | None = None  # the row that later phases may still extend
     for phase in planned:
         counts = _condition_counts(phase, plan)
-        if last is not None and _display_key(*last) == _display_key(phase, counts):
-            last = replace(last[0], end_s=phase.end_s), counts
-            continue
-        if last is not None:
-            yield last
-        last = phase, counts
-    if last is not None:
-        yield last
+        if pending is not None:
+            pending_phase, pending_counts = pending
+            if _display_key(pending_phase, pending_counts) == _display_key(phase, counts):
+                pending = replace(pending_phase, end_s=phase.end_s), counts
+                continue
+            yield pending
+        pending = phase, counts
+    if pending is not None:
+        yield pending
 
 
 def _display_key(phase: PlannedPhase, conditions: list[str]) -> tuple[object, ...]:

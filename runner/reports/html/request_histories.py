@@ -94,23 +94,33 @@ class Anomalies:
         # Reader → stream → the numbers of the affected writes. Empty for stale reads.
         affected_by_reader = self._writes()
         for _, stream, number in self._in_order(union(affected_by_reader)):
-            # Group the readers by what their final read-back showed for this write.
-            readers_by_result: dict[str, list[str]] = defaultdict(list)
-            for reader, read_back in sorted(self.load.node_read_backs.items()):
-                is_found = number in read_back.found.get(stream, ())
-                if is_found and number not in affected_by_reader.get(reader, {}).get(stream, ()):
-                    readers_by_result["present"].append(reader)
-            for reader, by_stream in affected_by_reader.items():
-                if number not in by_stream.get(stream, ()):
-                    continue
-                if number in missing(self.load).wrong.get(reader, {}).get(stream, ()):
-                    readers_by_result["another value"].append(reader)
-                else:
-                    readers_by_result["missing" if self.kind == "lost" else "duplicated"].append(reader)
+            readers_by_result = self._readers_by_result(stream, number, affected_by_reader)
             text = "; ".join(
                 f"{outcome} at {format_names(nodes)}" for outcome, nodes in sorted(readers_by_result.items())
             )
             yield self._stream(stream), number, self.load.until, f"final read-back: {text}"
+
+    def _readers_by_result(
+        self, stream: int, number: int, affected_by_reader: Mapping[str, WritesByStream]
+    ) -> dict[str, list[str]]:
+        """Group the nodes by what their final read-back showed for the write ``number`` of a stream.
+
+        The results are "present", "another value", "missing" and "duplicated". ``affected_by_reader`` has,
+        by node and stream, the numbers of the writes that the node found lost or duplicated.
+        """
+        readers_by_result: dict[str, list[str]] = defaultdict(list)
+        for reader, read_back in sorted(self.load.node_read_backs.items()):
+            is_found = number in read_back.found.get(stream, ())
+            if is_found and number not in affected_by_reader.get(reader, {}).get(stream, ()):
+                readers_by_result["present"].append(reader)
+        for reader, by_stream in affected_by_reader.items():
+            if number not in by_stream.get(stream, ()):
+                continue
+            if number in missing(self.load).wrong.get(reader, {}).get(stream, ()):
+                readers_by_result["another value"].append(reader)
+            else:
+                readers_by_result["missing" if self.kind == "lost" else "duplicated"].append(reader)
+        return readers_by_result
 
 
 def _fault_steps(faults: Sequence[Mapping[str, Any]], start: float, end: float) -> list[tuple[float, str]]:
@@ -138,7 +148,10 @@ def count_track(key: str, label: str, events: Mapping[str, Sequence[float]], tim
 
 
 def success_track(key: str, load: WorkloadHistory, times: Sequence[float]) -> Track:
-    """Build a track of the percentage of each node's latest requests that it acknowledged."""
+    """Build a chart's time series: for each node, the percentage of recent requests that it acknowledged.
+
+    ``key`` identifies the series, and ``times`` are the times of its points.
+    """
     track = Track(key, f"Acknowledged requests ({load.name})", "number", unit="%")
     # Each point covers the last second, or the interval between requests (``every``) if that is longer.
     window_s = max(1.0, load.every)
@@ -147,6 +160,9 @@ def success_track(key: str, load: WorkloadHistory, times: Sequence[float]) -> Tr
     for node, stream in load.streams.items():
         for index, t in islice(enumerate(times), 0, None, stride):
             sending_end = stream.due(stream.sent)  # the scheduled time of the first unsent request
-            counts = tally([(stream, t - window_s, min(t, sending_end))])
-            track.record(index, node, round(100 * counts.acknowledged / counts.due) if counts.due else None)
+            window_start, window_end = t - window_s, min(t, sending_end)
+            counts = tally([(stream, window_start, window_end)])
+            # ``counts.due`` is the number of requests that were scheduled in the window.
+            percentage = round(100 * counts.acknowledged / counts.due) if counts.due else None
+            track.record(index, node, percentage)
     return track

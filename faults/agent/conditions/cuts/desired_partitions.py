@@ -66,7 +66,11 @@ def _require_known_blocks(blocks: Sequence[object], cut: Sequence[Sequence[Any]]
 
 
 def refuse_unknown(wanted: DesiredPartitions, places: Mapping[str, HasPorts]) -> None:
-    """Raise ValueError for a port name that no node on either side of its cut declares."""
+    """Raise ValueError for a port name that no node on either side of its cut declares.
+
+    ``places`` has the nodes by name. An entry of ``port_cut`` has the indices of the sending and the
+    receiving group of nodes in ``port_blocks``, and the ports to cut, as names or numbers.
+    """
     for from_block, to_block, cut_ports in wanted.port_cut:
         names = [*wanted.port_blocks[from_block], *wanted.port_blocks[to_block]]
         for port in cut_ports:

@@ -35,12 +35,13 @@ class Connection:
         self.sock: socket.socket | None = None
         self._connected = False
         self._used = False  # whether it has delivered a response
-        self.current: Exchange | None = None
-        self.next: Exchange | None = None
+        self.current: Exchange | None = None  # the request in flight
+        self.next: Exchange | None = None  # a request that is queued behind ``current``
         self._unsent = b""
         self._response = Response()
-        self._port = 0
+        self._port = 0  # the local port
         self._blocked = False  # whether it waits to send more
+        # For TLS: advances the handshake, and returns the epoll events that it awaits, or 0 once it is done.
         self._handshake: Callable[[], int] | None = None
 
     def ask(self, node: WatchedNode, exchange: Exchange) -> None:
@@ -82,6 +83,7 @@ class Connection:
         if self.sock is None:
             return
         if not self._connected:
+            # Without TLS, only writability or an error shows that the TCP handshake has ended.
             if not self._handshake and not events & (select.EPOLLOUT | select.EPOLLERR | select.EPOLLHUP):
                 return
             code = self.sock.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR)
@@ -95,7 +97,7 @@ class Connection:
                 return
             self._connected = not awaited_events  # a finished TLS handshake waits for no further event
             self._http_client.loop.change(self.sock.fileno(), awaited_events or select.EPOLLIN)
-            self._send()
+            self._send()  # does nothing while the TLS handshake continues
         elif events & ~select.EPOLLOUT:  # readable, closed or failed
             self._receive()
         elif self._unsent:
@@ -118,6 +120,7 @@ class Connection:
             self._http_client.loop.change(self.sock.fileno(), select.EPOLLIN | write_event)
 
     def _receive(self) -> None:
+        """Read the available bytes from the socket, and parse them as part of the response."""
         assert self.sock is not None
         try:
             data = self.sock.recv(1 << 16)
@@ -129,7 +132,10 @@ class Connection:
         self._take(data)
 
     def _take(self, data: bytes) -> None:
-        """Handle received bytes; none mean that the node has closed the connection."""
+        """Parse received bytes, and deliver the response once it is complete.
+
+        Empty ``data`` means that the node has closed the connection.
+        """
         exchange = self.current
         if exchange is None:  # EOF or unsolicited data on an idle connection
             self.close()
@@ -217,9 +223,11 @@ class Connection:
 
     @property
     def is_stuck(self) -> bool:
-        """Whether all its requests are abandoned and the connection is stuck or not yet established.
+        """Whether no caller awaits a response on this connection, and it is unlikely to deliver one.
 
-        An abandoned request has no ``done`` callback.
+        The request in flight (``current``) and any queued request (``next``) must be abandoned, which means
+        that ``done`` is None. In addition, the connection is not established yet, or the request in flight is
+        at least ``STUCK_S`` old.
         """
         current = self.current
         return (

@@ -153,17 +153,18 @@ class Entry:
             raise Refused(f"a query must be a mapping, not {described!r}")
         self.node = _string_field(described, "node")
         self.key = _string_field(described, "key", self.node)
-        self.every = _seconds_field(described, "every", self.node)
+        self.every = _seconds_field(described, "every", self.node)  # the polling interval, if it has its own
         self.timeout = _seconds_field(described, "timeout", self.node)
         self._keep = tuple(prefix.encode() for prefix in _string_list(described, "keep", self.node))
         self._described = described
+        # The fields in which ``$height`` can occur.
         self._request_fields = {
             field: described.get(field) for field in ("path", "post", "body", "command") if field in described
         }
         self.by_height = HEIGHT in json.dumps(self._request_fields)
-        """Whether the query is sent only when a height is supplied."""
+        """Whether the query contains ``$height``, so that it is sent only when a block height is supplied."""
         self.may_skip_rounds = self.by_height or self.every is not None
-        """Whether the query may skip rounds."""
+        """Whether the query need not be sent in every round of polling."""
         # A query by height is validated with the height 0.
         self.query = self.of(height=0) if self.by_height else self._parse_query(described)
 
@@ -200,11 +201,11 @@ class Entry:
 
     def _parse_query(self, described: Mapping[str, Any]) -> Query:
         """Build the kind of query that the fields describe; HTTP by default. Raises Refused."""
-        if described.get("pending"):
+        if described.get("pending"):  # says why the query cannot be sent until the runner amends it
             return PendingQuery(self.node, f"{NOT_SENT}{described['pending']}")
         if described.get("command") is not None:
             return read_command(self.node, described)
-        if described.get("call") is not None:
+        if described.get("call") is not None:  # the number of a query that the runner executes itself
             return RunnerCall(self.node, int(described["call"]), described.get("post"))
         if described.get("grpc") is not None:
             return read_call(self.node, described)

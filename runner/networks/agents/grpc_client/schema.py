@@ -65,7 +65,8 @@ class Schema:
         for name in file.dependency:
             if name not in self._files:
                 self.load(file_by_filename=name)
-            # Go servers often lack imports that only define options, such as gogo.proto.
+            # Substitute an empty file for an import that is still missing. Go servers often lack imports that
+            # only define options, such as gogo.proto.
             self._add_to_pool(self._files.setdefault(name, FileDescriptorProto(name=name)))
         with suppress(TypeError):
             self.pool.AddSerializedFile(file.SerializeToString())
@@ -164,7 +165,8 @@ class Method:
         if methods[method].client_streaming:
             raise InvalidQuery(f"'{name}' is client-streaming: use a unary or server-streaming method")
         self.is_stream: bool = methods[method].server_streaming
-        # ``json_format`` calls only ``FindMessageTypeByName`` on a pool, which both of these provide.
+        # ``json_format`` takes a descriptor pool to resolve ``Any`` fields, but calls only its
+        # ``FindMessageTypeByName``. Both objects provide that method, so the casts are safe.
         self._types = cast(DescriptorPool, schema)
         self._response_types = cast(DescriptorPool, _ResponseTypes(schema))
         self._request = GetMessageClass(methods[method].input_type)
