@@ -58,6 +58,7 @@ class Damage(Fault, Targets, kind="damage"):
     def effect(self, model: NetworkModel, hit: Hit) -> NetworkModel:
         """Mark the targets as down and damaged."""
         for name in hit.targets():
+            # Only ``flip`` has a random seed for each target, which ``choose`` has drawn.
             seed = int(hit.chosen.draws.get("seed", {}).get(name, 0))
             bytes_or_bits = self.truncate or self.flip or 0
             operation = DiskOperation(self._operation, self.files, count=bytes_or_bits, seed=seed)

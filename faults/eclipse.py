@@ -20,9 +20,9 @@ class Eclipse(Fault, Targets, kind="eclipse"):
     """Nodes that the targets can still reach."""
 
     def choose(self, pool: Pool) -> Chosen:
-        """Select the targets and the sides ``peers`` and ``rest``."""
+        """Select the targets, the nodes that they still reach (``peers``), and all others (``rest``)."""
         targets = select(self, pool)
-        eclipsed = set(pool.participants.whole(targets))
+        eclipsed = set(pool.participants.whole(targets))  # with the other nodes of their participants
         peers = select(self.peers, pool, avoid_busy=False)
         rest = tuple(n for n in pool.members if n not in eclipsed and n not in peers)
         if set(peers) == set(pool.names):

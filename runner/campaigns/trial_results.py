@@ -44,10 +44,10 @@ def read_result(trial: GateTrial, folder: Path, *, never: Sequence[str] = (), me
         reasons = (message or f"the trial produced no verdict ({error})",)
         without_verdict = Result(
             trial,
-            folder.name,
-            "inconclusive",
-            ABORTED,
-            reasons,
+            run=folder.name,
+            outcome="inconclusive",
+            exit_code=ABORTED,
+            reasons=reasons,
             containers=_containers(directory),
             unchecked=tuple(never),
             began=reached_steady_state,
@@ -57,7 +57,10 @@ def read_result(trial: GateTrial, folder: Path, *, never: Sequence[str] = (), me
         inspection = _Inspection(directory)
         crashed = "no_crash" in never and (cause == "node_exited" or inspection.may_have_crashed)
         return replace(without_verdict, may_have_crashed=crashed, is_unreadable=inspection.is_damaged)
-    violated, unchecked = examine(directory, verdict, never, complete=end_reason in ("plan", "end"))
+    # Find which of the ``never`` predicates the run violated, and which it could not confirm.
+    ran_to_completion = end_reason in ("plan", "end")
+    violated, unchecked = examine(directory, verdict, never, complete=ran_to_completion)
+    # Determine whether the network ended the run, as opposed to the plan, the user or a failure of Seatrial.
     if end_reason:
         ended_by_network = end_reason == "abort" or cause in ("node_exited", "node_not_ready")
     else:  # without an end event, the verdict decides
@@ -65,17 +68,11 @@ def read_result(trial: GateTrial, folder: Path, *, never: Sequence[str] = (), me
     is_truncated = not end_reason and verdict.exit_code != ABORTED  # a killed runner writes no end
     result = Result(
         trial,
-        folder.name,
-        verdict.verdict,
-        verdict.exit_code,
-        verdict.reasons,
-        recoveries={
-            expectation.name: Recovery(
-                expectation.recovery_s if expectation.verdict == "held" else None, expectation.within_s
-            )
-            for expectation in verdict.expectations
-            if expectation.phase == "after" and expectation.verdict != "unknown"
-        },
+        run=folder.name,
+        outcome=verdict.verdict,
+        exit_code=verdict.exit_code,
+        reasons=verdict.reasons,
+        recoveries=_recoveries(verdict),
         broken=violated,
         unhealthy=_is_unhealthy(verdict),
         seed=verdict.seed,
@@ -103,6 +100,17 @@ def read_result(trial: GateTrial, folder: Path, *, never: Sequence[str] = (), me
     )
 
 
+def _recoveries(verdict: Verdict) -> dict[str, Recovery]:
+    """Return the recovery of each decided ``after`` expectation. A violated one has no recovery time."""
+    return {
+        expectation.name: Recovery(
+            expectation.recovery_s if expectation.verdict == "held" else None, expectation.within_s
+        )
+        for expectation in verdict.expectations
+        if expectation.phase == "after" and expectation.verdict != "unknown"
+    }
+
+
 class _Inspection(Reader):
     """Reads the journal of an inconclusive trial once, and notes damage and unexpected node exits.
 
@@ -112,14 +120,17 @@ class _Inspection(Reader):
     """
 
     def __init__(self, directory: RunDirectory) -> None:
+        """Read the journal. If it is damaged, the trial ``may_have_crashed``: the damage may hide an exit."""
         super().__init__(directory.journal)
         self.may_have_crashed = self.exited_in_deployment = self.is_damaged = False
         try:
             index_of(self)  # reads the whole journal through ``events``
-            # The reader has skipped an unreadable last line. That is damage if the line is complete.
+            # ``torn`` means that the reader skipped an invalid last line. A killed runner leaves an
+            # incomplete line, so only a complete one counts as damage.
             if self.torn:
                 with open_content(self.path) as journal:
-                    last_line = deque(filter(bytes.strip, journal), maxlen=1)[0]
+                    nonblank_lines = filter(bytes.strip, journal)
+                    last_line = deque(nonblank_lines, maxlen=1)[0]
                     self.is_damaged = last_line.endswith(b"\n")
         except (OSError, ValueError, TypeError, RecursionError, JournalError):
             self.is_damaged = True
@@ -143,7 +154,11 @@ def _has_events(directory: RunDirectory) -> bool:
 
 
 def _containers(directory: RunDirectory) -> tuple[ContainerFailure, ...]:
-    """Return the unexcused container failures in the journal of a run without a verdict."""
+    """Return the container failures in the journal of a run without a verdict.
+
+    Only those without an excuse, which prevent *held*, are returned. The journal may be damaged, so the
+    events up to the first unreadable one are used.
+    """
     events, deploy, timeline_start = [], None, None
     with suppress(OSError, ValueError):
         deploy = stored_scenario(read_bytes(directory.scenario)).network.deploy
@@ -163,7 +178,11 @@ def _is_unhealthy(verdict: Verdict) -> bool:
 
 
 def _verdict(directory: RunDirectory) -> Verdict:
-    """Read the verdict; without one, a violation in the journal still counts. Raises OSError, ValueError."""
+    """Read a run's verdict. If it is missing or damaged, judge the journal again.
+
+    That second verdict is used only if it is a violation. Otherwise, the original OSError or ValueError is
+    raised.
+    """
     try:
         verdict = Verdict.from_json(read_json(directory.verdict))
         times = [verdict.sampled_s]

@@ -58,10 +58,13 @@ def _build_action(kind: str, fault: type[Fault]) -> Callable[..., dict[str, Any]
     """Build a fault's action, accepting only the step fields that are valid for that fault."""
     # A ``momentary`` fault, such as a restart, has no duration. A ``timed`` one schedules its own changes.
     invalid_fields = (DURATION_FIELDS if fault.momentary else ()) + (ROLLOUT_FIELDS if fault.timed else ())
+    docstring = f"{inspect.getdoc(fault)}\n\n{inspect.cleandoc(STEP)}"
+    # Generate a function named ``kind`` in this module, with one argument for each field of ``fault`` and of
+    # ``StepFields``. Calling it injects the fault as a step.
     action = function(
         kind,
         __name__,
-        f"{inspect.getdoc(fault)}\n\n{inspect.cleandoc(STEP)}",
+        docstring,
         lambda arguments, configuration: network_client.current(configuration).inject(
             step_arguments.step_of(kind, arguments)
         ),

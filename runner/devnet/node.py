@@ -75,8 +75,10 @@ class Node:
         core_class = build(config)  # with the configured bugs
         self.core: Core = core_class(config, self._disk.read())
         self._connections: dict[int, _Connection] = {}
+        """The peer connections by link, the number by which the core knows a connection."""
         self._by_fd: dict[int, _Connection] = {}
         self._unwritten: list[Sequence[Any]] = []
+        """The records that the core has stored, and that are not on disk yet."""
         self._log_lines: list[str] = []
         self._next_link = 0
         self._listener = socket.create_server((config.address, config.port), backlog=128)
@@ -84,6 +86,7 @@ class Node:
         self._epoll = select.epoll()
         self._epoll.register(self._listener, select.EPOLLIN)
         self._status = StatusServer(config.status_host, config.status_port, self._handle_request)
+        # Nest both epoll objects in a third, to wait for peers and status clients at once.
         self._combined_epoll = select.epoll()
         self._combined_epoll.register(self._epoll, select.EPOLLIN)
         self._combined_epoll.register(self._status.epoll, select.EPOLLIN)
@@ -205,7 +208,7 @@ class Node:
             return  # the next read reports the closed connection
         had_unsent = bool(connection.unsent)
         del connection.unsent[:sent]
-        if connection.unsent or had_unsent:
+        if had_unsent:
             write_mask = select.EPOLLOUT if connection.unsent else 0
             self._epoll.modify(connection.sock, select.EPOLLIN | write_mask)
 

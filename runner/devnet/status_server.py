@@ -156,7 +156,7 @@ class StatusServer:
                 return
             try:
                 if head_end < 0 or head_end > MAX_REQUEST:
-                    raise _Rejected(431)
+                    raise _Rejected(431)  # the headers are too large
                 head = _parse_head(bytes(client.got[:head_end]))
                 body_start = head_end + 4  # after the blank line
                 body_end = body_start + head.length
@@ -165,10 +165,10 @@ class StatusServer:
                 posted = bytes(client.got[body_start:body_end]) if head.method == "POST" else None
                 del client.got[:body_end]
                 status, value = self._handler(head.path, posted)
-            except Unanswered:
+            except Unanswered:  # the handler deliberately leaves the client hanging
                 return
             except _Rejected as rejection:
-                head = _Head(method="GET", path="", keep=False)
+                head = _Head(method="GET", path="", keep=False)  # send a body, and no keep-alive
                 status, value = rejection.status, {"error": _REASONS[rejection.status]}
                 client.got.clear()
             client.closing = not head.keep

@@ -60,6 +60,11 @@ class ActivityProcess:
         *,
         run: Path | None = None,
     ) -> None:
+        """Create the handle without starting the worker.
+
+        ``settings`` are the fields of its ``open`` request, and the file ``log`` gets its stderr. ``put``
+        queues an event for the engine, and ``run`` is the run directory.
+        """
         self._run_directory = run
         self._settings, self._log, self._clock, self._queue_event = settings, log, clock, put
         self._process: subprocess.Popen[bytes] | None = None
@@ -186,7 +191,10 @@ class ActivityProcess:
         return {"status": "failed", "why": reason, "problem": reason}
 
     def _read(self, process: subprocess.Popen[bytes]) -> None:
-        """Queue each reply from the worker's stdout, and finally an event that reports its exit."""
+        """Queue each reply from the worker's stdout, and finally the worker's exit. Runs in its own thread.
+
+        Both are queued as ``beside`` events, which the engine passes back to ``handle_event``.
+        """
         assert process.stdout is not None
         for line in process.stdout:
             with suppress(ValueError):  # the worker was killed in the middle of a line

@@ -54,11 +54,17 @@ class Triggers:
         self._clock, self._watch, self._write = clock, watch, write
         self._genesis = genesis
         self._genesis_unknown_at = 0.0
+        """The latest timeline time at which a step found the genesis time unknown."""
         self._abort_since: dict[int, float] = {}
+        """Index of an abort condition → the time since which it has held."""
         self._given_up: dict[str, str] = {}
+        """Step → the reason why it can never start."""
         self._recoveries: dict[str, RecoveryWait] = {}
+        """Step → its wait for the network to recover from the earlier steps."""
         self._graph_unknown_since: dict[str, float] = {}
+        """Step → the time since which it has waited for the graph that selects its targets."""
         self._recovered_at: dict[str, float] = {}
+        """Step → the time at which its wait for recovery succeeded."""
         self._notices = WaitNotices()
 
     def abandon_reason(self, step: str) -> str:
@@ -81,7 +87,11 @@ class Triggers:
             return TriggerOutcome(unmet=f"a step could not be scheduled: {error}")
 
     def _evaluate(self, plan: Plan) -> TriggerOutcome:
-        """Start, end and continue the steps whose conditions are met, then check the abort conditions."""
+        """Start, end and continue the steps whose conditions are met, then check the abort conditions.
+
+        An open step is one that is not scheduled yet. Evaluation stops at the first step that can never start
+        or continue, and ``unmet`` gives the reason. The outcome has a plan only if the plan has changed.
+        """
         now = self._clock.timeline()
         new_plan = plan
         for step in plan.scenario.timeline:
@@ -108,6 +118,9 @@ class Triggers:
     def _start_if_due(self, plan: Plan, step: Step, now: float) -> tuple[Plan, str]:
         """Start an unscheduled step if it is due and its conditions are met.
 
+        In this order, a step may wait for the genesis time, its own time, the network's recovery, and its
+        ``when`` condition. ``opens_s`` is the earliest time at which it may start, or None if still unknown.
+
         Return the resulting plan, and the reason if the step can never start (otherwise an empty string).
         """
         opens_s = planning.opens_at(plan, step.name, self.genesis_s())
@@ -122,7 +135,9 @@ class Triggers:
                 opens_s += plan.scenario.network.units[step.at.name]
         if step.after_recovery:
             self._follow_recovery(plan, step.name, now)
-        if opens_s is None or now < opens_s - (REDRAW_S if redraws_targets else LEAD_S):
+        # Decide slightly before the step is due, so that the agents get it in time.
+        advance_s = REDRAW_S if redraws_targets else LEAD_S
+        if opens_s is None or now < opens_s - advance_s:
             return plan, ""
         if step.after_recovery:
             unmet = self._await_recovery(step.name, now)
@@ -148,7 +163,7 @@ class Triggers:
         """
         finding = self._watch.evaluate(condition, since=opens_s)
         if finding.answer is Answer.HELD:
-            if self._awaits_graph(step, now):
+            if self._awaits_graph(step, now):  # the graph that selects its targets is not known yet
                 return plan, ""
             emit(self._write, TriggerEvent, step=step.name, when=finding.reason, met=True)
             return self._activate(plan, step, now + LEAD_S)
@@ -165,8 +180,8 @@ class Triggers:
     def _record_postponement(self, step: Step, due_s: float, start_s: float) -> None:
         """Journal that a step with a fixed time starts more than ``REDRAW_S`` after it was due.
 
-        The judge decides whether that is too late. ``due_s`` and ``start_s`` are timeline seconds; the event
-        gives them on the run clock.
+        That margin is the time normally allowed for selecting targets. The judge decides whether the start is
+        too late. ``due_s`` and ``start_s`` are timeline seconds; the event gives them on the run clock.
         """
         if step.at is not None and start_s > due_s + REDRAW_S:
             timeline_origin = self._clock.zero or 0.0
@@ -180,7 +195,11 @@ class Triggers:
             emit(self._write, ProgressEvent, text=f"waiting to {action}: {reason}")
 
     def _await_genesis(self, step: str, now: float) -> str:
-        """Return why a step stops waiting for the genesis time, or "" while it still waits."""
+        """Note that the genesis time is still unknown, and abandon the step if it has waited too long.
+
+        Return "" during the first ``WAIT_S`` of the timeline. After that, journal the failure and return its
+        reason.
+        """
         self._genesis_unknown_at = now
         if now < WAIT_S:
             return ""
@@ -325,11 +344,12 @@ def _last_batch(occurrence: PlannedOccurrence) -> tuple[float, tuple[str, ...]]:
     """
     last_span = max(occurrence.spans, key=lambda span: span.start_s)
     done_s = last_span.start_s if last_span.end_s is None or occurrence.fault.stays else last_span.end_s
-    # A unit is a node name, or a link given as a pair of names.
+    # A unit is a node name, or a link given as a pair of names. A span without units covers all targets.
     units = last_span.units if last_span.units is not None else frozenset(occurrence.chosen.targets)
-    return done_s, tuple(
-        sorted({node for unit in units for node in ((unit,) if isinstance(unit, str) else unit)})
-    )
+    nodes: set[str] = set()
+    for unit in units:
+        nodes.update((unit,) if isinstance(unit, str) else unit)
+    return done_s, tuple(sorted(nodes))
 
 
 def restrict_to(that: That, names: tuple[str, ...]) -> That:

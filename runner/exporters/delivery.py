@@ -22,18 +22,22 @@ class Delivery:
     """Delivers events to an exporter, which the worker thread creates by calling ``opened``."""
 
     def __init__(self, name: str, opened: Callable[[], Exporter], *, room: int = QUEUE_CAPACITY) -> None:
+        """Start the worker thread. ``opened`` creates the exporter, and ``room`` is the queue's capacity."""
         self.name = name
         self._open_exporter = opened
         self._capacity = room
         self._queue: deque[Event] = deque()
         self._changed = threading.Condition()
         self._closing = threading.Event()
+        """Set once no more events follow."""
         self._given_up = threading.Event()
+        """Set once the command no longer waits for the queue to drain."""
         self._offered = self._delivered = 0
         self._failure = ""
         self._closed = False
         self._backoff_s = FIRST_PAUSE_S
         self._retry_at = 0.0
+        """The monotonic time before which the server has asked not to be contacted again."""
         self.min_drain_s = 0.0
         """The minimum time to keep retrying at shutdown. An exporter sets it with the same attribute."""
         self.unavailable_reason = ""
@@ -75,7 +79,11 @@ class Delivery:
             return f"{lost} of {self._offered} events did not reach {self.name}: {reason}"
 
     def _work(self) -> None:
-        """Send batches until the queue is drained, then close the exporter. Both steps are retried."""
+        """Send batches until the queue is drained, then close the exporter. Both steps are retried.
+
+        An exporter's ``send`` returns the time after which it must be called again even without new events,
+        or None. That time limits the wait for the next batch, which may then be empty.
+        """
         exporter: Exporter | None = None
         wake_after_s: float | None = None
         batch: Sequence[Event] | None = None

@@ -37,15 +37,19 @@ def missing_effect(
 ) -> tuple[Evidence, str] | None:
     """Return why a fault whose mechanism is verified does not count, and the remedy; None if it counts.
 
-    Journals of earlier versions lack the measurements, so their faults count.
+    A fault does not count if it began too late, or if it is not known to have affected the nodes. Only the
+    first problem is returned. Journals of earlier versions lack the measurements, so their faults count.
     """
     if not index.header.get("records_effects"):
         return None
-    for reason, remedy in _delays(index, occurrence, intervals):
-        return Evidence(TIMING, "at the planned time", reason, occurrence.start, None), remedy
+    if first_delay := next(_delays(index, occurrence, intervals), None):
+        reason, remedy = first_delay
+        return Evidence(TIMING, "at the planned time", reason, at_s=occurrence.start, agrees=None), remedy
+    # Each check applies to the faults of one kind, or to those with one claim.
     for name, (check, remedy) in _CHECKS.items():
         if name in (occurrence.kind, *occurrence.claims) and (reason := check(index, occurrence)):
-            return Evidence(EFFECT, "the nodes are affected", reason, occurrence.start, None), remedy
+            evidence = Evidence(EFFECT, "the nodes are affected", reason, at_s=occurrence.start, agrees=None)
+            return evidence, remedy
     return None
 
 
@@ -97,8 +101,11 @@ def _late_injections(
 def _applied_at(index: JournalIndex, occurrence: Occurrence, interval: Interval) -> float:
     """Return when an interval of a fault was actually applied; its planned start if that is unknown."""
     if occurrence.kind == "request" and occurrence.name in index.activities:
+        # A request's record has the time at which it began.
         return index.activities[occurrence.name].get("from") or interval.start
-    change = None if occurrence.kind == "activity" else index.model_timeline.near(interval.start)
+    if occurrence.kind == "activity":  # the agents apply no change for a Chaos Toolkit activity
+        return interval.start
+    change = index.model_timeline.near(interval.start)  # the agents' change that was scheduled for then
     return change.at if change else interval.start
 
 
@@ -155,14 +162,16 @@ def _memory(index: JournalIndex, occurrence: Occurrence) -> str:
     peak_bytes = 0
     for interval in occurrence.intervals:
         end = index.closed if interval.end is None else interval.end
-        limits = index.model_timeline.state((interval.start + end) / 2).get("limits", {})
+        midpoint = (interval.start + end) / 2
+        limits = index.model_timeline.state(midpoint).get("limits", {})  # node → resource → limit
+        # An interval applies to the targets in ``units``, or to all of them if that is None.
         nodes = [node for node in occurrence.targets if interval.units is None or node in interval.units]
         for node in nodes:
             limited_resources = limits.get(node, {}).keys()
             if "memory" not in limited_resources or (
                 len(limited_resources) > 1 and _owns_other_limit(index, occurrence, node)
             ):
-                return ""
+                return ""  # this is not a pure memory limit, so the rule does not apply
             usages = (event["nodes"].get(node) for event in index.usages)
             samples = (usage for usage in usages if usage and interval.start <= usage["at"] <= end)
             for sample in samples:
@@ -178,14 +187,14 @@ def _memory(index: JournalIndex, occurrence: Occurrence) -> str:
 
 
 def _owns_other_limit(index: JournalIndex, occurrence: Occurrence, node: str) -> bool:
-    """Check that a node's CPU or disk limit comes from this fault, and not only from an overlapping one.
+    """Return whether a node's CPU or disk limit can be attributed to this fault.
 
-    That is so unless this fault sets only ``memory`` and another fault limits the node's resources at the
-    same time.
+    It cannot if this fault limits only memory while another fault limits the same node's resources.
     """
-    if occurrence.drawn_fields != {"memory"}:
+    limited_resources = occurrence.drawn_fields
+    if limited_resources != {"memory"}:
         return True
-    return not any(
+    overlaps_other_limit = any(
         other.name != occurrence.name
         and "starved" in other.claims
         and node in other.targets
@@ -193,6 +202,7 @@ def _owns_other_limit(index: JournalIndex, occurrence: Occurrence, node: str) ->
         and occurrence.start < (other.end or inf)
         for other in index.occurrences.values()
     )
+    return not overlaps_other_limit
 
 
 _CHECKS: Mapping[str, tuple[EffectCheck, str]] = {

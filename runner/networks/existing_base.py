@@ -120,10 +120,11 @@ class FoundDriver(abc.ABC):
 
         self.link = self._fleet(track_log_and_forward)
         try:
-            transports = self._ways()
+            transports = self._ways()  # host → transport
             self.nodes = tuple(replace(node, host=self._host_of(node)) for node in self.nodes)
             self.link.place({node.name: node.host for node in self.nodes})
             specs = [self._described(node) for node in self.nodes]
+            # Connect to all hosts' agents in parallel. ``result`` raises any connection error.
             with ThreadPoolExecutor(MAX_CONCURRENT_REQUESTS, thread_name_prefix="join") as pool:
                 futures = [
                     pool.submit(self._join, host, transport, lease_s)
@@ -140,6 +141,7 @@ class FoundDriver(abc.ABC):
             replace(node, address=_first_address(locations[node.name]["addresses"])) for node in self.nodes
         )
         ports = {node.name: group_of(self.network, node.name).ports for node in self.nodes}
+        # Give every agent the addresses and ports of all nodes.
         self.link.introduce({name: location["addresses"] for name, location in locations.items()}, ports)
         # Report each running node's location with a ``place`` event.
         for node in self.nodes:

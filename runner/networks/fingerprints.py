@@ -57,8 +57,13 @@ def of_process(group: str, *pids: int) -> Iterator[NodeProgram]:
 
 
 def of_agents(request: Callable[..., Any], groups: Mapping[str, str]) -> Iterator[NodeProgram]:
-    """Yield the programs that the agents hash on their hosts; ``groups`` maps each node to its group."""
-    with suppress(LinkError):  # the run reports a lost host; a gate does not launch without the programs
+    """Have the agents hash the nodes' programs on their hosts, and yield the results.
+
+    ``request`` sends a request to the agents, and ``groups`` maps each node to its group.
+    """
+    # A failed request is safe to ignore: the run reports a lost host anyway, and a gate does not approve a
+    # launch if the programs are unknown.
+    with suppress(LinkError):
         for row in request("programs", nodes=list(groups), within_s=120)["programs"]:
             yield NodeProgram(groups[row["node"]], row["program"], sha256=row["sha256"], child=row["child"])
 

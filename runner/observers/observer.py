@@ -77,8 +77,9 @@ class Observer:
     def reading(self, body: str, asked: int | None = None, before: Reading | None = None) -> Reading:
         """Parse a response into a reading of bounded size, omitting facts with invalid values.
 
-        ``asked`` is the queried height. If the facts and points equal those of the previous reading
-        (``before``), its objects are reused. Raises only InvalidResponse, whatever the node sends.
+        ``asked`` is the height of a ``$height`` query, which ``read_at`` parses; ``read`` parses any other
+        response. If the facts and points equal those of the previous reading (``before``), its objects are
+        reused. Raises only InvalidResponse, whatever the node sends.
         """
         try:
             parsed = self.read(body) if asked is None or self.read_at is None else self.read_at(body, asked)
@@ -86,7 +87,8 @@ class Observer:
                 parsed.facts != before.facts or parsed.points != before.points or parsed.why != before.why
             ):
                 return _bounded_reading(parsed)
-            # Nothing changed, so only the node's clock, the starts of ages and the error are updated.
+            # The facts are unchanged and already bounded. Take only the node's clock (``wall_s``), the times
+            # from which age facts count (``since``) and the error from the new response.
             return Reading(
                 before.facts, before.points, _bounded_wall_s(parsed), parsed.since, before.why, parsed.error
             )
@@ -97,7 +99,10 @@ class Observer:
 
 
 def _bounded_reading(reading: Reading) -> Reading:
-    """Limit the size of a reading's facts and points. An invalid fact is dropped, and ``why`` says so."""
+    """Limit the size of a reading's facts and of its points, the recent (height, hash) pairs of a fact.
+
+    An invalid fact is dropped. The reading's ``why`` then gives the reason, unless it already has one.
+    """
     facts, points, why = {}, {}, reading.why
     for name, value in reading.facts.items():
         try:
@@ -112,7 +117,12 @@ def _bounded_reading(reading: Reading) -> Reading:
     for name in reading.points.keys() - reading.facts.keys():
         points[name] = _bounded_points(reading.points[name])
     return Reading(
-        facts, points, _bounded_wall_s(reading), reading.since, why[:MAX_TEXT_LENGTH], reading.error
+        facts,
+        points,
+        wall_s=_bounded_wall_s(reading),
+        since=reading.since,
+        why=why[:MAX_TEXT_LENGTH],
+        error=reading.error,
     )
 
 

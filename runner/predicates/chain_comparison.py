@@ -55,12 +55,17 @@ class ChainComparison:
         (``rivals``). ``needs_all`` means that every node must agree.
         """
         best = disagreement = self._compare_with_highest(tips, needs_all=needs_all)
-        # While the rivals outnumber the best agreeing group, look for a larger group among them.
-        while len(disagreement.rivals) > (best_group_size := len(tips) - len(best.nodes)):
+        # The highest tip may be on a minority chain. While the rivals outnumber the largest agreeing group so
+        # far, compare them with each other to look for a larger group.
+        while True:
+            best_group_size = len(tips) - len(best.nodes)
+            if len(disagreement.rivals) <= best_group_size:
+                break
             rival_tips = {node: tips[node] for node in disagreement.rivals}
             disagreement = self._compare_with_highest(rival_tips, needs_all=needs_all)
             rival_group_size = len(rival_tips) - len(disagreement.nodes)
             if rival_group_size > best_group_size:
+                # The rivals' chain becomes the reference, so all nodes outside the rivals now disagree.
                 outlier = Observed.MISMATCH, f"is on another chain than the others at height {best.fork}"
                 outliers = {node: outlier for node in tips if node not in rival_tips}
                 nodes = outliers | disagreement.nodes
@@ -79,7 +84,11 @@ class ChainComparison:
         return best
 
     def _compare_with_highest(self, tips: Mapping[str, Point], *, needs_all: bool) -> Disagreement:
-        """Compare the nodes with the highest of these tips, marking those that lag or have forked."""
+        """Compare the nodes with the highest of these tips, marking those that lag or have forked.
+
+        ``tips`` maps each node to (height, hash). ``needs_all`` means that every node must agree. The
+        result's ``distance`` is the number of forked nodes or, if any node lags, the largest excess lag.
+        """
         disagreement = Disagreement()
         if len(set(tips.values())) == 1:
             return disagreement
@@ -97,8 +106,8 @@ class ChainComparison:
         disagreement.distance = float(len(disagreement.rivals))
         if lagging:
             disagreement.behind = {
-                node: f"is at height {tip[0]}, {lags[node]} behind the highest"
-                for node, tip in lagging.items()
+                node: f"is at height {height}, {lags[node]} behind the highest"
+                for node, (height, _) in lagging.items()
             }
             disagreement.nodes |= {
                 node: (Observed.MISMATCH, text) for node, text in disagreement.behind.items()
@@ -107,9 +116,8 @@ class ChainComparison:
             # A lagging node already fails, but it may also be on another chain. That matters if a fork is
             # known, or if a part of the nodes is enough to pass.
             if self.ledger.forked or not needs_all:
-                self._compare_lagging_nodes(
-                    lagging, sorted(main_branch.nodes, key=tips.__getitem__), disagreement, needs_all
-                )
+                main_nodes_by_height = sorted(main_branch.nodes, key=tips.__getitem__)
+                self._compare_lagging_nodes(lagging, main_nodes_by_height, disagreement, needs_all)
         return disagreement
 
     def _compare_branches(self, tips: Mapping[str, Point], disagreement: Disagreement) -> Branch:
@@ -149,7 +157,8 @@ class ChainComparison:
         """Mark the lagging nodes that have forked from the leading group, or cannot be compared with it.
 
         ``tips`` has the lagging nodes, and ``main`` the leading group in ascending order of height. Nodes
-        with the same tip are compared once, with the highest node of ``main``.
+        with the same tip are compared once, with the highest node of ``main``. ``needs_all`` means that every
+        node must agree.
         """
         by_tip: dict[Point, list[str]] = {}
         for node, tip in tips.items():
@@ -157,19 +166,14 @@ class ChainComparison:
         ledger = self.ledger
         leader = main[-1]
         unlinked = []
-        for (tip_height, _), nodes in sorted(by_tip.items(), key=lambda group: -len(group[1])):
+        largest_groups_first = sorted(by_tip.items(), key=lambda group: -len(group[1]))
+        for (tip_height, _), nodes in largest_groups_first:
             height = ledger.last_common_height(leader, nodes[0])
-            own_block, leader_block = (
-                ledger.chain[node][height] if height is not None else None for node in (nodes[0], leader)
-            )
+            own_block = None if height is None else ledger.chain[nodes[0]][height]
+            leader_block = None if height is None else ledger.chain[leader][height]
             if height is not None and own_block and leader_block and own_block != leader_block:
-                self._add_fork(
-                    disagreement,
-                    height,
-                    nodes,
-                    dict.fromkeys(main, leader_block) | dict.fromkeys(nodes, own_block),
-                    leader_block,
-                )
+                hashes = dict.fromkeys(main, leader_block) | dict.fromkeys(nodes, own_block)
+                self._add_fork(disagreement, height, nodes, hashes, main_hash=leader_block)
             elif height is None or height < tip_height - self.lag:
                 # They have no recent height in common with the leader, so they may be on another chain.
                 unlinked += nodes
@@ -186,7 +190,7 @@ class ChainComparison:
         blocks, and a gap if a reorg may have replaced them.
         """
         if self.ledger.unchained:
-            self.ledger.flush()
+            self.ledger.flush()  # bring ``latest``, each node's hashes by height, up to date
         uncertain: dict[str, NodeEvidence] = {}
         for height in sorted(self.ledger.unchained, reverse=True):
             reported = (
@@ -199,13 +203,15 @@ class ChainComparison:
                 continue
             retention = {node: self._retention(node, height) for node in hashes}
             retained = {node: digest for node, digest in hashes.items() if retention[node] == "kept"}
-            if len(counts := Counter(retained.values())) > 1:
+            counts = Counter(retained.values())
+            if len(counts) > 1:  # nodes that certainly kept their blocks differ
                 majority_hash = max(counts, key=counts.__getitem__)
                 differing = [node for node, digest in retained.items() if digest != majority_hash]
                 self._add_fork(disagreement, height, differing, retained, majority_hash)
                 if disagreement.unit == "nodes":
                     disagreement.distance += len(differing)
             elif len({digest for node, digest in hashes.items() if retention[node] != "replaced"}) > 1:
+                # The nodes differ only if the blocks of unknown retention were kept.
                 reason = f"differed in {self.fact} at height {height}, which it no longer listed at a reorg"
                 uncertain |= {node: (Observed.GAP, reason) for node in hashes if retention[node] == "unknown"}
         disagreement.nodes = uncertain | disagreement.nodes
@@ -216,16 +222,18 @@ class ChainComparison:
         Nodes list only their most recent blocks. If a reorg happens after the height has left that list, the
         block counts as replaced if the reorg changed the whole list, and as unknown otherwise.
         """
-        ledger, list_length = self.ledger, self.ledger.unchained[height]
+        ledger = self.ledger
+        list_length = ledger.unchained[height]  # the number of recent blocks that a node lists
         tip_height, _ = ledger.tip.get(node, (-1, ""))
         if height > tip_height:
             return "replaced"
-        reorg_depths: list[int] = []
-        for lowest_replaced, tip in ledger.rewrites.get(node, ()):
-            if tip - height < list_length:  # the height was read after this reorg
+        reorg_depths: list[int] = []  # of the node's reorgs since it last listed the height
+        for lowest_replaced, tip_after_reorg in ledger.rewrites.get(node, ()):
+            is_listed_after_reorg = tip_after_reorg - height < list_length
+            if is_listed_after_reorg:
                 reorg_depths.clear()
             else:
-                reorg_depths.append(tip - lowest_replaced + 1)
+                reorg_depths.append(tip_after_reorg - lowest_replaced + 1)
         if not reorg_depths:
             return "kept"
         return "replaced" if max(reorg_depths) >= list_length else "unknown"
@@ -240,7 +248,8 @@ class ChainComparison:
     ) -> None:
         """Mark ``nodes`` as being on another chain at a height. The first such fork becomes the reason.
 
-        ``hashes`` has each node's hash at that height, and ``main_hash`` is that of the leading group.
+        ``hashes`` has each node's hash at that height, and ``main_hash`` is that of the leading group. The
+        nodes are recorded both as disagreeing (``nodes``) and as having a conflicting block (``rivals``).
         """
         texts = {
             digest: f"has {short(digest, [main_hash])} at height {height}"
@@ -259,7 +268,10 @@ class ChainComparison:
         )
 
     def _slot_conflict(self, branch: Branch, other_branch: Branch) -> int | None:
-        """Find a recent height at which only one of two branches has a block, and add it to both."""
+        """Return a recent height at which one branch has a block and the other an empty slot, or None.
+
+        Each branch's report for that height is added to its ``chain``, so that the fork can be described.
+        """
         since = self.view.now.t - SLOT_SAMPLES * self.view.sample_s
         height = self.ledger.slot_conflict(branch.nodes[0], other_branch.nodes[0], since)
         if height is not None:

@@ -88,15 +88,19 @@ class Agree(NodePredicate, name="agree", short="fact"):
         return 1 if self.lag is None and of_blocks else self.lag
 
     def examine(self, view: View) -> Evidence:
-        """Compare the targets' current values. Points are compared by height."""
+        """Compare the targets' current values. Points, which are (height, hash), are compared by height.
+
+        A single target is compared with the other running nodes, but only the target is judged.
+        """
         nodes: dict[str, NodeEvidence] = {}
         values: dict[str, Any] = {}
         unobserved = observations.unobserved(view, self.needs().facts)
         judged = self.judged(view)
         for node in relations.compared(view, self, judged):
-            value, gap = (
-                (None, unobserved[node]) if node in unobserved else self._comparable_value(view, node)
-            )
+            if node in unobserved:
+                nodes[node] = unobserved[node]
+                continue
+            value, gap = self._comparable_value(view, node)
             if gap is None:
                 values[node] = value
             nodes[node] = gap or (Observed.MATCH, "agrees")
@@ -108,6 +112,7 @@ class Agree(NodePredicate, name="agree", short="fact"):
             disagreement = self._compare_values(view, values, len(nodes))
         nodes |= disagreement.nodes
         if self.share == "all":
+            # If at least half of the nodes have a conflicting value (``rivals``), no side counts as correct.
             text = f"is on one side of a split in {self.fact} without a majority"
             nodes |= relations.without_majority(nodes, disagreement.rivals, text)
         evidence = Evidence(
@@ -151,7 +156,8 @@ class Agree(NodePredicate, name="agree", short="fact"):
     def _compare_values(self, view: View, values: Mapping[str, Any], total: int) -> Disagreement:
         """Compare plain values: numbers within ``lag``, and others with the most common value.
 
-        ``total`` is the number of compared nodes, including those without a value.
+        ``total`` is the number of compared nodes, including those without a value. The result's ``rivals``
+        are the nodes with a conflicting value; its ``nodes`` also has those whose response is outdated.
         """
         if not values:
             return Disagreement()
@@ -190,12 +196,13 @@ class Agree(NodePredicate, name="agree", short="fact"):
         limit, it is the highest value of all. ``total`` counts the compared nodes, with or without a value.
         """
         share, ranked = parse_share(self.share), sorted(values.values())
-        group_maxima = (
-            value
-            for value in reversed(ranked)
-            if bisect_right(ranked, value) - bisect_left(ranked, value - lag) >= share.least(total)
-        )
-        reference = ranked[-1] if share.is_capped else next(group_maxima, ranked[-1])
+        reference = ranked[-1]
+        if not share.is_capped:
+            for candidate in reversed(ranked):
+                nodes_within_lag = bisect_right(ranked, candidate) - bisect_left(ranked, candidate - lag)
+                if nodes_within_lag >= share.least(total):
+                    reference = candidate
+                    break
         # A node with an older response is measured against the highest value at the time of that response.
         highest_when_polled = time_alignment.earlier_tops(view, self.fact, values)
         behind = {
@@ -280,9 +287,12 @@ class NoConflict(NodePredicate, name="no_conflict", short="fact"):
     def _coverage_evidence(self, view: View, ledger: Ledger, targets: set[str]) -> Evidence:
         """Return the evidence when no conflict was found: a node passes only if its blocks were compared.
 
-        It is a gap if a node reported no hashes, or too many heights that no other node reported. Those can
-        be above its last shared height, on a branch that no block links to the highest chain, or in an
-        earlier run of blocks during which other nodes reported other heights.
+        A height is shared if another node reported it too. A node is a gap if it reported no hashes, no
+        shared height, or more than ``MAX_UNSHARED_HEIGHTS`` unshared heights in one of these places:
+
+        - above its last shared height;
+        - on a branch that no block links to the highest chain (``branches``);
+        - in an earlier range in which other nodes reported other heights (``parallel_ranges``).
         """
         last_shared_height, unshared_heights = ledger.shared_heights(targets)
         branches = unlinked_branches(ledger, targets)
@@ -294,6 +304,7 @@ class NoConflict(NodePredicate, name="no_conflict", short="fact"):
         )
 
         def why_incomparable(node: str) -> str | None:
+            """Return why too few of a node's blocks were compared with other nodes', or None."""
             if len(top_heights) > 1:
                 text = f"cannot be compared: it reported no {self.fact} at a height that the others reported"
                 if node not in last_shared_height:
@@ -423,6 +434,7 @@ class NeverBack(NodePredicate, name="never_back", short="fact"):
         A node that may have replaced a block unobserved is a coverage gap.
         """
         ledger = view.memory.ledgers.get(self.fact)
+        # The nodes that reported the fact, as a number (``series``) or as a block (``ledger``).
         reporting = view.memory.series(self.fact).keys() | (ledger.latest if ledger else ())
         nodes = {
             node: (Observed.MATCH, "never went back") if node in reporting else view.lacks(node, self.fact)
@@ -433,6 +445,7 @@ class NeverBack(NodePredicate, name="never_back", short="fact"):
             for decrease in view.memory.decreases.get(self.fact, ())
             if decrease.node in nodes and _is_in_window(view, decrease)
         ]
+        # A restarted node may go back to the last finalized block that it had stored.
         decreases = [decrease for decrease in decreases if not self._is_resumption(view, decrease)]
         decreased_nodes = {decrease.node for decrease in view.memory.decreases.get(self.fact, ())}
         # If nodes differed at a height but share a later block, some of them replaced a block unobserved.
@@ -458,7 +471,11 @@ class NeverBack(NodePredicate, name="never_back", short="fact"):
         )
 
     def _is_resumption(self, view: View, decrease: Decrease) -> bool:
-        """Return whether a restarted node only resumed from the last finalized block that it had stored."""
+        """Return whether a decrease is harmless: a restarted node resumed from its last stored finality.
+
+        The restart must lie between the node's previous report and the decrease. A replaced block is never
+        harmless.
+        """
         series = view.memory.series(self.fact).get(decrease.node)
         if decrease.is_replacement or series is None:
             return False
@@ -484,15 +501,15 @@ class FreshFinal(NodePredicate, name="fresh_final"):
     def examine(self, view: View) -> Evidence:
         """Compare each target's finalized height with the greatest height at the window's start.
 
+        A target passes if its finalized block is above that start height, which makes the block fresh.
         If ``fact`` has another unit than ``head``, such as epochs and slots, the finalized block is matched
         by its hash to a reported head, and that head's height is compared.
         """
         # An empty unit means that none is declared.
         units = {view.memory.layers.unit(fact, view.roster.names) for fact in ("height", "head", self.fact)}
         has_same_unit = len(units - {""}) < 2
-        start_height = view.memory.highest(
-            ("height", "head", *([self.fact] if has_same_unit else ())), view.since
-        )
+        height_facts = ("height", "head", self.fact) if has_same_unit else ("height", "head")
+        start_height = view.memory.highest(height_facts, view.since)
         if start_height is None:
             return Evidence(
                 gaps=(Gap("no height was known when the window opened", "map height in 'observe'"),)
@@ -500,7 +517,7 @@ class FreshFinal(NodePredicate, name="fresh_final"):
         # In the same unit, a block numbered above the start height is fresh, and needs no match to a head.
         match_up_to = start_height if has_same_unit else inf
         finalized_head_heights = self._in_head_units(view, match_up_to)
-        shortfall = 0.0
+        shortfall = 0.0  # the most heights that any node still has to finalize
 
         def examine_node(node: str) -> NodeEvidence:
             nonlocal shortfall
@@ -509,8 +526,8 @@ class FreshFinal(NodePredicate, name="fresh_final"):
                 return view.lacks(node, self.fact)
             # If the node finalized a block that was a head above the start height, compare that head's
             # height.
-            if finalized_head_heights.get(node, start_height) > start_height:
-                head_height = finalized_head_heights[node]
+            head_height = finalized_head_heights.get(node)
+            if head_height is not None and head_height > start_height:
                 finalized = max(head_height, finalized) if has_same_unit else head_height
             elif not has_same_unit:
                 return self._not_fresh(view, node, finalized)
@@ -543,12 +560,16 @@ class FreshFinal(NodePredicate, name="fresh_final"):
         A beacon chain numbers its checkpoints by epoch and its blocks by slot, so only the hash links them.
         Finalized blocks with a number above ``highest`` are ignored.
         """
-        heads, finalized = (view.memory.ledgers.get(fact, Ledger()).reports for fact in ("head", self.fact))
+        # Both map a height or number → hash → the nodes that reported it.
+        heads = view.memory.ledgers.get("head", Ledger()).reports
+        finalized = view.memory.ledgers.get(self.fact, Ledger()).reports
         head_heights = {
             digest: height for height, hashes in heads.items() for digest in hashes if digest != EMPTY
         }
         height_by_node: dict[str, int] = {}
+        # In ascending order, so that a node's latest block overwrites its earlier ones.
         for number in sorted(number for number in finalized if number <= highest):
             for digest in finalized[number].keys() & head_heights.keys():
-                height_by_node |= dict.fromkeys(finalized[number][digest], head_heights[digest])
+                reporters = finalized[number][digest]
+                height_by_node |= dict.fromkeys(reporters, head_heights[digest])
         return height_by_node

@@ -113,36 +113,28 @@ class Log(NodePredicate, name="log", short="text"):
             size = sum(view.memory.logs.bytes_read.get(node, 0) for node in nodes)
             coverage.append(Coverage("log bytes read in the run", size, minimum=0))
         without_match = [node for node, (outcome, _) in nodes.items() if outcome is Observed.MISMATCH]
-        _, earliest_match_text = min(matches) if matches else (inf, "")
+        _, earliest_match_text = min(matches, default=(inf, ""))
+        # The caveats concern the logs without a match, which are irrelevant once ``share: any`` is met.
+        is_any_met = bool(matches) and self.share == "any"
+        caveats = () if is_any_met else tuple(_caveats(view, self.pattern, without_match, since))
         return Evidence(
             nodes=nodes,
             share=self.share,
             summary=earliest_match_text,
             coverage=tuple(coverage),
             remedy=gaps[0].remedy if gaps else "",
-            caveats=()
-            if matches and self.share == "any"
-            else tuple(_caveats(view, self.pattern, without_match, since)),
+            caveats=caveats,
         )
 
     def _search(self, view: View, node: str, since: float) -> Line | Gap | None:
         """Return the node's first matching log line inside the window, or None if there is none.
 
-        ``since`` is the time from which lines count, and ``view.begun`` the start of the window's fault.
+        ``since`` is the time from which lines count.
         Return a gap instead if the only matching lines may have been written just outside the window.
         """
         logs = view.memory.logs
-        # A line was written at some time between its ``start`` and its ``end``. Lines that end from
-        # ``search_start`` on are considered, and those that start from ``accepted_from`` on are accepted.
-        accepted_from = search_start = since
-        # A node may react just before the window opens, but not before the fault begins.
-        reaction_start = max(since - RESOLUTION_S, min(since, view.begun))
-        # Allow for that, unless the line is forbidden, or the node also logged it in the second before.
-        if not view.negated:
-            previous_lines = logs.lines(node, self.pattern, reaction_start - 1, reaction_start)
-            if not any(line.end < reaction_start for line in previous_lines):
-                accepted_from = since - RESOLUTION_S
-                search_start = reaction_start
+        # A line was written at some time between its ``start`` and its ``end``.
+        search_start, accepted_from = self._earliest_times(view, node, since)
         borderline = None
         for line in logs.lines(node, self.pattern, search_start, view.until):
             if accepted_from <= line.start and line.end <= view.until:
@@ -155,11 +147,27 @@ class Log(NodePredicate, name="log", short="text"):
             "move the window's edge away from this line with 'within' or 'for'",
         )
 
+    def _earliest_times(self, view: View, node: str, since: float) -> tuple[float, float]:
+        """Return the time from which to search a node's log, and the earliest accepted ``start`` of a line.
+
+        A node may react to a fault just before the window opens at ``since``, so both times allow for up to
+        ``RESOLUTION_S``. There is no such allowance if the line is forbidden, or if the node also logged it
+        in the preceding second, because it then need not be a reaction.
+        """
+        if view.negated:
+            return since, since
+        # A reaction cannot precede the start of the fault (``view.begun``).
+        reaction_start = max(since - RESOLUTION_S, min(since, view.begun))
+        previous_lines = view.memory.logs.lines(node, self.pattern, reaction_start - 1, reaction_start)
+        if any(line.end < reaction_start for line in previous_lines):
+            return since, since
+        return reaction_start, since - RESOLUTION_S
+
 
 def log_gap(view: View, node: str, pattern: str, since: float) -> Gap | None:
     """Return why a line that matches ``pattern`` could have been missed in the node's log, or None."""
     logs = view.memory.logs
-    if node in view.memory.unfollowed:
+    if node in view.memory.unfollowed:  # its host has no agent yet
         return Gap(_NOT_READ.text, "make sure that an agent can start on the node's new host")
     # An old journal records only which logs were not read at all.
     if logs.patterns is None:
@@ -191,8 +199,9 @@ def _losses(view: View, node: str, since: float) -> Iterator[Loss]:
     for loss in view.memory.logs.losses.get(node, ()):
         if loss.end < since or loss.start > view.until:
             continue
-        # A start script that overwrites the log loses nothing if the log was read after the node's exit.
-        # A truncation that is noticed long after the restart may be a later one.
+        # A node's start script may truncate its log. That loses nothing if the node was already stopped at
+        # the last read (``loss.start``). But a truncation that is noticed (``loss.end``) long after the
+        # restart may have another cause, and may have removed lines of the restarted node.
         restarts = (t for t in view.memory.restarts.get(node, ()) if t >= loss.start - RESOLUTION_S)
         restarted_at = next(restarts, loss.end)
         is_noticed_long_after_restart = loss.end - restarted_at > _OVERWRITE_NOTICED_S

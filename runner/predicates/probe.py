@@ -67,12 +67,14 @@ class Probe(Predicate, ActivityFields, name="probe"):
         replies = view.memory.replies.get(self.key, Replies())
         last_reply, next_reply = replies.around(now)
         timeout_s = _response_timeout_s(last_reply)
-        # The network is stable before the faults, so a response from before the hold remains valid.
+        # A response that was requested before the window is outdated, except in ``before``: the network is
+        # stable until the first fault.
         if last_reply is None or (last_reply.requested_at < view.since and view.phase != "before"):
             if now - view.since > EVERY_S + timeout_s:
                 return _unanswered(f"{name} has not responded for {now - view.since:.1f} s")
             return Evidence(pending=Gap(f"{name} has not responded yet", "lengthen the window"))
-        # Look ahead to find the total duration of the call that is pending now.
+        # Find the total duration of the call that is pending now. It began at most ``EVERY_S`` after the last
+        # reply, and lasts until the next reply or, without one, for as long as replies were recorded.
         requested_at = min(last_reply.t + EVERY_S, next_reply.requested_at if next_reply else inf)
         silent_until = next_reply.t if next_reply else max(now, replies.until)
         silent_s = silent_until - requested_at
@@ -93,7 +95,8 @@ class Probe(Predicate, ActivityFields, name="probe"):
 def _response_timeout_s(previous: Reply | None) -> float:
     """Return the time that a probe's next response may take, given its previous one.
 
-    ``OPEN_S`` is always tolerated, and so is ``LATE`` times the duration of a previous successful call.
+    The first response may take ``FIRST_S`` seconds. A later one may take the minimum timeout ``OPEN_S``, or
+    the previous call's duration multiplied by the factor ``LATE`` if that is longer.
     """
     if previous is None:
         return FIRST_S

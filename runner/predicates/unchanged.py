@@ -41,7 +41,9 @@ class Unchanged(NodePredicate, name="unchanged", short="fact"):
             # An 'after' window opens only once the node is back. If it restarted just before, use the value
             # from before that restart, so that a change across the restart counts.
             # ``view.begun`` is when the window's fault began.
-            earliest_restart = max(view.begun - view.sample_s, window_start - resolution_s(view.sample_s))
+            fault_start_with_margin = view.begun - view.sample_s
+            just_before_window = window_start - resolution_s(view.sample_s)
+            earliest_restart = max(fault_start_with_margin, just_before_window)
             restarts = [t for t in memory.restarts.get(node, ()) if earliest_restart <= t <= window_start]
             if restarts:
                 return restarts[0]
@@ -51,7 +53,8 @@ class Unchanged(NodePredicate, name="unchanged", short="fact"):
         )
         if view.phase == "always" or was_stopped_at_opening:
             return window_start
-        return min(view.now.t, memory.visibility.first_current(node, self.fact, window_start))
+        first_observed_at = memory.visibility.first_current(node, self.fact, window_start)
+        return min(view.now.t, first_observed_at)
 
     def _first_change(self, view: View, node: str) -> NodeEvidence:
         """Find the first change of the fact at a node, counting a replaced block as a change.

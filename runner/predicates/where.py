@@ -33,7 +33,13 @@ def over_selections(
     has met the filter at any time in the window.
     """
 
+    # (``where`` bound, candidate node) → whether the node meets the bound.
+    outcomes: dict[Selected, Observed] = {}
+    for targets in filtered:
+        outcomes.update(_outcomes(targets, view, cumulative=cumulative))
+
     def judge_with(selected: frozenset[Selected]) -> Finding:
+        """Return the result if the filters select exactly these candidates."""
         finding = judge(replace(view, selected=selected))
         # A neutral result that is not merely too early means that there was no node to check.
         had_no_targets = finding.neutral and not finding.early
@@ -42,8 +48,6 @@ def over_selections(
             return _empty_selection(filtered[0], view, finding)
         return finding
 
-    # (``where`` bound, candidate node) → whether the node meets the bound.
-    outcomes = dict(pair for targets in filtered for pair in _outcomes(targets, view, cumulative=cumulative))
     certain = frozenset(key for key, outcome in outcomes.items() if outcome is Observed.MATCH)
     uncertain = [
         key for key, outcome in outcomes.items() if outcome not in (Observed.MATCH, Observed.MISMATCH)
@@ -76,10 +80,11 @@ def over_selections(
 def _empty_selection(targets: Targets, view: View, vacuous: Finding) -> Finding:
     """Return the result of a sample at which nodes are running, but none meets ``where``.
 
-    It is a violation if ``share`` requires at least one node. Otherwise it is the unknown result ``vacuous``,
-    which counts as a coverage gap unless it is ``neutral``.
+    It is a violation if ``share`` requires at least one node. Otherwise it is ``vacuous``, the unknown result
+    of checking no nodes. That counts as a coverage gap, except (``neutral``) in ``before`` and trigger
+    conditions, or if an empty selection meets the ``share``.
     """
-    share = vars(targets).get("share")
+    share = vars(targets).get("share")  # not every kind of targets has this field
     reason = f"no node meets 'where: {targets.where}'"
     # ``least(0)`` is the number of nodes that the share requires of an empty selection. ``most`` is exempt,
     # although a majority of no nodes is computed as 1.
@@ -98,7 +103,9 @@ def _outcomes(targets: Targets, view: View, *, cumulative: bool) -> Iterator[tup
     where = targets.where
     assert where is not None
     unobserved = observations.unobserved(view, (where.fact,))
-    for node in view.roster.select(targets, lambda _node, _bound: True):
+    # The candidates are the nodes that match all other target fields.
+    candidates = view.roster.select(targets, complies=lambda _node, _bound: True)
+    for node in candidates:
         # A node that a fault has stopped is selected by its last report.
         running = view.is_running(node)
         if running and node in unobserved:
@@ -107,7 +114,8 @@ def _outcomes(targets: Targets, view: View, *, cumulative: bool) -> Iterator[tup
             (outcome, _reason), _distance = examine_fact(view, node, where)
         if cumulative:
             outcome = _ever(view, node, where, outcome)
-        # A stopped node whose outcome is uncertain stays a candidate only if it has reported some facts.
+        # Unless the check is cumulative, a stopped node is left out if it does not match, or if its outcome
+        # is uncertain and it has reported no facts at all.
         may_be_selected = outcome is not Observed.MISMATCH and bool(view.node(node).facts)
         if running or outcome is Observed.MATCH or may_be_selected or cumulative:
             yield (where, node), outcome

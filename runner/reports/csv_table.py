@@ -62,9 +62,11 @@ def parameter_cells(
 ) -> tuple[list[str], list[list[object]]]:
     """Return the parameters' column names, and their values for each trial or group.
 
-    A name that clashes with one of the ``taken`` columns gets a prefix.
+    Each of ``items`` has its parameter values as text under ``values``. A name that clashes with one of the
+    ``taken`` columns gets a prefix. ``as_written`` keeps the spelling of plain numbers, such as ``1.10``.
     """
     names = dict.fromkeys(name for item in items for name in item["values"])
+    # A factor describes one parameter: its distinct values, their unit and its column name.
     factors = [factor(name, (item["values"].get(name, "") for item in items)) for name in names]
     columns = [
         f"parameter_{parameter.column}" if parameter.column in ("scenario", *taken) else parameter.column
@@ -138,7 +140,10 @@ def _expectation_cells(expectation: Mapping[str, Any], outcome: str) -> list[obj
 
 
 def _parameter_cell(parameter: Factor, text: str, as_written: bool) -> object:
-    """Return the cell for one value of a parameter: a number if the conversion is exact, else text."""
+    """Return the cell for one value of a parameter: a number if the conversion is exact, else text.
+
+    With ``as_written``, a number without a unit keeps its spelling, as text that is exempt from escaping.
+    """
     number = parameter.numbers.get(text)
     if number is not None and as_written and not parameter.unit:
         return _Numeral(text)

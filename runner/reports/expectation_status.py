@@ -33,12 +33,14 @@ class ExpectationStatus:
     """Consumes a run's events and periodically reports the status of its expectations."""
 
     def __init__(self, scenario: Scenario) -> None:
+        # A control trial (``undisturbed``) has no faults, so its ``during`` expectations do not apply.
         applicable = [
             expectation
             for expectation in scenario.expect
             if not (scenario.undisturbed and expectation.phase == "during")
         ]
-        # Parts of one expectation share its name, so the judge knows each part by a unique number instead.
+        # An expectation is split into parts that are evaluated separately. They share its name, so the judge
+        # knows each part by a unique number instead.
         parts = (part for expectation in applicable for part in _live_parts(expectation))
         self._parts = {str(index): part for index, part in enumerate(parts)}
         expect = tuple(replace(part, name=key) for key, part in self._parts.items())
@@ -51,9 +53,9 @@ class ExpectationStatus:
         )
         # The longest window (``within`` plus ``hold``) that can follow a fault.
         self._longest_s = max(windows, default=0.0)
-        self._every_s = (
-            EVERY_S if sum(len(group.members) for group in scenario.network.groups) > SMALL_NETWORK else 0
-        )
+        # The minimum time between evaluations. A small network is evaluated at every sample.
+        node_count = sum(len(group.members) for group in scenario.network.groups)
+        self._every_s = EVERY_S if node_count > SMALL_NETWORK else 0
         self._evaluated_at = -inf
         self._waits = WaitNotices()
         # By display name: the last announced status, and the start time of the current failure.
@@ -62,7 +64,10 @@ class ExpectationStatus:
         self._is_over = False
 
     def feed(self, event: Mapping[str, Any]) -> dict[str, Any] | None:
-        """Process one journal event; return a ``standing`` event if one is due."""
+        """Process one journal event; return a ``standing`` event, with each expectation's status, if due.
+
+        One is due after a sample, at most every ``_every_s`` seconds, until the final heal begins.
+        """
         self._judge.feed(event)
         now = event["t"]
         self._is_over |= event["event"] == "heal"
@@ -124,9 +129,10 @@ class ExpectationStatus:
             yield from self._recovery_notices(name, pending, now)
         elif pending.phase == "before" or name in self._announced:  # a violation is announced only once
             return
-        elif _can_still_occur(part.that):
+        elif _can_still_occur(part.that):  # the condition awaits an event, so it has not failed yet
             yield from self._waiting_notices(name, pending, now)
         elif pending.answer is not Answer.VIOLATED or not self._is_faulted(pending, now):
+            # There is no violation, or the fault of a ``during`` window is not in effect.
             self._failing_since.pop(name, None)
         else:
             failing_s = now - self._failing_since.setdefault(name, now)
@@ -137,7 +143,8 @@ class ExpectationStatus:
     def _is_faulted(self, pending: Pending, now: float) -> bool:
         """Return whether the fault of a ``during`` window has taken effect and is not between two flaps.
 
-        For a window of any other phase, return True: it does not depend on a fault.
+        That requires ``now`` to be in one of the fault's intervals, and the expectation's ``within`` to have
+        passed since the agents applied it. For any other phase, return True: it does not depend on a fault.
         """
         if pending.phase != "during":
             return True
@@ -155,9 +162,13 @@ class ExpectationStatus:
             # If all spans overlap, the fault is gradual. It counts once it has reached all its targets.
             if last_start < first_end:
                 spans = [(last_start, first_end)]
-        # Find the agents' change that started each current span; ``done`` is when it was complete.
-        changes = (history.model_timeline.near(start) for start, end in spans if start <= now <= end - EDGE_S)
-        return any(change and change.done + delay_s <= now for change in changes)
+        for start, end in spans:
+            if start <= now <= end - EDGE_S:
+                # Find the agents' change that started the span; ``done`` is when it was complete.
+                change = history.model_timeline.near(start)
+                if change and change.done + delay_s <= now:
+                    return True
+        return False
 
     def _recovery_notices(self, name: str, pending: Pending, now: float) -> Iterator[Notice]:
         """Yield a notice when an ``after`` expectation is met, relapses, is awaited or misses its window.
@@ -197,14 +208,20 @@ class ExpectationStatus:
 
 
 def _live_parts(expectation: Expectation) -> Iterator[Expectation]:
-    """Split off the conditions that await an event, and drop those that only the end of the run decides."""
+    """Split an expectation into up to two parts that can be evaluated while the run continues.
+
+    One part has the conditions that await an event, which are not violated as long as it may still occur. The
+    other has the remaining conditions. Those that only the end of the run decides are dropped.
+    """
     if expectation.phase == "before":
         yield expectation
         return
-    # The key is whether the conditions await an event. A predicate with ``afterwards`` needs the run's end.
-    groups: dict[bool, list[That]] = {}
+    groups: dict[bool, list[That]] = {}  # keyed by whether the conditions await an event
     for expression in conjuncts(expectation.that):
-        if not any(isinstance(leaf, Named) and leaf.predicate.afterwards for leaf in leaves(expression)):
+        needs_run_end = any(
+            isinstance(leaf, Named) and leaf.predicate.afterwards for leaf in leaves(expression)
+        )
+        if not needs_run_end:
             awaits_event = expectation.phase != "after" and _can_still_occur(expression)
             groups.setdefault(awaits_event, []).append(expression)
     yield from (replace(expectation, that=All(tuple(group))) for group in groups.values())

@@ -130,7 +130,8 @@ def draw(
 ) -> None:  # fmt: skip
     """Draw a panel into the drawing ``on``, with its upper left corner at (``x``, ``y``).
 
-    The x axis is at ``bottom``. ``turn`` rotates its labels.
+    The x axis is at ``bottom`` and ends at ``right``. ``turn`` rotates its labels. ``row`` holds the panels
+    that share this y scale. A censored trial is one without a value, such as a recovery that never happened.
     """
     left = x + LEFT
     frame_top = y + TOP if panel.title else y + 6
@@ -139,12 +140,16 @@ def draw(
     scale = Scale(0.0, row.top, bottom, top) if row.top else y_axis(row.uncensored(), bottom, top)
     on.text((left + right) / 2, y + 11, truncate(panel.title, int((right - left) / CHAR_WIDTH)))
     # If every value is censored, the y axis has no meaningful scale and gets no ticks.
-    for tick in scale.ticks() if row.uncensored() else ():
-        on.line(left, scale.at(tick), right, scale.at(tick), FAINT, 'stroke-width=".6"')
-        on.text(left - 5, scale.at(tick) + 3.5, f"{tick:g}" if tick < 1e5 else f"{tick / 1000:g}k", "end")
+    ticks = scale.ticks() if row.uncensored() else ()
+    label_x, baseline_shift = left - 5, 3.5  # the shift centres a label's text vertically
+    for tick in ticks:
+        tick_y = scale.at(tick)
+        on.line(left, tick_y, right, tick_y, FAINT, 'stroke-width=".6"')
+        label = f"{tick:g}" if tick < 1e5 else f"{tick / 1000:g}k"
+        on.text(label_x, tick_y + baseline_shift, label, anchor="end")
     if row.has_censored:
         on.line(left, top, right, top, SOFT, 'stroke-dasharray="2 2" stroke-width=".8"')
-        on.text(left - 5, top - STRIP / 2 + 3.5, row.censored_label(), "end")
+        on.text(label_x, top - STRIP / 2 + baseline_shift, row.censored_label(), anchor="end")
     on.line(left, bottom, right, bottom)
     on.line(left, frame_top, left, bottom)
     _draw_y_title(on, row.measured, x, frame_top, bottom)
@@ -153,7 +158,7 @@ def draw(
     series_spacing = min(16.0, axis.gap / (len(panel.series) + 0.5))
     for position, (style, cells) in enumerate(panel.series):
         x_offset = series_spacing * (position - (len(panel.series) - 1) / 2)
-        _draw_series(on, axis, scale, style, cells, x_offset, top - STRIP / 2)
+        _draw_series(on, axis, scale, style, cells, x_offset, censored_y=top - STRIP / 2)
 
 
 def _draw_y_title(drawing: Drawing, title: str, x: float, top: float, bottom: float) -> None:

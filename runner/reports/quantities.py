@@ -103,7 +103,10 @@ class Metric(NamedTuple):
 
 
 def estimates(group: Group) -> dict[Metric, Estimate]:
-    """Return a group's estimates. The summary of an earlier version has only ``recoveries``."""
+    """Return the statistical estimates of a summary's group of trials, by metric.
+
+    The summary of an earlier version has only ``recoveries``, whose keys are converted to the current names.
+    """
     if "quantities" in group:
         return {Metric.from_json(estimate): estimate for estimate in group["quantities"]}
     return {
@@ -144,13 +147,11 @@ def _select_by_name(measured: Sequence[Metric], text: str) -> list[Metric]:
         )
     if not phase:
         phase_preference = ("during", "before", "after", "")
-        # Choose one phase for each subject (``of``). The most preferred sorts last, and so wins.
-        preferred = {
-            metric.of: metric
-            for metric in sorted(
-                matching, key=lambda metric: phase_preference.index(metric.phase), reverse=True
-            )
-        }
+        # Choose one phase for each subject (``of``), such as a workload. The last entry wins.
+        most_preferred_last = sorted(
+            matching, key=lambda metric: phase_preference.index(metric.phase), reverse=True
+        )
+        preferred = {metric.of: metric for metric in most_preferred_last}
         return [metric for metric in matching if preferred[metric.of] == metric]
     if not (chosen := [metric for metric in matching if metric.phase == phase]):
         available = ", ".join(dict.fromkeys(f"{name}:{metric.phase}" for metric in matching))
@@ -192,7 +193,10 @@ def percent(confidence: float) -> str:
 
 
 def recovery_notes(groups: Sequence[Group]) -> list[str]:
-    """Warn that a check on propagation recovers later than the messages do."""
+    """Return a note if the trials measured both recovery times and the message delivery of ``propagates``.
+
+    The recovery time of that check includes its allowed ``latency``, so it overstates the network's own.
+    """
     measured = {metric.name for group in groups for metric in estimates(group)}
     if {"recovery", "delivery"} <= measured:
         return ["Recovery times of 'propagates' include its 'latency'"]

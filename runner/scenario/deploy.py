@@ -40,9 +40,20 @@ def read_deploy(network: Mapping[str, Any], loc: Loc, driver: str | None, contex
     deploy = validate_model(Deploy, verbatim, deploy_loc, context.report, what="'deploy'")
     if deploy is None:
         return None
+    _check_driver_settings(deploy, network, loc, driver, context)
+    _check_variables(verbatim, deploy_loc, context)
+    _record_commands(deploy, deploy_loc, context)
+    _check_setup(network.get("setup"), (*loc, "setup"), context)
+    return deploy
+
+
+def _check_driver_settings(
+    deploy: Deploy, network: Mapping[str, Any], loc: Loc, driver: str | None, context: Context
+) -> None:
+    """Report a driver or a driver setting of the network at ``loc`` that conflicts with its ``deploy``."""
     if driver is not None and driver not in deploy.backend.drivers:
         text = f"'{deploy.kind}' needs driver {' or '.join(deploy.backend.drivers)}, not {driver}"
-        context.report.add((*deploy_loc, deploy.kind), text, key=True)
+        context.report.add((*loc, "deploy", deploy.kind), text, key=True)
     for key in deploy.backend.generated:  # the driver settings that the back end chooses itself
         if key not in network:
             continue
@@ -50,20 +61,25 @@ def read_deploy(network: Mapping[str, Any], loc: Loc, driver: str | None, contex
             f"'{key}' cannot be set with 'deploy.{deploy.kind}', because each trial gets its own: remove it"
         )
         context.report.add((*loc, key), text, key=True)
-    for key, value in verbatim.items():
+
+
+def _check_variables(settings: Mapping[str, Any], deploy_loc: Loc, context: Context) -> None:
+    """Report each setting of ``deploy`` that uses a variable other than ``$deployment``."""
+    for key, value in settings.items():
         # Any variable that remains after removing ``$deployment`` and ``$$`` is unavailable here.
         if variable := re.search(r"\$[a-z][a-z0-9_]*", str(expand(value, "", dollar=""))):
             text = f"'{variable[0]}' is not available in 'deploy': use parameters and ${VARIABLE}"
             context.report.add((*deploy_loc, key), text)
-    # Record the deployment's commands as external programs.
+
+
+def _record_commands(deploy: Deploy, deploy_loc: Loc, context: Context) -> None:
+    """Add the deployment's commands to the scenario's external programs, with ``$$`` unescaped."""
     for key in ("up", "down", "logs"):
         if argv := getattr(deploy, key):
             position = context.report.value_position((*deploy_loc, key))
             context.programs.append(
                 ForeignProgram("deploy", key, " ".join(argv).replace("$$", "$"), position)
             )
-    _check_setup(network.get("setup"), (*loc, "setup"), context)
-    return deploy
 
 
 def generated_settings(network: Mapping[str, Any]) -> set[str]:

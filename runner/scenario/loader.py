@@ -174,21 +174,7 @@ def _check(
         Position(problem.file, problem.line, problem.column) for problem in document.problems
     )
     report.positions.update(report.settled)
-    if not isinstance(document.data, dict):
-        if document.data is not None:
-            report.add(
-                (), "a scenario must be a mapping: 'seatrial: 1', 'network: …', 'timeline: …', 'expect: …'"
-            )
-        return None, report.found
-    if is_gate(document.data):
-        report.add(("gate",), "this is a gate file, not a scenario: run it with 'seatrial gate'", key=True)
-        return None, report.found
-    if "driver" in document.data and "network" not in document.data:
-        text = (
-            "this is a network file, not a scenario: use it with 'network: FILE' in a scenario, or with "
-            "--network"
-        )
-        report.add(("driver",), text, key=True)
+    if not _check_document_kind(document.data, report):
         return None, report.found
     if document.problems and document.data == {}:  # nothing was parsed, so further errors would be noise
         return None, report.found
@@ -203,6 +189,27 @@ def _check(
         assembly, data, report, dict(substitution.values), origin, sha256, spellings=substitution.spellings
     )
     return checker.scenario(allow_exec=allow_exec), report.found
+
+
+def _check_document_kind(data: Any, report: Report) -> bool:
+    """Return whether parsed YAML can be a scenario. If it is not empty and cannot be one, report why."""
+    if not isinstance(data, dict):
+        if data is not None:
+            report.add(
+                (), "a scenario must be a mapping: 'seatrial: 1', 'network: …', 'timeline: …', 'expect: …'"
+            )
+        return False
+    if is_gate(data):
+        report.add(("gate",), "this is a gate file, not a scenario: run it with 'seatrial gate'", key=True)
+        return False
+    if "driver" in data and "network" not in data:
+        text = (
+            "this is a network file, not a scenario: use it with 'network: FILE' in a scenario, or with "
+            "--network"
+        )
+        report.add(("driver",), text, key=True)
+        return False
+    return True
 
 
 def _value_hint(data: Any, substitution: parameters.Substitution, loc: Loc) -> str:
@@ -242,6 +249,7 @@ def _build_substitution(
                     f"parameter '{name}' must be one value, not a mapping",
                 )
             )
+        # Look for ``$name`` or ``${name}``; ``$$`` is an escaped dollar sign.
         elif isinstance(value, str) and re.search(r"\$[a-z{]", value.replace("$$", "")):
             report.found.append(
                 Problem(

@@ -81,6 +81,7 @@ class RequestTemplate:
     @property
     def about(self) -> str:
         """A short description of the request."""
+        # ``ask`` is the query to the node: a host command, an RPC method, or an HTTP path with optional data.
         if argv := self.program or self.ask.command:
             return " ".join(argv)
         has_body = self.ask.sent or self.body

@@ -158,10 +158,13 @@ class StoppedThreads:
     """
 
     def __init__(self, pid: int, answer: Callable[[int, int], None]) -> None:
+        """``answer(tid, status)`` handles the wait statuses that this context collects from the threads."""
         self.pid = pid
         self._handle_status = answer
         self._held_stops: dict[int, int] = {}
+        """Thread ID → wait status, for the threads that are being kept stopped."""
         self._finished: set[int] = set()
+        """The threads that have exited or will never stop."""
 
     def __enter__(self) -> StoppedThreads:
         return self
@@ -327,6 +330,7 @@ def _restart_interrupted_call(tid: int) -> None:
     would have interrupted it anyway.
     """
     thread_registers = registers(tid)
+    # ``again`` prepares the registers to repeat the call, and returns whether there is one to repeat.
     if not _has_pending_signals(tid) and current_architecture().again(tid, thread_registers):
         set_register_set(tid, _NT_PRSTATUS, thread_registers)
 

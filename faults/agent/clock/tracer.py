@@ -52,11 +52,13 @@ class TracerService:
     """The request handlers. ``tracer_client.Keeper`` documents their arguments and results."""
 
     def __init__(self) -> None:
-        self.is_supported, self.why = available()
+        self.is_supported, self.why = available()  # ``why`` is the reason if clock skew is unsupported
         self._mirror = Mirror() if self.is_supported else None
+        """The helper process that runs a copy of a process's vDSO to measure its clock offset."""
         self._nodes: dict[str, ClockedNode] = {}
         self._pids_by_namespace: dict[int, list[int]] = {}
         self._scanned_at = 0.0
+        """When ``_pids_by_namespace`` was last read from /proc."""
         self._own_namespace = _namespace(os.getpid())
         self._excluded_pids = {os.getpid(), os.getppid(), self._mirror.pid if self._mirror else 0}
 

@@ -29,7 +29,9 @@ class PodContainers:
         self._processes: dict[int, tuple[int, PodContainer]] = {}
         """PID → the process's start time and its container."""
         self._names: dict[str, str] = {}
+        """Container ID → the container's name."""
         self._reported: set[PodContainer] = set()
+        """The containers that ``take_unreported`` has already returned."""
 
     def record(self, members: Sequence[Member]) -> None:
         """Identify the containers of new processes."""

@@ -54,6 +54,10 @@ class NodeTracker:
         clocks: Clocks,
         timeline: Timeline,
     ) -> None:
+        """Create an idle tracker; polling begins with the first ``register``.
+
+        ``ground`` locates the attached nodes. ``clocks`` and ``timeline`` reapply their active faults.
+        """
         self._loop = loop
         self._emit = emit
         self._nodes = nodes
@@ -64,7 +68,9 @@ class NodeTracker:
         """Callback for changes of node locations or addresses."""
         self._own_pid = os.getpid()
         self._checked_at: dict[str, float] = {}
+        """Node → the time of its last poll."""
         self._reported_problems: dict[str, str] = {}
+        """Node → its last reported tracking problem, which is not reported again."""
         self._is_polling = False
 
     def register(self, node: Node) -> None:
@@ -77,7 +83,7 @@ class NodeTracker:
         self._checked_at[node.name] = now()
         main_candidate = _location(node).main or _oldest(members)
         self._update_main(node, _main_process(node, members, main_candidate))
-        self._nodes.audit.attached(node)
+        self._nodes.audit.attached(node)  # read its supervisor's restart counter, as a baseline
 
     def rediscover(self, wanted: Mapping[str, Description | None]) -> None:
         """Give nodes new discovery descriptions (None: no replacement yet).
@@ -249,13 +255,15 @@ class NodeTracker:
     def _check_processes(self, node: Node, members: list[Member], change: _Change | None) -> None:
         """Record a node's current processes, and reapply its faults if it has moved or has new ones.
 
-        A new process counts as external unless the agent or one of the node's known processes is its parent.
+        ``members`` are all its processes, and ``change`` is the change of location that this poll found, if
+        any. A new process is external unless the agent or one of the node's known processes is its parent.
         """
         reason, moved = change or (None, False)
         new_members = [member for member in members if self._nodes.is_new(node, member)]
         external_members = [
             member for member in new_members if member.parent not in (*node.known, self._own_pid)
         ]
+        # While the node's container is being replaced, new processes are of the old one, and are killed.
         kill_obsolete(node, (member.pid for member in new_members))
         had_no_processes = not node.known
         node.known = {member.pid: member.started for member in members}

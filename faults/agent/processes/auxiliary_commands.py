@@ -25,6 +25,10 @@ class Command:
     """A program that runs to completion. Its stdout is captured; stdout and stderr go to the log."""
 
     def __init__(self, loop: Loop, foreign: ExcludedProcesses, answer: Callback) -> None:
+        """Prepare a command. ``answer`` is later called with (result, None) or (None, error).
+
+        ``foreign`` lists the processes that belong to no node; the program is added while it runs.
+        """
         self._loop = loop
         self._excluded = foreign
         self._reply = answer

@@ -49,7 +49,8 @@ class Workload:
     ) -> None:
         """Create the streams and readers of a ``load`` request, and schedule them with ``turns``.
 
-        ``most`` is the connection limit of each transport.
+        A stream sends the requests for one node. ``turns`` is the scheduler that sends each request when it
+        is due, and ``most`` is the connection limit of each transport.
         """
         fields = request.fields
         self.name = str(fields["load"])
@@ -66,11 +67,15 @@ class Workload:
         self._found_keys: list[FoundKeys] = []
         self._timers: list[MonitorTimer] = []
         self._settled_callbacks: list[Callable[[], None]] = []
+        """The callbacks of ``stop``, which wait until every request has an outcome."""
         self._poll_read_back: Callable[[], None] | None = None
+        """Collects the results of the running read-back, if there is one."""
         self._find_lookup = Lookup("find", self._transports)
         self._controls: list[Control] = []
+        """The unfinished self-tests of the key lookups."""
         self._reads = Reads(self._prefix, self._timeout, own_writes=bool(fields.get("own_writes")))
         self._fanout = int(request.number("fanout", default=1, least=1, most=MAX_FANOUT))
+        """The number of nodes at which each acknowledged key is read."""
         try:
             start_at = request.number("at", default=monotonic(), least=0, most=monotonic() + 3600)
             interval_s = request.number("every", default=1.0, least=_MIN_INTERVAL_S, most=1e6)
@@ -91,7 +96,11 @@ class Workload:
         self._repeat(_TIMEOUT_CHECK_S, self._poll)
 
     def _open_lookups(self, fields: Mapping[str, Any]) -> None:
-        """Open the read-after-write readers, the lookup self-tests and the block readers. Raises Refused."""
+        """Open the read-after-write readers, the lookup self-tests and the block readers. Raises Refused.
+
+        In ``fields``, ``reads`` lists the key lookups for read-after-write checks, and ``finds`` those for
+        the final read-back. Each gets a self-test (``Control``), which queries a written and an unsent key.
+        """
 
         def report_control(result: dict[str, Any]) -> None:
             self._emit({"event": "load_control", "at": monotonic(), "load": self.name, **result})
@@ -117,7 +126,10 @@ class Workload:
         return KeyFinder(self._prefix, encoding, lambda key: self._transports.fill(key, value.text).encode())
 
     def _create_stream(self, spec: Mapping[str, Any], at: float, interval_s: float) -> Stream:
-        """Validate a stream's settings, and create the stream with its transport. Raises Refused."""
+        """Validate a stream's settings, and create the stream with its transport. Raises Refused.
+
+        The stream's request 0 is due ``phase`` seconds after the workload's start time ``at``.
+        """
         node, stream_id, phase = str(spec["node"]), spec["stream"], spec.get("phase", 0.0)
         if isinstance(stream_id, bool) or not isinstance(stream_id, int) or not 0 <= stream_id <= 9999:
             raise Refused(
@@ -130,11 +142,19 @@ class Workload:
             raise Refused(
                 f"node {node}: a stream must start at a valid request number, not {first_number!r:.50}"
             )
-        timing = {"first": at + float(phase), "every": interval_s, "timeout": self._timeout}
-        stream = Stream(node, stream_id, self._prefix, number=first_number, **timing)
+        stream = Stream(
+            node,
+            stream_id,
+            self._prefix,
+            first=at + float(phase),
+            every=interval_s,
+            timeout=self._timeout,
+            number=first_number,
+        )
         record_outcome, readers, controls = stream.done, self._reads.readers, self._controls
 
         def on_response(key: Key, at: float, outcome: Outcome) -> None:
+            """Record an outcome, and pass an acknowledged key to any readers and lookup self-tests."""
             record_outcome(key, at, outcome)
             if outcome is DONE and (readers or controls):
                 self._look_up(key, node, self._fanout)
@@ -152,12 +172,17 @@ class Workload:
             control.offer(key)
 
     def relayed(self, keys: Mapping[str, Sequence[int]]) -> None:
-        """Look up the keys (writer → stream and number) that were acknowledged on other hosts."""
-        # Skip writers whose requests this host still sends: ``end`` is the first number of another host.
+        """Read keys that were written from other hosts at this host's nodes, for read-after-write checks.
+
+        ``keys`` maps the node that acknowledged a key (its writer) to the key's stream ID and request number.
+        """
+        # Skip the writers for which this host still sends requests. A stream that was handed over to another
+        # host stops once its count of ``sent`` requests reaches ``end``.
         sending_nodes = {stream.node for stream in self._streams if stream.sent < stream.end}
-        for writer, (stream, number) in keys.items():
+        for writer, (stream_id, request_number) in keys.items():
             if writer not in sending_nodes:
-                self._look_up((int(stream), int(number)), writer, MAX_FANOUT)
+                key = (int(stream_id), int(request_number))
+                self._look_up(key, writer, fanout=MAX_FANOUT)
 
     def _clients(self) -> list[Stream | KeyReadBack | Reader | Control]:
         """Return every object that owns a transport to a node."""
@@ -182,6 +207,7 @@ class Workload:
         # ``look`` expires a transport's overdue requests.
         for client in self._clients():
             client.transport.look(now)
+        # A control is a self-test of a key lookup. Iterate over a copy, because finished ones are removed.
         for control in self._controls[:]:
             control.advance(now)
             if control.finished:
@@ -228,9 +254,10 @@ class Workload:
                 self._emit({"event": "found", "at": at, "load": self.name, **report})
 
     def hand_over(self, of: Mapping[str, Any]) -> None:
-        """Hand the nodes in ``of`` (node → first request number) over to another host's load generator.
+        """Hand nodes over to another host's load generator, which also takes over reading their blocks.
 
-        That generator also reads their blocks. Nodes that this workload does not serve are ignored.
+        ``of`` maps each node to the number of the first request that the other host sends, so the local
+        stream ends before it. Nodes that this workload does not serve are ignored.
         """
         for stream in self._streams:
             if stream.node in of:

@@ -36,11 +36,15 @@ def alterations(path: Path) -> list[str]:
 
 
 def _blocks_resume(finding: Finding, stored_manifest: manifest.Manifest, path: Path) -> bool:
-    """Return whether a difference from the manifest is one that an earlier resume cannot have caused."""
+    """Return whether a file's difference from the manifest must block resuming the gate in folder ``path``.
+
+    An interrupted resume also leaves differences, such as new trials. Only the other differences block.
+    """
     # For a file of a trial, ``rest`` is the trial's folder, followed by the path within that folder.
     top_name, *rest = finding.file.split("/")
     if finding.what == "added":
-        return len(rest) > 1 and rest[1] in (*manifest.RUN_FILES, "logs")  # within a trial that had ended
+        # Block only a run file or log that was added to the folder of a trial that had ended.
+        return len(rest) > 1 and rest[1] in (*manifest.RUN_FILES, "logs")
     # A resume may replace the definition, but keeps a copy that must match the manifest's hash.
     if top_name == state.DEFINITION:
         replaced_definitions = (
@@ -51,7 +55,9 @@ def _blocks_resume(finding: Finding, stored_manifest: manifest.Manifest, path: P
             for definition in replaced_definitions
         )
     if top_name == folder.FILE:
-        return not (path / trial_records.FOLDER).is_dir()  # earlier versions kept their records in it
+        # A resume rewrites gate.json. But without a folder of trial records, the gate is from an earlier
+        # version, which kept those records in gate.json.
+        return not (path / trial_records.FOLDER).is_dir()
     if finding.what == "missing" and rest[1:] == ["report.html"]:
         return False  # it is generated again
     return top_name in (trial_records.FOLDER, trial_records.TRIALS)

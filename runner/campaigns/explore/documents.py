@@ -28,7 +28,10 @@ SYNC_START_UP_FILES = (
 
 
 def with_aged_volumes(scenario: Scenario) -> Scenario:
-    """Return the scenario with set-up steps that sync the nodes' start-up files before the first fault."""
+    """Return the scenario with final set-up steps that flush the nodes' start-up files to disk.
+
+    The volumes then resemble those of long-running ("aged") nodes. Steps already present are not repeated.
+    """
     network = scenario.resolved["network"]
     steps = [step for step in network.get("setup") or () if step not in SYNC_START_UP_FILES]
     aged_network = {**network, "setup": [*steps, *SYNC_START_UP_FILES]}
@@ -36,7 +39,11 @@ def with_aged_volumes(scenario: Scenario) -> Scenario:
 
 
 def with_timeline(scenario: Scenario, timeline: Timeline) -> dict[str, Any]:
-    """Build a scenario with this timeline, and with expectations that apply to any faults."""
+    """Build a scenario document with this timeline, and with expectations that apply to any faults.
+
+    The original ``during`` expectations and abort conditions are dropped, and the faults may break the
+    quorum. ``RESOLVED`` is the key of the source metadata, whose line numbers no longer apply.
+    """
     document = scenario.resolved
     expectations = [_generalize(e) for e in document.get("expect") or () if "during" not in e]
     if availability := availability_of(scenario):
@@ -79,9 +86,12 @@ def trial_text(scenario: Scenario, timeline: Timeline, seed: int) -> str:
 def finding_text(scenario: Scenario, timeline: Timeline, seed: int, about: str, folder: Path) -> str:
     """Format a finding as a scenario without absolute paths, with the summary ``about`` as a comment.
 
-    The scenario runs in the search's ``folder``, or beside the original scenario.
+    A finding is a generated timeline that caused a violation. Its file works in the search's ``folder``, or
+    beside the original scenario.
     """
     document = with_timeline(scenario, timeline)
+    # Rewrite the source metadata. ``home`` is the base of the scenario's relative paths, and ``folder`` that
+    # of the network's. ``numbers`` has the values of parameters that keep their spelling, such as 1.10.
     document[RESOLVED] = {
         "search": folder.name,
         "home": os.path.relpath(Path(scenario.home).resolve(), folder.resolve()),

@@ -14,7 +14,11 @@ DURATIONS = ("5s", "1s", "15s")
 
 
 def operation_steps(scenario: Scenario, *, allow_exec: bool) -> list[dict[str, Any]]:
-    """Return a template for each operation that may run. An ``undo`` runs only as part of its operation."""
+    """Return a step template for each operation, which requests it from one randomly picked node.
+
+    Operations that run a command need ``allow_exec``. An ``undo`` runs only as part of its operation, after a
+    duration that the search chooses (``ANY``) from ``DURATIONS``.
+    """
     operations = scenario.network.operations
     steps = []
     forbidden = () if allow_exec else needing_exec(scenario)

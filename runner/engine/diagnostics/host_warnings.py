@@ -17,18 +17,16 @@ _CONTROLLERS = {"starve_cpu": CPU, "starve_memory": MEMORY, "disk_rate": IO}
 
 
 def controller_warnings(plan: Plan) -> tuple[str, ...]:
-    """Return a warning for each step that this machine cannot execute."""
+    """Return a warning for each cgroup controller that the plan needs and this machine cannot provide."""
     # ``here`` is true if the driver's nodes run on this machine.
     if not driver_keys(plan.scenario.network.driver).here:
         return ()
-    required = (
-        (requirement.step, _CONTROLLERS.get(capability))
-        for capability, requirement in required_capabilities(plan).items()
-    )
-    reasons = ((step, missing_controller(controller)) for step, controller in required if controller)
-    return tuple(
-        f"{step}: this machine cannot inject the fault: {reason}" for step, reason in reasons if reason
-    )
+    warnings = []
+    for capability, required_by in required_capabilities(plan).items():
+        controller = _CONTROLLERS.get(capability)
+        if controller and (reason := missing_controller(controller)):
+            warnings.append(f"{required_by.step}: this machine cannot inject the fault: {reason}")
+    return tuple(warnings)
 
 
 def storage_warnings(plan: Plan) -> tuple[str, ...]:

@@ -16,10 +16,11 @@ _SAME_INSTANT_S = 0.001
 def overtaken_upgrade(
     index: JournalIndex, node: str, version: str, span: tuple[float, float], started: float | None
 ) -> str:
-    """Describe the wipe or upgrade that preceded the node's start as ``version``, or return an empty string.
+    """Describe a wipe or second upgrade that came before the node had started as ``version``, or return "".
 
-    A later start does not show that the version runs on the data that the upgrade found. ``span`` is the
-    upgrade's interval, and ``started`` is None if no start was reported. Times are on the run clock.
+    The upgrade to ``version`` is then unverified, because that version never ran on the node's old data.
+    ``span`` is the upgrade's interval. ``started`` is when the node started as ``version``, or None if no
+    start was reported. Times are on the run clock.
     """
     for change, action in _data_changes(index, node, version, span):
         if started is None or started > change.at:

@@ -113,7 +113,8 @@ def _read_ini(text: str, inventory: _Inventory) -> None:
                 group_name, section_kind = section["name"].strip(), section["kind"]
                 inventory.groups.setdefault(group_name, Group())
                 continue
-            # A host pattern may begin with a bracket too, as a range or an IPv6 address.
+            # A host pattern may begin with a bracket too: a range followed by more text, as in
+            # ``[1:3].example.com``, or an IPv6 address with a port, as in ``[::1]:22``.
             is_host_pattern = not _RANGE.fullmatch(line) and (_RANGE.match(line) or _WITH_PORT.match(line))
             if not is_host_pattern:
                 raise InventoryError(
@@ -125,7 +126,8 @@ def _read_ini(text: str, inventory: _Inventory) -> None:
             key, _, value = line.partition("=")
             # A comment is dropped only after a quoted string or an integer, as Ansible does.
             literal = _LITERAL.fullmatch(value.strip())
-            group.variables[key.strip()] = (literal[1] if literal else value.strip()).strip("'\"")
+            without_comment = literal[1] if literal else value.strip()
+            group.variables[key.strip()] = without_comment.strip("'\"")
             continue
         try:
             member, *assignments = shlex.split(line, comments=True)

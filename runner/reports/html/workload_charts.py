@@ -32,23 +32,24 @@ def workload_lanes(loads: Mapping[str, WorkloadHistory], zero: float, scale: Sca
 
 def _lane(load: WorkloadHistory, edges: Sequence[float]) -> dict[str, Any]:
     """Return one workload's chart, given the times of the column edges on the run's clock."""
-    # Whole request intervals, so that a steady rate is drawn as a steady line.
+    # Each stream sends one request per ``load.every`` seconds. Round the column width up to a multiple of
+    # that, so that a steady rate is drawn as a steady line.
     width_s = load.every * ceil((edges[1] - edges[0]) / load.every)
-    # Tally the requests before each column's end, limited to the period in which the stream was sending.
-    counts = [
-        tally(
-            (stream, max(column_end - width_s, stream.first), min(column_end, stream.due(stream.sent)))
-            for stream in load.streams.values()
-        )
-        for column_end in edges[1:]
-    ]
-    # Requests per second: each stream sends one request per interval (``every``).
-    offered = max(len(load.streams), 1) / load.every
+    counts = []  # the outcomes of each column's requests
+    for column_end in edges[1:]:
+        periods = []
+        for stream in load.streams.values():
+            # Count only the part of the column in which the stream was sending.
+            sending_start, sending_end = stream.first, stream.due(stream.sent)
+            periods.append((stream, max(column_end - width_s, sending_start), min(column_end, sending_end)))
+        counts.append(tally(periods))
+    offered = max(len(load.streams), 1) / load.every  # requests per second
     p50 = [tallied.quantile_ms(0.5) for tallied in counts]
     p95 = [tallied.quantile_ms(0.95) for tallied in counts]
     latencies = [ms for ms in (*p50, *p95) if ms is not None]
     low = min(latencies, default=1.0)
     high = max([*latencies, low * MIN_RANGE])
+    # Fractions of the requests that were scheduled (``due``) in each column.
     refused = [tallied.refused / max(tallied.due, 1) for tallied in counts]
     unacked = [(tallied.due - tallied.acknowledged) / max(tallied.due, 1) for tallied in counts]
     zeros = [0.0] * COLUMNS

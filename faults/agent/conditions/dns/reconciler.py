@@ -90,10 +90,11 @@ class DnsDropTable(LeasedTable):
         """Create or replace the table for these host names, with ``left_s`` seconds of lease."""
         if owner := self.foreign_owner():
             raise OSError(f"{self.where} already has an nftables table {TABLE} ({owner})")
+        # Record the table before creating it, so that it can be removed even if the agent dies.
         if not self._undo_record:
             self._undo_record = self._undo.record_undo("names", inode=self.inode, agent=Owner.name)
         self.make(_ruleset(hosts), left_s)
-        self.unreported_since = current_time()
+        self.unreported_since = current_time()  # the first drop by the new rules is yet to be reported
 
     def has_dropped(self) -> bool:
         """Check whether the current rules have dropped a response to the node's own query."""
@@ -115,9 +116,11 @@ class DnsReconciler:
         self._nodes = nodes
         self._undo = undo
         self._desired: dict[str, list[str]] = {}
+        """Node → the host names that must fail to resolve."""
         self._tables: dict[str, DnsDropTable] = {}
         self._lease_expiry = 0.0
         self._now = 0.0
+        """The latest time passed in by a caller, from which the remaining lease is computed."""
 
     def prepare(self, wanted: Any) -> dict[str, list[str]]:
         """Validate the requested DNS failures, and return the failing host names of each affected node.
@@ -141,7 +144,8 @@ class DnsReconciler:
     def hold(self, wanted: Any, prepared: Any, since: float, done: Done) -> None:
         """Make DNS resolution fail for exactly the host names in ``prepared`` (by node).
 
-        ``since`` is the change's scheduled time, and ``done`` receives any errors.
+        ``prepared`` is the validated form of the request ``wanted``, which is not needed here. ``since`` is
+        the change's scheduled time, and ``done`` receives any errors.
         """
         previous, self._desired = self._desired, dict(prepared)
         self._now = max(self._now, since)
@@ -311,11 +315,15 @@ def _failed_chain() -> list[bytes]:
         *(nft.load_network(15, 1, register), nft.same(register, b"\x35")),
     )
     flags = nft.SET_TIMEOUT | nft.SET_DYNAMIC
+    # A drop is recorded in a dynamic set, whose key is the packet's one-byte protocol family.
+    set_name, set_id = _DROPPED
+    key_type = (nft.TYPE_NFPROTO, 1)
+    record_drop = (nft.load_protocol(register), nft.count_in_set(set_name, set_id, register, _DROPPED_MS))
     return [
-        nft.new_set(TABLE, *_DROPPED, (nft.TYPE_NFPROTO, 1), flags=flags, family=FAMILY),
+        nft.new_set(TABLE, set_name, set_id, key_type, flags=flags, family=FAMILY),
         nft.plain_chain(TABLE, _FAILED, family=FAMILY),
         _rule(_FAILED, *from_probe_server, drop),
-        _rule(_FAILED, nft.load_protocol(register), nft.count_in_set(*_DROPPED, register, _DROPPED_MS)),
+        _rule(_FAILED, *record_drop),
         _rule(_FAILED, drop),
     ]
 

@@ -136,11 +136,15 @@ def _try_qdiscs(condition: Impairment) -> None:
 
 
 def _probe_nfqueue(kind: str) -> None:
-    """Try a queue rule of this kind, an NFQUEUE queue and raw sockets. Raises OSError."""
+    """Create and discard everything that shaping with NFQUEUE needs. Raises OSError if a part is unsupported.
+
+    ``kind`` is the kind of queue rule: "native" (nftables) or "target" (the iptables NFQUEUE target).
+    """
     rules = Rules(NetfilterHook(nft.NFPROTO_INET, nft.HOOK_FORWARD, priority=1, queue=kind, grouped=True))
     try:
+        # A layout without any traffic classes is enough to install the table with its queue rules.
         rules.commit(Layout(groups={}, classes={}), per_packet=frozenset(), now=0.0)
-        Queue(BULK).close()
-        Sender().close()
+        Queue(BULK).close()  # the netlink socket that receives queued packets
+        Sender().close()  # the raw sockets that send duplicates
     finally:
         rules.close()

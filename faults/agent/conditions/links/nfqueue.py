@@ -40,6 +40,7 @@ class Queue:
     """An NFQUEUE queue in the current network namespace. Raises OSError if it cannot be bound."""
 
     def __init__(self, number: int) -> None:
+        """Bind and configure the queue with this number."""
         self.number = number
         self.lost = 0
         """Packets that the kernel dropped because they were not read in time."""
@@ -47,22 +48,22 @@ class Queue:
         self._netlink = Netlink(_NETLINK_NETFILTER, _BUFFER)
         self._buffer = bytearray(_MAX_PACKET_BYTES + 1024)
         bulk = number == BULK  # this queue copies only headers, and leaves GSO packets unsegmented
+        copied_bytes = _HEADER_BYTES if bulk else _MAX_PACKET_BYTES
+        bind = attr(1, struct.pack(">BBH", _BIND, 0, 0))  # NFQA_CFG_CMD
+        copy_mode = attr(2, struct.pack(">IB", copied_bytes, _COPY_PACKET))  # NFQA_CFG_PARAMS
+        max_length = attr(3, struct.pack(">I", _MAX_QUEUE_LENGTH))  # NFQA_CFG_QUEUE_MAXLEN
+        flags = attr(5, struct.pack(">I", _NFQA_CFG_F_GSO if bulk else 0))  # NFQA_CFG_FLAGS
+        flags_to_change = attr(4, struct.pack(">I", _NFQA_CFG_F_GSO))  # NFQA_CFG_MASK
         try:
+            # An overflow must not fail a read; it is counted in ``lost`` instead.
             self._netlink.socket.setsockopt(_SOL_NETLINK, _NETLINK_NO_ENOBUFS, 1)
-            for body in (
-                # NFQA_CFG_CMD, NFQA_CFG_PARAMS and NFQA_CFG_QUEUE_MAXLEN.
-                attr(1, struct.pack(">BBH", _BIND, 0, 0)),
-                attr(2, struct.pack(">IB", _HEADER_BYTES if bulk else _MAX_PACKET_BYTES, _COPY_PACKET)),
-                attr(3, struct.pack(">I", _MAX_QUEUE_LENGTH)),
-                # NFQA_CFG_FLAGS, then NFQA_CFG_MASK, which selects the flags to change.
-                attr(5, struct.pack(">I", _NFQA_CFG_F_GSO if bulk else 0))
-                + attr(4, struct.pack(">I", _NFQA_CFG_F_GSO)),
-            ):
+            for body in (bind, copy_mode, max_length, flags + flags_to_change):
                 self._netlink.transact([_message(number, _CONFIG, body, REQUEST | ACK)])
         except OSError:
             self._netlink.close()
             raise
         self._netlink.socket.setblocking(False)
+        # Encode both verdicts once. Only the packet's ID has to be appended.
         self._accept_prefix = _verdict(number, ACCEPT)
         self._drop_prefix = _verdict(number, DROP)
 

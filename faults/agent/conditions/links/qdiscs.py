@@ -213,7 +213,10 @@ def delete_root(socket_: Netlink, link: int) -> str | None:
 
 
 def leaf_of(condition: Impairment) -> tuple[str, bytes]:
-    """Return the kind and encoded options of a class's leaf qdisc."""
+    """Return the kind and encoded options of the leaf qdisc that applies an impairment in an HTB class.
+
+    The class itself limits the rate, so a byte FIFO is enough unless netem has to delay or alter packets.
+    """
     if not (condition.delay_s or condition.jitter_s or condition.per_packet):  # only the rate is set
         return "bfifo", u32(condition.backlog_bytes)
     packet_limit = _NETEM_PACKETS
@@ -221,6 +224,7 @@ def leaf_of(condition: Impairment) -> tuple[str, bytes]:
         in_flight_bytes = (
             condition.rate_bit_s * (condition.delay_s + condition.jitter_s) / 8 + condition.backlog_bytes
         )
+        # Convert the bytes to full-size packets, and allow at least 10.
         packet_limit = max(10, min(packet_limit, int(in_flight_bytes / _FULL_FRAME) + 1))
     # struct tc_netem_qopt: latency, limit, loss, gap, duplicate, jitter.
     base_options = struct.pack(
@@ -228,15 +232,16 @@ def leaf_of(condition: Impairment) -> tuple[str, bytes]:
         _ticks(condition.delay_s),
         packet_limit,
         _probability(condition.loss),
-        1 if condition.reorder else 0,
+        1 if condition.reorder else 0,  # netem reorders only with a gap; 1 makes every packet eligible
         _probability(condition.duplicate),
         _ticks(condition.jitter_s),
     )
     # TCA_NETEM_REORDER (3) and TCA_NETEM_CORRUPT (4), each a probability and a correlation.
-    attributes = attr(3, struct.pack("=2I", _probability(condition.reorder), 0)) if condition.reorder else b""
-    attributes += (
-        attr(4, struct.pack("=2I", _probability(condition.corrupt), 0)) if condition.corrupt else b""
-    )
+    attributes = b""
+    if condition.reorder:
+        attributes += attr(3, struct.pack("=2I", _probability(condition.reorder), 0))
+    if condition.corrupt:
+        attributes += attr(4, struct.pack("=2I", _probability(condition.corrupt), 0))
     return "netem", base_options + attributes
 
 

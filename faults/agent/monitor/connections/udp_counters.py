@@ -31,7 +31,11 @@ def _attribute_pattern(length: int, kind: int) -> bytes:
 
 
 def _element_pattern(key_length: int) -> re.Pattern[bytes]:
-    """Match a dumped element's key and packet count. A generic attribute parser is several times slower."""
+    """Build the regular expression that captures each element's key and packet count in a netlink set dump.
+
+    A generic attribute parser is several times slower. In an element's counter, the attribute types
+    (``kind``) are 1 for bytes, 2 for packets and 3 for padding; the key's value has type 1.
+    """
     key = _attribute_pattern(key_length, kind=1) + b"(.{%d})" % key_length
     # The wildcards skip the attribute headers around the expression's name.
     expression_name = b".{8,16}?counter\0.{4}"
@@ -74,9 +78,15 @@ class UdpCounters:
     def __init__(
         self, suffix: str = "", hook: int = nft.HOOK_INPUT, selectors: Sequence[Sequence[bytes]] = ()
     ) -> None:
+        """Prepare to count packets at a netfilter ``hook``. ``suffix`` makes the table's name unique.
+
+        Each of ``selectors`` is a list of nftables expressions that match packets to count. Without any, all
+        UDP packets are counted.
+        """
         self._name = f"udp_flows_seatrial_{os.getpid()}{suffix}"
         self._hook, self._selectors = hook, selectors
         self._versions: set[int] = set()
+        """The IP versions whose table has been created."""
         self._nft = nft.Nft()
 
     def read(self, version: int) -> list[tuple[bytes, bytes]]:
@@ -129,12 +139,11 @@ class UdpCounters:
             nft.count_in_set("flows", set_id, register, _EXPIRY_MS),
         )
         flags = nft.SET_TIMEOUT | nft.SET_DYNAMIC
+        # Each selector matches packets to count, and gets its own rule. The default is all UDP packets.
+        selectors = self._selectors or [match_udp]
         return [
             nft.table(self._name, family=family, owned=True),
             nft.new_set(self._name, "flows", set_id, key_type, flags=flags, family=family),
             nft.chain(self._name, "count", self._hook, _PRIORITY, family=family),
-            *(
-                nft.rule(self._name, "count", *selector, *count_flow, family=family)
-                for selector in self._selectors or [match_udp]
-            ),
+            *(nft.rule(self._name, "count", *selector, *count_flow, family=family) for selector in selectors),
         ]

@@ -41,6 +41,7 @@ class Tail:
         self._matches = Matches(emit, clock)
         self._running = False
         self._slice_ends = 0.0
+        """The time at which searching must next yield to the event loop."""
         self._excerpts: dict[str, LogExcerpt] = {}
 
     def follow(
@@ -48,11 +49,14 @@ class Tail:
     ) -> list[str]:
         """Follow exactly ``{node: path}``, and return the nodes without a readable file. Raises Refused.
 
-        A ``*`` also matches files that appear later. For ``existing``, see ``NodeLog.move``.
-        ``keep`` is the size in bytes of the excerpt to keep of each log.
+        A ``*`` in a path also matches files that appear later. ``patterns`` are searched for in each line.
+        ``existing`` applies to a file's present content: "end" skips it, "undated" reads it without a write
+        time, and any other value reads it as written now. ``keep`` is the size in bytes of each log's
+        excerpt.
         """
         self._patterns = compile_patterns(patterns)
         paths = {str(node): str(path) for node, path in files.items()}
+        # Update the set in place, because every ``NodeLog`` refers to it.
         self._paths.clear()
         self._paths.update(paths.values())
         for node in paths:
@@ -60,6 +64,7 @@ class Tail:
                 self._excerpts.setdefault(node, LogExcerpt(keep))
             if node not in self._logs:
                 self._logs[node] = NodeLog(self._clock, partial(self._matches.gap, node), self._paths)
+        # A node that is no longer listed gets an empty path, which ends its following.
         for node, log in self._logs.items():
             if log.path != paths.get(node, ""):
                 log.move(paths.get(node, ""), existing)
