@@ -68,7 +68,7 @@ def test_documented_file_paths_exist(page):
         assert (ROOT / name).exists(), name
 
 
-def test_ci_recipes_need_no_checkout():
+def test_ci_recipes_install_seatrial_with_pip_instead_of_from_a_checkout():
     github, gitlab = read_recipe("github"), read_recipe("gitlab")
     steps = github["jobs"]["gate"]["steps"]
     install = gitlab["gate"]["script"][0]

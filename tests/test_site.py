@@ -18,7 +18,7 @@ def blocks(html):
 
 
 @pytest.mark.long
-def test_the_manual_builds_and_has_the_structure_that_github_shows(tmp_path):
+def test_documentation_site_builds_and_its_pages_have_the_same_structure_as_on_github(tmp_path):
     build_site(ROOT, tmp_path)
     indexed = json.loads((tmp_path / "search/search_index.json").read_text())["docs"]
     assert "soundness.html#resolution" in {entry["location"].removeprefix("docs/") for entry in indexed}

@@ -198,7 +198,7 @@ def wait_for_fault(gate: Gate, phase: str) -> None:
 
 
 @pytest.mark.parametrize("phase", ["upgrade", "restart"])
-def test_the_gate_launches_when_no_container_fails(project: Project, cluster: Cluster, phase: str) -> None:  # noqa: F811
+def test_gate_passes_if_containers_succeed_on_retry(project: Project, cluster: Cluster, phase: str) -> None:  # noqa: F811
     with Gate(project, cluster, manifests("none"), FAULTS[phase]) as gate:
         wait_for_fault(gate, phase)
         code, verdict = gate.finish()

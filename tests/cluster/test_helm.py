@@ -64,7 +64,7 @@ def hook_pods(chart: Project, event: str) -> list[dict[str, Any]]:
     return chart.admin.list(api.PODS, labels=f"job-name={event}")[0]
 
 
-def test_a_gate_installs_and_uninstalls_with_all_hooks(chart: Project) -> None:
+def test_gate_runs_the_install_and_delete_hooks_of_a_helm_chart(chart: Project) -> None:
     _, version = chart.admin.list(api.JOBS)
     gate, succeeded = chart.start(*chart.gate(GOOD, 1)), set()
     while gate.poll() is None:  # the Jobs are deleted with the namespace
@@ -192,7 +192,7 @@ def test_in_cluster_trials_install_an_uploaded_chart(chart: Project) -> None:
 
 
 @pytest.mark.parametrize(("code", "exit_code"), [(0, 0), (3, 4)])
-def test_a_deleted_job_in_manifests_is_judged_by_its_exit_code(
+def test_job_from_a_manifest_is_judged_by_its_exit_code_even_if_kubernetes_deletes_it_on_completion(
     chart: Project, code: int, exit_code: int
 ) -> None:
     def pod(script: str, **more: str) -> dict[str, Any]:

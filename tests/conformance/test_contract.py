@@ -83,7 +83,7 @@ def test_new_fault_state_replaces_the_previous_one(session, bench):
     assert bench.reach() == ordered_pairs(bench) - {(b, c)}
 
 
-def test_new_change_replaces_a_pending_one(session, bench):
+def test_new_fault_change_replaces_a_scheduled_change_that_has_not_been_applied_yet(session, bench):
     a, b, *_ = bench.names
     session.send(cut(session, [a], [b]), time.monotonic() + 30)
     session.change(session.healthy)

@@ -115,7 +115,7 @@ def test_grpc_query_reports_refusal_or_timeout_and_succeeds_after_a_node_restart
 
 
 @on("local")
-def test_grpc_is_polled_while_the_runner_reads_nothing(sessions, tmp_path):
+def test_agent_keeps_polling_grpc_nodes_while_the_runner_is_not_reading_events(sessions, tmp_path):
     session = sessions(lease_s=120)
     node = Node(session, make_certificates(tmp_path))
     entry = {"node": node.name, "port": PLAIN, "grpc": "test.Chain/Tip", "timeout": 20}
@@ -134,7 +134,7 @@ def test_grpc_is_polled_while_the_runner_reads_nothing(sessions, tmp_path):
 
 
 @on("local")
-def test_legacy_grpc_relay_forwards_calls_and_attributes_a_timeout_to_its_own_delay(
+def test_legacy_grpc_relay_forwards_calls_and_reports_when_its_own_delay_caused_a_timeout(
     sessions, tmp_path, monkeypatch
 ):
     node, delay_s = Node(sessions(lease_s=120), make_certificates(tmp_path)), 0.0

@@ -101,7 +101,7 @@ def test_different_seeds_give_different_churn_schedules():
 
 
 @given(st.integers(0, 50))
-def test_quorum_is_preserved_by_stake(seed):
+def test_churn_never_removes_a_node_whose_stake_is_needed_for_the_quorum(seed):
     """One node has a third of the stake, so it must never leave."""
     heavy = nodes(7, stakes=[3, 1, 1, 1, 1, 1, 1])
     chosen = fault("churn", {"leave": 1, "join": 1}).choose(pool(heavy, seed, lasting_s=5.0))
@@ -200,7 +200,7 @@ def test_upgrade_requires_a_valid_target_version(written):
 
 @settings(max_examples=30)
 @given(st.integers(0, 20), st.sampled_from([{"leave": "6/m"}, {"leave": "6/m", "join": "3/m"}]))
-def test_churn_removes_as_many_nodes_permanently_as_leaves_exceed_joins(seed, written):
+def test_number_of_permanently_removed_nodes_equals_departures_minus_joins(seed, written):
     one = fault("churn", written)
     chosen = one.choose(pool(20, seed, lasting_s=60.0))
     for_good = [n for n, _, until in one.moments(chosen) if until is None]

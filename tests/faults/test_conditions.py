@@ -80,7 +80,7 @@ def test_every_condition_kind_has_a_verifiable_claim():
 
 
 @pytest.mark.parametrize(("kind", "written"), WRITTEN, ids=str)
-def test_every_claim_of_a_fault_is_a_registered_claim(kind, written):
+def test_faults_declare_only_claims_that_are_registered(kind, written):
     claimed = fault(kind, written).claims()
     assert claimed
     assert claimed <= claims().keys()

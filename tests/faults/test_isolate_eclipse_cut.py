@@ -18,7 +18,7 @@ def test_isolated_nodes_reach_no_other_node_and_the_rest_stay_connected():
     assert one.claims() == {"cut"}
 
 
-def test_isolating_many_nodes_needs_only_two_blocks():
+def test_isolating_many_nodes_is_described_with_only_two_sets_of_nodes():
     one = fault("isolate", {"pick": 40})
     chosen = one.choose(pool(100))
     names = [f"n{i}" for i in range(1, 101)]

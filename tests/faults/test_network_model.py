@@ -68,7 +68,7 @@ def test_components_are_the_sets_of_mutually_reachable_nodes(cuts):
 
 
 @given(rules)
-def test_grouping_nodes_into_blocks_preserves_which_directed_links_are_cut(cuts):
+def test_grouping_nodes_into_sets_preserves_which_directed_links_are_cut(cuts):
     model = with_cuts(cuts)
     blocks, pairs = model.cut_blocks()
     assert sorted(n for b in blocks for n in b) == sorted(NAMES)
@@ -81,7 +81,7 @@ def test_grouping_nodes_into_blocks_preserves_which_directed_links_are_cut(cuts)
 
 
 @given(rules)
-def test_cut_blocks_are_minimal(cuts):
+def test_nodes_with_the_same_cut_links_are_merged_into_as_few_sets_as_possible(cuts):
     """Merging any two blocks would require a link to be both cut and intact."""
     model = with_cuts(cuts)
     blocks, pairs = model.cut_blocks()
@@ -106,7 +106,7 @@ def test_description_is_independent_of_how_cut_rules_are_ordered_or_split(cuts, 
 
 
 @given(rules)
-def test_nodes_in_one_block_match_the_same_rules(cuts):
+def test_nodes_are_grouped_into_one_set_only_if_they_match_the_same_cut_rules(cuts):
     for block in with_cuts(cuts).blocks():
         assert len({tuple((n in s, n in t) for s, t in cuts if s and t) for n in block}) == 1
 
@@ -180,7 +180,7 @@ def test_frozen_clock_does_not_advance(clock, since, later):
     assert at + frozen.error_at(at) == pytest.approx(at + 5 + frozen.error_at(at + 5))
 
 
-def test_drift_accumulates_from_its_start_and_strobe_jumps_after_half_a_period():
+def test_clock_drift_accumulates_over_time_and_a_strobe_toggles_its_offset_every_half_period():
     drift = ClockCondition(drifts=((10.0, 500.0),))
     assert drift.error_at(8) == 0
     assert drift.error_at(20) == pytest.approx(0.005)

@@ -178,7 +178,7 @@ def test_partition_applied_to_one_node_cuts_only_that_node_from_other_sides():
     assert not model.is_cut("n2", "n3")
 
 
-def test_only_the_smaller_side_counts_towards_the_hit_limit():
+def test_only_the_smaller_side_of_a_partition_counts_towards_the_blast_radius_limit():
     partition = fault("partition", {"sides": {"small": "30%", "big": "rest"}})
     chosen = partition.choose(pool(10))
     assert partition.harmed(chosen) == chosen.sides["small"]

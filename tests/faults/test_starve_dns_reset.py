@@ -42,7 +42,7 @@ def test_limit_ranges_give_a_random_value_per_node():
     assert chosen == one.choose(pool(4))
 
 
-def test_partially_applied_starve_limits_only_the_active_targets():
+def test_starve_fault_that_has_reached_only_some_targets_limits_only_those_targets():
     one = fault("starve", {"cpu": "20%"})
     chosen = one.choose(pool(4))
     model = one.effect(NetworkModel(tuple(NAMES)), Hit(chosen, 0, frozenset({"n2"})))

@@ -58,7 +58,7 @@ def test_the_validators_preset_reports_the_numbers_of_all_and_of_slashed_validat
     assert read("beacon-validators") == {"slashed": 0, "validators": 16}
 
 
-def test_peers_are_matched_by_address_although_the_identity_route_fails():
+def test_peers_are_matched_by_address_if_the_node_identity_endpoint_fails():
     facts = read("beacon")
     directory = PeerDirectory(NodeInfo(f"cl{n}", "cl", n, address=f"10.77.0.{4 + n}") for n in range(1, 5))
     assert "graph-id" not in facts

@@ -28,7 +28,7 @@ def test_disk_loss_scenario_holds_and_changes_the_preset_facts(trial):
     assert still <= {"forks", "synced"}
 
 
-def test_partition_scenario_holds_and_changes_the_forks_fact(trial):
+def test_partition_scenario_holds_and_nodes_report_a_changing_number_of_forks(trial):
     live = trial(SCENARIOS / "halves.yaml", "--json")
     ended = live.end(180)
     assert ended.code == 0, str(ended)

@@ -51,7 +51,9 @@ def test_no_nonce_is_reused_when_the_nodes_transaction_count_falls_after_a_resta
 
 
 @pytest.mark.parametrize("lost", ["request", "response"])
-def test_an_unknown_outcome_neither_skips_nor_reuses_a_nonce(node, sender, lost):
+def test_client_neither_skips_nor_reuses_a_nonce_after_a_transaction_with_an_unknown_outcome(
+    node, sender, lost
+):
     node.loses = lost
     assert sender.send("first").split()[0] == "unknown"
     node.loses = None

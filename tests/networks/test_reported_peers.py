@@ -26,7 +26,7 @@ PROGRAMS = {"cometbft": "cometbft", "geth": "geth", "litecoin": "litecoind"}
 
 
 @pytest.mark.parametrize("name", [pytest.param(name, marks=needs(p)) for name, p in PROGRAMS.items()])
-def test_peer_lists_follow_a_partition_and_a_crash(trial, tmp_path, name):
+def test_peer_lists_follow_the_connectivity_changes_caused_by_a_partition_and_a_crash(trial, tmp_path, name):
     folder = shutil.copytree(ROOT / "scenarios" / name, tmp_path / name)
     network = yaml.safe_load((folder / "network.yaml").read_text())
     network["nodes"] = [network["nodes"], {"group": "db", "helper": True, "run": ["sleep", "600"]}]

@@ -74,7 +74,9 @@ def test_importing_an_undefined_name_from_a_module_alias_raises_import_error():
         ("runner.cli.shared.manifest", "validate_key", [Path("absent.key")]),
     ],
 )
-def test_released_command_helpers_exit_on_bad_input(module, function, arguments):
+def test_helper_functions_of_earlier_cli_releases_exit_with_the_bad_input_code_on_invalid_arguments(
+    module, function, arguments
+):
     with pytest.raises(typer.Exit) as raised:
         getattr(import_module(module), function)(*arguments)
     assert raised.value.exit_code == exit_codes.BAD_INPUT

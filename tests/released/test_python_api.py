@@ -26,7 +26,7 @@ def imported(module, name):
 
 
 @pytest.mark.parametrize("row", rows("imports.txt"))
-def test_a_released_name_can_be_imported(row):
+def test_every_name_in_the_released_api_can_still_be_imported(row):
     assert imported(*row.split()) is not None
 
 

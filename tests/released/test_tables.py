@@ -16,7 +16,7 @@ pytestmark = [pytest.mark.long, pytest.mark.filterwarnings("ignore:.*'brief' end
 
 
 @pytest.mark.parametrize(("release", "name"), RUNS)
-def test_facts_requests_and_graph_of_a_released_run_match_its_journal(stored, release, name):  # noqa: F811
+def test_tables_and_graph_of_a_run_from_an_older_release_match_its_journal(stored, release, name):  # noqa: F811
     run = seatrial.open_run(stored / release / "runs" / name)
     assert run.verdict == json.loads((run.folder / "verdict.json").read_text())["verdict"]
     events = list(Reader(run.folder / "journal.jsonl"))

@@ -196,7 +196,7 @@ def test_missing_node_exits_2_without_creating_a_run_directory(file, run, tmp_pa
         ('{command: "python|$name"}', "make the pattern match only one"),
     ],
 )
-def test_invalid_or_ambiguous_find_exits_2(tmp_path, run, find, message):
+def test_run_exits_with_2_if_the_find_setting_is_invalid_or_ambiguous(tmp_path, run, find, message):
     path = tmp_path / "odd.yaml"
     nodes = f"nodes: {{names: n, count: 2, find: {find}, ports: {{p2p: 7000}}}}"
     path.write_text(f"seatrial: 1\nname: odd\nnetwork: {{driver: attach, {nodes}}}\n{LONG}")
@@ -232,7 +232,7 @@ def test_killed_node_is_restarted_with_its_run_command(network, file, run):
     network.start("n2")
 
 
-def test_up_exec_inject_and_down_work_on_an_attached_network(network, file, trial, state):
+def test_commands_up_exec_inject_and_down_work_on_an_attached_network(network, file, trial, state):
     live = trial(file(""), command="up")
     live.wait_event("kept")
     run = str(live.directory)

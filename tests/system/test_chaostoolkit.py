@@ -133,7 +133,7 @@ HANGS = (
 )
 
 
-def test_known_bug_fails_an_experiment_that_checks_its_hypothesis_only_during_the_method(chaos, scenario):
+def test_known_bug_fails_the_experiment_even_with_the_during_method_only_hypothesis_strategy(chaos, scenario):
     """Chaos Toolkit does not wait for expectations that are not yet due, and would report success."""
     live = chaos(scenario(HANGS, network=BUG), "--hypothesis-strategy", "during-method-only")
     ended = live.end()
@@ -144,7 +144,7 @@ def test_known_bug_fails_an_experiment_that_checks_its_hypothesis_only_during_th
     assert live.journal["duration"] < 40, "the steady state is not asked for while there is a fault"
 
 
-def test_known_bug_makes_the_experiment_deviate_with_the_seatrial_reason(chaos, scenario):
+def test_known_bug_marks_the_experiment_as_deviated_and_the_probe_output_gives_the_reason(chaos, scenario):
     live = chaos(scenario(HANGS, network=BUG))
     ended = live.end()
     assert ended.code == 1, str(ended)
@@ -226,7 +226,9 @@ def action(called: str, func: str, **arguments: Any) -> dict[str, Any]:
 
 
 @pytest.mark.parametrize("path", ["true", "false"])
-def test_network_started_by_the_control_is_judged_on_the_method_actions(chaos, scenario, path):
+def test_chaos_toolkit_control_starts_a_network_and_judges_the_actions_of_the_experiment(
+    chaos, scenario, path
+):
     """Steps start when their actions are called, and are recorded in the run directory as usual."""
     expect = {"type": "python", "module": "runner.chaostoolkit.probes", "func": "expect"}
     expect["arguments"] = {"after": "faults", "within": "4s", "that": "connected"}
@@ -315,7 +317,7 @@ def test_experiment_fails_if_its_fault_cannot_be_injected(chaos, up, documented)
         assert "the action 'split' failed: a step named 'split' already exists" in result["reason"]
 
 
-def test_control_schedules_simultaneous_steps_together_even_if_an_action_is_called_late(chaos, up):
+def test_steps_with_the_same_start_time_start_together_even_if_chaos_toolkit_calls_one_action_late(chaos, up):
     """Both steps have the same start time, but Chaos Toolkit calls the second action late."""
     method = [
         action("cut", "partition", name="split", shape="halves", for_="1s", at="500ms"),

@@ -168,7 +168,9 @@ def test_probes_keep_running_while_the_final_heal_is_verified(run, scenario):
 
 
 @pytest.mark.root
-def test_ctrl_c_heals_at_once_rolls_back_and_leaves_nothing(trial, scenario, tmp_path):
+def test_ctrl_c_heals_faults_immediately_then_runs_rollbacks_and_leaves_no_process_behind(
+    trial, scenario, tmp_path
+):
     mark = tmp_path / "undone"
     live = trial(
         scenario(

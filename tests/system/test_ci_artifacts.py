@@ -12,7 +12,7 @@ pytestmark = pytest.mark.system
 
 
 @pytest.mark.lab
-def test_uploaded_gate_artifacts_omit_secrets_yet_verify_and_serve_as_a_baseline(tmp_path):
+def test_uploaded_gate_artifacts_omit_secrets_but_still_pass_verification_and_work_as_a_baseline(tmp_path):
     (tmp_path / "key").write_text(CANARY)
     keygen = {
         "of": "nodes",

@@ -17,7 +17,7 @@ def paused(folder, compose, lasts):
     return file
 
 
-def test_a_parallel_gate_with_a_fixed_subnet_launches_and_uploads_no_secrets(docker, tmp_path):
+def test_gate_with_parallel_trials_and_a_fixed_subnet_passes_and_uploads_no_secrets(docker, tmp_path):
     (tmp_path / "bound").mkdir()
     for file in ("bound/node.key", "token"):
         (tmp_path / file).write_text(CANARY)

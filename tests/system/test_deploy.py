@@ -21,7 +21,9 @@ PRINT_MOUNTS = "while read mount; do echo $name $$mount >&2; done < /proc/self/m
 LONG_PAUSE = [{"at": "0s", "for": "10m", "pause": {"pick": 1}}]
 
 
-def test_wipe_upgrade_late_start_and_setup_work_on_a_compose_deployment(docker, trial, tmp_path):
+def test_compose_deployment_supports_setup_steps_disk_wipes_upgrades_and_late_node_starts(
+    docker, trial, tmp_path
+):
     precious = docker("volume", "create")
     (tmp_path / "bound").mkdir()
     disks = ["named:/named", "/anonymous", "./bound:/bound"]
@@ -178,7 +180,7 @@ def test_ctrl_c_while_a_node_is_down_leaves_no_fault(docker, trial, tmp_path):
     assert leftovers(docker, tmp_path) == []
 
 
-def test_a_restart_policy_does_not_disturb_restarts(docker, trial, tmp_path):
+def test_restart_fault_stops_a_container_only_once_under_any_docker_restart_policy(docker, trial, tmp_path):
     services = {
         policy: {**SERVICE, "restart": policy} for policy in ("always", "unless-stopped", "on-failure")
     }
@@ -224,7 +226,7 @@ def test_custom_up_and_down_commands_deploy_and_remove_the_network(docker, trial
 
 
 @pytest.mark.parametrize(("image", "code"), [(GOOD, 0), (FAULTY, 1)], ids=["good", "faulty"])
-def test_the_shipped_gate_launches_a_good_image_and_refuses_a_faulty_one(docker, tmp_path, image, code):
+def test_the_shipped_gate_passes_for_a_good_image_and_fails_for_a_faulty_image(docker, tmp_path, image, code):
     gate = shutil.copytree(EXAMPLE, tmp_path / "example") / "gate.yaml"
     gate.write_text(gate.read_text().replace("quay.io/coreos/etcd:v3.5.15", image))
     result = seatrial("gate", str(gate), "--jobs", "3", "--out", str(tmp_path / "runs"), within_s=850)

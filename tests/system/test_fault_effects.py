@@ -60,7 +60,7 @@ def missing_evidence(ended):
     }
 
 
-def test_only_faults_that_affect_real_traffic_at_their_planned_time_are_verified(run, scenario, tmp_path):
+def test_fault_is_not_verified_if_it_affects_no_traffic_or_misses_its_planned_time(run, scenario, tmp_path):
     (tmp_path / "node.py").write_text(NODE)
     nodes = json.dumps({"count": 6, "run": ["python3", "-S", "node.py", "$name", "$n1.address"]})
     clock = "  units: {epoch: 2s}\n  genesis: 2020-01-01T00:00:00Z"

@@ -176,7 +176,7 @@ def test_port_block_stops_p2p_traffic_and_leaves_the_api_reachable(trial, scenar
     assert "dropped while other traffic passed: p2p from n" in evidence
 
 
-def test_a_node_has_one_interface_routes_and_a_working_loopback(trial, scenario):
+def test_node_has_one_network_interface_with_a_default_route_and_a_working_loopback(trial, scenario):
     live = trial(scenario("timeline: []\nexpect: [{before: faults, that: up}]\n"), command="up")
     live.wait_event("kept")
     pid, status = live.pids_of("n1")[0], live.status()

@@ -82,7 +82,7 @@ def test_flushed_link_rules_disprove_the_fault(trial, scenario):
     assert "fault" in ended.verdict["gaps"]
 
 
-def test_reset_is_verified_but_dns_and_memory_faults_without_effect_are_not(trial, scenario):
+def test_connection_reset_is_verified_but_ineffective_dns_and_memory_faults_are_unverified(trial, scenario):
     ended = trial(
         scenario(
             "timeline:\n"

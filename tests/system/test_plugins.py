@@ -88,7 +88,7 @@ def results(done):
     return {e["name"]: e["verdict"] for e in done.verdict["expectations"] if e["phase"] == "always"}
 
 
-def test_plugins_work_in_run_judge_and_explain(project):
+def test_run_judge_and_explain_commands_load_plugins(project):
     options = ["--out", str(project / "runs"), "--export", f"names:{project}/events", "--json", "--verbose"]
     ran = seatrial("run", str(project / "custom.yaml"), "--allow-exec", *options, within_s=300)
     assert ran.code == 1, ran

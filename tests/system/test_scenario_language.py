@@ -166,7 +166,7 @@ def test_roll_with_a_next_condition_restarts_every_node(trial, scenario):
     assert proved(ended)
 
 
-def test_roll_stops_if_its_next_condition_times_out(trial, scenario):
+def test_rolling_restart_stops_if_the_condition_for_the_next_node_is_not_met_in_time(trial, scenario):
     live = trial(
         scenario(
             "timeline:\n"
@@ -181,7 +181,7 @@ def test_roll_stops_if_its_next_condition_times_out(trial, scenario):
     assert len([e for e in live.events("started") if e["why"] != "first"]) == 1
 
 
-def test_onset_and_heal_stagger_the_targets_in_the_given_order(trial, scenario):
+def test_gradual_onset_and_heal_reach_the_targets_in_the_given_order(trial, scenario):
     live = trial(
         scenario(
             "limits: {lose_quorum: true}\n"
@@ -313,7 +313,9 @@ def test_run_that_exceeds_its_time_limit_heals_and_exits_4(trial, scenario, how)
     assert fault(ended, "alone")["healed"] is True
 
 
-def test_saved_setup_values_lists_and_copied_files_are_available_to_nodes(trial, tmp_path: Path):
+def test_nodes_can_use_list_variables_and_the_values_and_files_that_setup_steps_produce(
+    trial, tmp_path: Path
+):
     (tmp_path / "shared.txt").write_text("from the folder\n")
     path = tmp_path / "setup.yaml"
     path.write_text(

@@ -37,7 +37,9 @@ def rules(network):
     return [subprocess.check_output(["ip", "netns", "exec", n, *argv]) for n in network.netns.values()]
 
 
-def test_watch_skips_an_unhealthy_network_heals_on_a_signal_and_resumes(trial, tmp_path, monkeypatch):
+def test_watch_command_injects_no_fault_into_an_unhealthy_network_heals_on_sigterm_and_can_be_resumed(
+    trial, tmp_path, monkeypatch
+):
     monkeypatch.setenv("SEATRIAL_STATE", str(tmp_path / "state"))
     with ExternalDevnet(3) as network:
         file, out = tmp_path / "cut.yaml", tmp_path / "watch"

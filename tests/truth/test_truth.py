@@ -145,12 +145,12 @@ def test_a_log_truncation_long_after_a_restart_causes_no_wrong_verdict():
     assert_correct(script, Visibility(Queries("log"), outages), expectation)
 
 
-def test_every_predicate_and_counted_fact_has_a_generator():
+def test_simulation_has_a_generator_for_every_check():
     assert not set(CHECKS) - {generator.name for generator in GENERATORS}
 
 
 @pytest.mark.parametrize("name", CHECKS)
-def test_every_check_is_both_held_and_violated_in_some_simulated_run(name):
+def test_every_check_holds_in_one_simulated_run_and_is_violated_in_another(name):
     tally = Tally()
     for seed in seeds_with({name, "no outage"}):
         tally.add(run_seeds([seed]))
@@ -231,7 +231,7 @@ def test_the_startup_grace_ends_with_the_first_response():
     assert observe_and_judge(world, visibility, (expectation,)).results[0].verdict == "unknown"
 
 
-def test_propagation_has_not_recovered_while_a_restarted_node_receives_nothing():
+def test_propagates_predicate_is_violated_if_a_restarted_node_receives_no_messages():
     fault, deaf = Episode("kill", ("n3",), 6, 12), Episode("error_line", ("n3",), 12, 41)
     world = World(Script("log", ("n1", "n2", "n3"), 4, 40, fault, (deaf,), startup=19))
     check = Check("propagates", {"match": r"received (\w+)", "latency": "1s"})

@@ -38,7 +38,9 @@ def test_netem_and_htb_are_available_and_every_condition_applies(results: dict[s
     assert {name: c["problems"] for name, c in results["conditions"].items() if c["problems"]} == {}
 
 
-def test_nothing_is_shaped_without_a_condition(conditions: dict[str, Any]) -> None:
+def test_packets_arrive_intact_and_without_delay_if_no_link_condition_is_set(
+    conditions: dict[str, Any],
+) -> None:
     plain = conditions["plain"]
     assert (plain["arrived"], plain["overtaken"], plain["corrupted"]) == (plain["sent"], 0, 0)
     assert plain["median"] < 0.005

@@ -108,7 +108,7 @@ def test_skew_parameters_round_trip_through_a_dictionary(line: Line) -> None:
     assert Line.read(line.describe()) == line
 
 
-def test_strobe_is_off_for_half_a_period_before_and_after_the_reference_time() -> None:
+def test_oscillating_clock_offset_is_zero_within_half_a_period_of_the_reference_time() -> None:
     line = Line(strobe_half_ns=10, strobe_ns=5, ref_ns=100)
     assert [line.error(100 + d) for d in (0, 9, 10, 19, 20)] == [0, 0, 5, 5, 0]
     assert [line.error(100 - d) for d in (9, 10, 19, 20)] == [0, 5, 5, 0]

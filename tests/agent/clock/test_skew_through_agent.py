@@ -75,7 +75,7 @@ def test_clock_is_skewed_from_the_first_instruction_of_a_program(agent: Agent, t
     assert abs(int(log.read_text()) - true + 7200 * NS) < 30 * NS
 
 
-def test_clock_skew_combines_with_pause_and_kill(agent: Agent) -> None:
+def test_clock_skew_stays_in_effect_while_nodes_are_paused_killed_and_restarted(agent: Agent) -> None:
     if not agent.ask("hello")["capabilities"]["vdso"]:
         pytest.skip("clock skew is unavailable on this machine")
     names = ["a", "b", "c"]

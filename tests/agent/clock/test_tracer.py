@@ -105,7 +105,7 @@ def test_every_wall_clock_function_is_skewed_and_restored(
     assert_all_clocks(node.ask(), Line())
 
 
-def test_an_observers_command_is_excluded_from_the_nodes_clock_skew(
+def test_clock_skew_does_not_affect_an_observer_command_that_runs_alongside_the_node(
     folder: Path, clock_tracer: Keeper, run
 ) -> None:
     auxiliary = run(compiled(folder, "shows"), SEATRIAL_BESIDE="1")
@@ -146,7 +146,9 @@ INTERPRETERS = {
 
 
 @pytest.mark.parametrize("language", INTERPRETERS)
-def test_skew_applies_to_interpreters(clock_tracer: Keeper, run, language: str) -> None:
+def test_clock_skew_applies_to_programs_in_interpreted_languages(
+    clock_tracer: Keeper, run, language: str
+) -> None:
     argv = INTERPRETERS[language]
     if shutil.which(argv[0]) is None:
         pytest.skip(f"{argv[0]} is not installed")
@@ -212,7 +214,9 @@ def test_short_lived_children_of_a_shell_never_see_the_real_time(clock_tracer: K
     assert abs(int(node.line()) - true_ns()) < 5 * SECOND
 
 
-def test_process_stopped_at_exec_is_not_measured_as_unskewed(clock_tracer: Keeper, run) -> None:
+def test_clock_measurement_never_reports_a_process_as_unskewed_while_the_process_calls_exec(
+    clock_tracer: Keeper, run
+) -> None:
     node = run("sh", "-c", "echo 1; while :; do /bin/true; done")
     node.line()
     clock_tracer.set("a", node.inode, {"offset_ns": HOUR})

@@ -294,7 +294,7 @@ def test_disk_too_slow_to_measure_reports_an_upper_bound(loaded: Agent, tmp_path
     loaded.change(2)
 
 
-def test_async_remount_bypasses_the_disk_throttle_and_is_reported_as_lapsed(
+def test_remounting_a_throttled_disk_as_async_is_reported_as_a_lapse_of_the_fault(
     loaded: Agent, tmp_path: Path
 ) -> None:
     """Without 'sync', writes complete at page cache speed, and the measurement shows it."""

@@ -96,7 +96,7 @@ def within_binomial_bounds(share: float, chance: float, count: int) -> bool:
     return abs(share - chance) <= 3.9 * math.sqrt(chance * (1 - chance) / count)
 
 
-def test_hello_reports_the_kernels_traffic_shaping_capabilities(agent: Agent) -> None:
+def test_agent_handshake_reports_the_traffic_shaping_capabilities_of_the_kernel(agent: Agent) -> None:
     can = agent.ask("hello")["capabilities"]
     has = {name for name in ("netem", "htb", "nfqueue") if can[name] is True}
     assert can["links"] == ("netem" if {"netem", "htb"} <= has else "nfqueue" if "nfqueue" in has else "")
@@ -458,7 +458,9 @@ def test_nfqueue_engine_exits_with_its_agent(wires: Wires) -> None:
     assert wait_for(lambda: not Path(f"/proc/{engine}/ns/net").exists(), 5)
 
 
-def test_unknown_nodes_unknown_blocks_and_invalid_loss_are_rejected(wires: Wires) -> None:
+def test_shaping_request_with_an_unknown_node_an_unknown_node_set_or_an_invalid_loss_rate_is_rejected(
+    wires: Wires,
+) -> None:
     for links, message in (
         ({"blocks": [["n9"]], "shaped": [[0, 0, {"loss": 0.1}]]}, "there is no node 'n9'"),
         ({"blocks": [["n1"]], "shaped": [[0, 3, {"loss": 0.1}]]}, "not in 'blocks'"),

@@ -87,7 +87,7 @@ def test_partition_into_halves_is_applied_and_fully_removed(
     assert differences(before, network.snapshot()) == []
 
 
-def test_bye_removes_an_active_partition_immediately(
+def test_agent_removes_an_active_partition_immediately_on_a_bye_request(
     ipv4_network: ExternalNetwork, agent: FoundAgent
 ) -> None:
     before = ipv4_network.snapshot()

@@ -160,7 +160,9 @@ def test_second_run_is_refused_with_the_name_of_the_lock_holder(host: Host) -> N
     assert first.ask("hello", run=RUN)["pid"] == host.daemon()
 
 
-def test_nodes_attached_by_another_run_are_locked_under_any_lookup_method(tmp_path: Path) -> None:
+def test_second_run_cannot_attach_to_a_locked_node_even_through_a_different_lookup_method(
+    tmp_path: Path,
+) -> None:
     with (
         ExternalNetwork(3, shared=2) as network,
         Host(tmp_path / "one") as one,

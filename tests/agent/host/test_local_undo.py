@@ -95,7 +95,9 @@ def test_state_folder_in_use_is_refused_to_a_second_agent_and_skipped_by_heal(
         assert state(sleeper) == "T"
 
 
-def test_heal_undoes_records_after_the_outer_process_is_killed(tmp_path: Path, sleeper: int) -> None:
+def test_heal_command_applies_the_undo_records_after_the_agent_is_killed(
+    tmp_path: Path, sleeper: int
+) -> None:
     recorded(tmp_path / "s", sleeper)
     agent = lab(tmp_path / "s")
     agent.ask("hello")

@@ -128,7 +128,7 @@ def udp_port_of(lab, i):
     return next(p for p in lab.inside(i, read) if p > 100)
 
 
-def test_delays_read_during_a_monitor_stall_are_excluded(lab, monitor):
+def test_monitor_stall_does_not_inflate_the_measured_link_delay(lab, monitor):
     number = monitor.send("measure", pairs=[["n0", "n1"]], count=200, over=1.0)
     threading.Timer(0.3, os.kill, (monitor.pid, signal.SIGSTOP)).start()
     threading.Timer(0.6, os.kill, (monitor.pid, signal.SIGCONT)).start()
@@ -236,7 +236,7 @@ def test_delayed_link_within_its_tolerance_is_not_reported_as_cut(lab, monitor):
     assert monitor.ask("sweep")["reach"]["cut"]
 
 
-def test_lossy_link_is_reported_as_cut_only_when_it_is_really_cut(lab, monitor):
+def test_packet_loss_is_not_reported_as_a_cut_but_a_real_cut_of_a_lossy_link_is_detected(lab, monitor):
     loses(lab, 0, 1, 0.3)
     monitor.ask("watch", pairs=[["n0", "n1"]], patience=LOSSY)
     assert beats(monitor, 2.0) == [(["n0", "n1"], True)]
@@ -251,7 +251,7 @@ def test_lossy_link_is_reported_as_cut_only_when_it_is_really_cut(lab, monitor):
     assert monitor.ask("sweep")["reach"] == {"blocks": [["n0"], ["n1"], ["n2", "n3"]], "cut": [[0, 1]]}
 
 
-def test_probe_tolerances_apply_per_ordered_pair_of_blocks():
+def test_probe_tolerances_are_set_separately_for_each_direction_between_sets_of_nodes():
     tolerances = ProbeTolerances({"blocks": [["a"], ["b", "c"]], "pairs": [[0, 1, 0.3, 5], [1, 1, 0.0, 2]]})
     assert tolerances.of("a", "b") == (0.3, 5)
     assert tolerances.of("b", "a") == (0.0, 1)

@@ -107,7 +107,9 @@ def test_a_read_backlog_is_reported_and_its_lines_keep_the_time_they_were_writte
     assert log.values("log_read", "nodes")[-1] == {"n1": log.path.stat().st_size}
 
 
-def test_lines_of_a_new_container_get_the_timestamps_of_its_runtime(log, tmp_path):
+def test_existing_log_lines_of_a_new_container_use_the_timestamps_written_by_the_container_runtime(
+    log, tmp_path
+):
     stamp = (datetime.now(UTC) - timedelta(seconds=50)).isoformat()
     (tmp_path / "0.log").write_text(f"{stamp} stderr F panic\n")
     log.tail.follow({"n1": str(tmp_path / "0.log")}, {"p": "panic"}, existing="undated")
@@ -180,7 +182,7 @@ def test_a_flood_of_matching_lines_is_batched_without_hiding_other_patterns(log)
     assert sum(count or 1 for count in log.values("line", "count")) == 100_002
 
 
-def test_a_flood_of_fact_lines_is_reduced_to_the_first_lines_and_the_latest_values(log):
+def test_flood_of_log_lines_with_facts_keeps_only_the_first_lines_and_the_latest_value_of_each_fact(log):
     log.follow(facts={"match": r"h=(?P<height>\d+)|p=(?P<peers>\d+)", "facts": True})
     log.write(b"p=3\n" + b"".join(b"h=%d\n" % i for i in range(1000)))
     assert log.read() == ["p=3", *(f"h={i}" for i in range(499)), "h=999"]

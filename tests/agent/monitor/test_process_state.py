@@ -86,7 +86,7 @@ def test_process_marked_as_auxiliary_does_not_count_as_a_node_process(start):
     assert summarize_processes([node(first)], home())["n1"].state == "running"
 
 
-def test_nodes_that_share_a_namespace_are_omitted_from_the_summary(start):
+def test_process_summary_omits_nodes_that_share_a_namespace(start):
     one = node(start())
     other = WatchedNode("n2", 1, "10.0.0.2", -1, one.identity)
     assert summarize_processes([one, other], home()) == {}

@@ -230,7 +230,7 @@ def test_heartbeat_port_already_in_use_is_named_in_the_error(lab, monitor):
         ({"do": "nodes", "nodes": [{"name": "x", "address": "1.2.3.4", "ns": "/no"}]}, "missing", "/no"),
     ],
 )
-def test_invalid_request_is_rejected_with_a_kind_and_a_reason(monitor, request_, kind, words):
+def test_invalid_request_is_rejected_with_an_error_kind_and_a_message(monitor, request_, kind, words):
     error = monitor.refused(**request_)
     assert error["kind"] == kind
     assert words in error["error"]
@@ -257,7 +257,7 @@ def test_socket_graph_matches_the_open_connections_and_listeners(lab, monitor):
         sock.close()
 
 
-def test_edge_reports_the_idle_time_of_its_most_recently_used_connection():
+def test_graph_edge_reports_the_shortest_idle_time_among_the_connections_between_two_nodes():
     nodes = {i: WatchedNode(f"n{i}", i, address(i), -1, (0, 0)) for i in range(2)}
     a, b = sorted(set(address_ids(nodes.values()).values()))
     ends = {

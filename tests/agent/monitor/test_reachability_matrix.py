@@ -51,7 +51,7 @@ def test_compression_leaves_no_mergeable_blocks(matrix):
             assert len(inside) > 1 or len(outside) > 1
 
 
-def test_partition_into_halves_compresses_to_two_blocks():
+def test_partition_into_halves_is_compressed_to_two_sets_of_nodes():
     pairs = {(a, b) for a in range(6) for b in range(6) if (a < 3) != (b < 3)}
     assert compress("abcdef", pairs) == {
         "blocks": [["a", "b", "c"], ["d", "e", "f"]],
@@ -59,7 +59,7 @@ def test_partition_into_halves_compresses_to_two_blocks():
     }
 
 
-def test_fully_isolated_nodes_form_one_block_that_is_cut_from_itself():
+def test_fully_isolated_nodes_are_compressed_to_one_set_whose_members_cannot_reach_each_other():
     pairs = {(a, b) for a in range(4) for b in range(4) if a != b and (a >= 2 or b >= 2)}
     assert compress("abcd", pairs) == {
         "blocks": [["a", "b"], ["c", "d"]],

@@ -67,9 +67,7 @@ def test_only_packets_in_the_direction_of_a_cut_are_counted(lab, monitor):
     assert [(a, b, packets) for a, b, _, packets in rows] == [("n0", "n1", 3)]
 
 
-def test_automatic_flow_counting_starts_once_a_udp_socket_exists_and_flags_a_port_shared_with_tcp(
-    lab, monitor
-):
+def test_udp_flow_counting_starts_when_a_udp_socket_opens_and_warns_if_tcp_uses_the_same_port(lab, monitor):
     observe(monitor, automatic=True)
     assert tables(lab) == ""
     udp = lab.inside(1, lambda: socket.socket(type=socket.SOCK_DGRAM))

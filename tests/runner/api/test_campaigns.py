@@ -107,7 +107,7 @@ def test_heal_succeeds_on_an_empty_folder_and_rejects_a_missing_folder(tmp_path)
         seatrial.heal(tmp_path / "missing")
 
 
-def test_a_sweep_names_the_combinations_without_a_conclusive_trial(project, capsys):
+def test_sweep_reports_which_parameter_combinations_have_no_conclusive_trial(project, capsys):
     project.script = lambda: "down"
     assert CALLS["sweep"]().exit_code == 3
     assert "a=1" in capsys.readouterr().err.splitlines()[-1].partition("no conclusive trial")[2]

@@ -65,7 +65,9 @@ def test_recovery_and_election_times_are_measured_from_a_trial(leader_at, overla
         (Pace([900] * 3), 8),
     ],
 )
-def test_duration_scale_is_a_power_of_two_set_by_the_slower_of_recovery_and_election(pace, scale):
+def test_fault_durations_are_scaled_by_a_power_of_two_based_on_the_longer_of_recovery_and_election_time(
+    pace, scale
+):
     assert pace.scale() == scale
 
 
@@ -101,7 +103,7 @@ def test_a_seed_generates_the_same_steps_on_fast_and_slow_networks():
         ([True, True, None, None], False, False),
     ],
 )
-def test_a_fault_kind_is_dropped_after_two_ineffective_attempts_unless_it_mostly_works(
+def test_search_drops_a_fault_kind_after_two_ineffective_attempts_unless_most_attempts_were_effective(
     effects, is_requested, is_dropped
 ):
     coverage = Coverage()

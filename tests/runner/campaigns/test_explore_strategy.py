@@ -68,7 +68,7 @@ def test_search_first_tries_each_long_outage_as_a_single_fault_on_the_leader(spa
     assert {(step["for"], "'where': 'leader'" in str(step)) for [step] in timelines} == {("40s", True)}
 
 
-def test_long_outage_is_always_the_first_step_and_later_steps_overlap_or_follow_the_outage(space):
+def test_long_outage_is_generated_only_as_the_first_step_and_other_steps_overlap_or_follow_it(space):
     schedules = [space.generate(random.Random(seed)) for seed in range(300)]
     assert not any(step.template in space.outages for steps in schedules for step in steps[1:])
     long = [steps for steps in schedules if steps[0].template in space.outages and len(steps) > 1]
@@ -76,7 +76,7 @@ def test_long_outage_is_always_the_first_step_and_later_steps_overlap_or_follow_
     assert follows[False] > follows[True] > 3
 
 
-def test_trials_use_random_fault_subsets_and_delay_most_power_losses(space):
+def test_trials_use_random_subsets_of_faults_and_most_power_losses_wait_for_the_minimum_network_age(space):
     queue = ScheduleQueue(store(), space, 7, Budget(None, 1e9, lambda: 4e8))
     queue._untried.clear()
     trials = [trial for trial, _ in zip(queue.trials(3, 1), range(30), strict=False)]
@@ -91,18 +91,18 @@ def test_trials_use_random_fault_subsets_and_delay_most_power_losses(space):
     assert len({frozenset(queue._random_subset()) for _ in range(10)}) > 5
 
 
-def test_a_wipe_runs_in_the_last_round_of_a_full_length_trial():
+def test_disk_wipe_is_scheduled_only_in_the_last_round_of_faults_in_a_trial():
     space = SearchSpace([{"restart": {"pick": 1, "wipe": True}}, KILL], defaults=frozenset({0, 1}))
     trial = next(ScheduleQueue(store(), space, 7, Budget(None, 1e9, lambda: 9e8)).trials(4, 1))
     assert ["restart" in kinds(space.timeline(steps)) for steps in rounds_of(trial)] == [False] * 3 + [True]
 
 
-def test_schedule_that_needs_an_aged_network_starts_after_the_minimum_network_age():
+def test_steps_marked_as_aged_start_only_after_the_network_has_run_for_a_minimum_time():
     steps = (GeneratedStep(0, (), 0, 1, aged=True), GeneratedStep(0, (), 0.5, 2, aged=True))
     assert [step["at"] for step in SearchSpace([KILL]).timeline(steps)] == [f"{AGE_S}s", f"{AGE_S}.5s"]
 
 
-def test_search_reports_a_failure_caused_by_a_default_wipe_fault_without_shrinking_it_and_continues(tmp_path):
+def test_search_reports_a_failure_from_a_default_disk_wipe_as_a_hazard_and_keeps_searching(tmp_path):
     steps = [{"restart": {"pick": 1, "wipe": True}}, KILL]
     space = SearchSpace(steps, 2, defaults=frozenset({0, 1}))
     one = Scripted(load(MISSING).scenario, space, tmp_path, 7)
@@ -112,7 +112,7 @@ def test_search_reports_a_failure_caused_by_a_default_wipe_fault_without_shrinki
     assert found.duplicates > 0
 
 
-def test_outages_under_different_faults_are_different_symptoms():
+def test_outages_count_as_the_same_symptom_only_if_the_same_fault_kind_was_active():
     [outage] = judge(
         scenario(expect("always", {"available": "10s"})), served(lambda n, t: 15 < t < 40).events()
     ).expectations
@@ -180,7 +180,9 @@ def test_progress_is_reported_while_a_trial_runs(tmp_path, monkeypatch):
 
 
 @pytest.mark.parametrize("aged", [False, True])
-def test_generated_scenarios_include_a_disk_sync_only_if_the_schedule_needs_an_aged_network(tmp_path, aged):
+def test_generated_scenario_syncs_the_disk_only_if_its_faults_wait_for_the_minimum_network_age(
+    tmp_path, aged
+):
     runner = Scripted(load(MISSING).scenario, SearchSpace([KILL], 1), tmp_path, 7)
     runner.breaks, runner.tried = lambda steps, before: True, Counter()
     schedule = (GeneratedStep(0, (0,) * len(list(choices_in(KILL))), 0, 1, aged=aged),)

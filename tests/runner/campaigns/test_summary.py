@@ -78,7 +78,7 @@ def test_unreadable_runs_are_listed_without_aborting_the_summary(run, tmp_path):
     assert "seatrial judge" in next(u["why"] for u in found["unread"] if "unfinished" in u["path"])
 
 
-def test_runs_are_grouped_only_if_their_conditions_are_identical(run, tmp_path):
+def test_runs_with_different_scenario_settings_are_summarized_in_separate_groups(run, tmp_path):
     run("a")
     run("b")
     run("c", ("count: 9", "count: 20"))
@@ -97,7 +97,7 @@ def test_different_scenarios_with_the_same_name_are_not_grouped(run, tmp_path):
     assert [(list(values), trials) for values, trials, _ in groups(tmp_path)] == [(["conditions"], 1)] * 2
 
 
-def test_summary_uses_the_gates_own_records_of_its_trials(run, tmp_path):
+def test_summary_takes_trial_results_from_the_gate_result_file_if_that_file_is_valid(run, tmp_path):
     run("first")
     run("second")
     put(run("cut-off") / "verdict.json", '"verdict": "held"', '"verdict": "inconclusive"')
@@ -147,7 +147,9 @@ def test_runs_of_different_node_releases_are_summarized_in_separate_groups(run, 
     assert "1 of 4 trials did not record" in unrecorded
 
 
-def test_group_labels_include_the_inputs_if_parameter_values_ran_on_different_releases(run, tmp_path):
+def test_summary_labels_groups_by_their_inputs_too_if_each_parameter_value_ran_on_a_different_release(
+    run, tmp_path
+):
     for lasting, sha256 in (("8s", "aaaa"), ("30s", "bbbb")):
         built_from(run(lasting, ("parameters: {}", f"parameters: {{lasting: {lasting}}}")), sha256)
     assert {values["inputs"] for values, _, _ in groups(tmp_path)} == {"#1", "#2"}

@@ -63,7 +63,7 @@ def test_invalid_arguments_exit_with_2_and_a_specific_error(call, folder, argume
     assert message in done.stderr
 
 
-def test_a_missing_example_file_names_the_command_that_copies_it(call, folder):
+def test_error_for_a_missing_example_file_suggests_the_init_command_that_copies_the_example(call, folder):
     assert "seatrial init --from devnet" in call("check", "scenarios/devnet/halves.yaml").stderr
     assert "seatrial init --from local" in call("check", "scenarios/halves.yaml").stderr
     assert "--from" not in call("check", "scenarios/devnet/mine.yaml").stderr

@@ -71,7 +71,7 @@ def test_help_imports_nothing_heavy(program):
     assert not HEAVY & {m.split(".")[0] for m in modules}
 
 
-def test_check_imports_no_heavy_modules():
+def test_check_command_imports_no_heavy_modules():
     code = (
         "import atexit, sys\n"
         "heavy = {'networkx', 'rich', 'numpy', 'rustworkx'}\n"

@@ -162,7 +162,7 @@ def test_malformed_request_is_rejected(client, request_line, message):
     assert message in client.reply()["error"]
 
 
-def test_an_unknown_bug_and_missing_descriptors_are_refused(client):
+def test_spawn_request_is_refused_if_it_names_an_unknown_bug_or_lacks_file_descriptors(client):
     client.ask_for(1, bugs=["no-such"])
     assert "unknown bug 'no-such'" in client.reply()["error"]
     client.send({"name": "v1"}, fds=False)

@@ -120,7 +120,9 @@ def test_fragmented_post_body_may_be_followed_by_a_pipelined_request(served):
         (b"GET /" + b"a" * (MAX_REQUEST + 1), 431),
     ],
 )
-def test_server_returns_an_http_status_for_invalid_and_non_keep_alive_requests(served, request_bytes, status):
+def test_server_returns_the_expected_status_code_for_invalid_requests_and_requests_without_keep_alive(
+    served, request_bytes, status
+):
     assert served.talk(request_bytes).startswith(f"HTTP/1.1 {status} ".encode())
 
 

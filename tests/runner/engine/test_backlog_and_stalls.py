@@ -38,7 +38,7 @@ def test_a_backlog_does_not_delay_a_signal(monkeypatch, tmp_path):
         assert run.hosts.state == {}
 
 
-def test_a_run_with_a_backlog_injects_on_time_and_keeps_every_sample(monkeypatch, tmp_path):
+def test_run_injects_faults_on_time_and_keeps_every_sample_despite_an_event_backlog(monkeypatch, tmp_path):
     with simulated_run(monkeypatch, tmp_path, timeline=[SPLIT], expect=[RECOVERS]) as run:
         run.clock.at(3.0, lambda: fall_behind(run, monkeypatch))
         assert run.end() == ("plan", "")

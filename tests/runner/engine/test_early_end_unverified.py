@@ -49,7 +49,7 @@ def check(monkeypatch):
         ([(True, False), (None, True)], 60.0, ""),
     ],
 )
-def test_early_end_waits_only_for_fault_evidence_that_can_still_arrive(check, faults, at, result):
+def test_run_delays_its_early_end_only_for_fault_evidence_that_can_still_arrive(check, faults, at, result):
     assert check(at, [fault(*one) for one in faults], [window()]) == result
 
 

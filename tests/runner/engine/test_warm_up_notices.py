@@ -4,7 +4,9 @@ from runner.reports.progress import ProgressReporter
 from tests.builders.simulated_engine import simulated_run
 
 
-def test_steady_state_conditions_and_the_unmet_condition_are_each_printed_once(monkeypatch, tmp_path):
+def test_required_steady_state_conditions_and_the_waiting_notice_are_each_printed_only_once(
+    monkeypatch, tmp_path
+):
     expect = [{"before": "faults", "within": "2m", "hold": "1s", "that": ["height >= 60", {"agree": "head"}]}]
     with simulated_run(
         monkeypatch, tmp_path, expect=expect, timeline=[{"at": "1s", "for": "1s", "kill": "n1"}]

@@ -111,7 +111,9 @@ def test_dashboard_is_valid_according_to_the_grafana_sdk():
 
 
 @pytest.mark.long
-def test_annotations_show_faults_between_scrapes_and_events_between_trials(tmp_path):
+def test_dashboard_shows_the_gate_decision_the_wait_status_and_faults_shorter_than_the_scrape_interval(
+    tmp_path,
+):
     page, pause = MetricsEndpoint("127.0.0.1", 0), threading.Event()
     page.send([run(), step()])
     with prometheus(tmp_path, page.port) as ask:

@@ -207,7 +207,9 @@ def test_rejected_index_template_is_reported_only_if_a_document_fails(server):
     ]
 
 
-def test_credentials_come_from_env_or_file_and_do_not_follow_redirects(server, monkeypatch, tmp_path):
+def test_credentials_are_read_from_the_environment_or_a_file_and_are_not_sent_to_a_redirect_target(
+    server, monkeypatch, tmp_path
+):
     (tmp_path / "key").write_text("abc==\n")
     monkeypatch.setenv("SEATRIAL_ELASTICSEARCH_API_KEY_FILE", str(tmp_path / "key"))
     assert sent(server.target + "/chaos") == []

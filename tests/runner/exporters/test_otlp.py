@@ -194,7 +194,7 @@ def test_export_to_a_busy_server_is_retried_without_duplicates(server):
     assert names == ["run", "step", "model", "fault-began", "model", "fault-ended", "end", "verdict"]
 
 
-def test_unsupported_signals_are_skipped_and_export_fails_if_none_remain(server):
+def test_export_skips_telemetry_types_that_the_server_lacks_and_fails_if_the_server_supports_none(server):
     server.lacks = {"logs", "traces"}
     assert sent(server) == []
     assert server.metrics()

@@ -89,7 +89,7 @@ def kills(facts, periods, *, whole=False):
 STAGGERED = [(10, 20, "n4"), (16, 26, "n5")]
 
 
-def test_during_window_spans_all_of_a_staggered_kill():
+def test_during_expectation_is_checked_for_the_whole_duration_of_a_staggered_kill():
     journal = kills(lambda t, node: {**chain(t), "synced": not 11 < t < 15}, STAGGERED)
     assert verdict(journal, "synced", of="crash") == "violated"
 
@@ -106,7 +106,9 @@ def test_stalled_predicate_is_checked_only_while_all_targets_of_a_staggered_kill
 
 
 @pytest.mark.parametrize(("roll", "expected"), [(None, (True, 1)), (Roll.model_construct(), (False, 0))])
-def test_fault_window_excludes_gradual_onset_and_heal_with_a_caveat_except_for_rolling_faults(roll, expected):
+def test_during_window_excludes_a_gradual_onset_and_heal_and_adds_a_caveat_unless_the_fault_is_rolling(
+    roll, expected
+):
     journal = Journal(World(list(N), lambda t, node: chain(10 if 10 < t < 19 else t)), until=40)
     spans = [[10, 26, ["n4"]], [20, 34, ["n5"]]]
     journal.split(10, 34, SIDES).step("split", "isolate", 10, 34, spans=spans, claims=())
@@ -126,7 +128,7 @@ def test_halt_that_spans_several_short_flaps_violates_progress():
     assert verdict(healthy, {"progress": "height"}, of="crash") == "held"
 
 
-def test_progress_in_only_one_of_several_flaps_is_unknown():
+def test_progress_is_unknown_if_the_chain_advances_in_only_one_interval_of_a_flapping_fault():
     def facts(t, node):
         return chain(2 * next((start for start, end, _ in FLAPS[1:] if start <= t <= end), t))
 
@@ -238,7 +240,7 @@ def test_no_conflict_predicate_holds_on_a_halted_chain_but_is_unknown_at_genesis
     assert verdict(journal, {"no_conflict": "finalized"}, phase="always", of="") == expected
 
 
-def test_condition_required_of_no_node_is_violated_if_any_node_meets_it():
+def test_condition_with_share_none_is_violated_if_any_node_meets_the_condition():
     world = World(list(N))
     world.edges = lambda t: [edge for edge in world.mesh(t) if "n5" not in edge]
     journal = Journal(world, until=20)

@@ -121,7 +121,7 @@ def test_node_pair_is_evidence_of_a_partition_only_if_it_was_reachable_before_th
     assert (found.effective, found.healed) == (verified, verified)
 
 
-def test_a_scan_whose_probes_never_passed_does_not_verify_a_partition():
+def test_reachability_scan_does_not_verify_a_partition_if_probes_also_failed_before_the_fault():
     journal = commanded(healthy_journal())
     for pair in PAIRS:
         journal.add("beat", 1.0, pair=list(pair), through=False, since=1.0)
@@ -130,7 +130,7 @@ def test_a_scan_whose_probes_never_passed_does_not_verify_a_partition():
     assert "never passed" in found.reason
 
 
-def test_a_direction_whose_probes_never_passed_is_not_verified():
+def test_partition_is_unverified_if_probes_in_one_direction_never_succeeded():
     journal = commanded(healthy_journal()).beats(PAIRS[:1], (10.04, False), (20.06, True))
     found, verdict = fault(journal.add("beat", 1.0, pair=["n4", "n2"], through=False, since=1.0))
     assert "probes n4→n2 never passed" in found.reason
@@ -144,7 +144,7 @@ def test_partition_is_unverified_if_one_direction_was_not_probed():
     assert verdict.exit_code == 3
 
 
-def test_reachability_scan_disproves_a_partition_except_near_its_boundary():
+def test_scan_that_finds_all_nodes_reachable_disproves_a_partition_unless_the_heal_is_imminent():
     whole = {"blocks": [list(N)], "cut": []}
     inside = (
         commanded(healthy_journal())
@@ -179,7 +179,7 @@ def test_data_transfer_across_a_partition_disproves_it():
     assert "data was transferred on n2–n4 from 6.00 s to 14.80 s" in found.reason
 
 
-def test_heartbeat_reachability_in_a_large_network_is_not_treated_as_a_scan():
+def test_outdated_reachability_from_heartbeats_does_not_disprove_a_partition_in_a_large_network():
     """Its timestamp is tenths of a second old, which must not count as traffic before the heal."""
     more = [f"n{i}" for i in range(1, 21)]
     journal = Journal(World(more), until=30.0)
@@ -309,7 +309,7 @@ def test_supervisor_restart_of_a_killed_node_disproves_the_kill():
 
 
 @pytest.mark.parametrize(("kills", "effective"), [([13.01], False), ([13.01, 16.01], True)])
-def test_every_respawn_during_a_kill_must_be_killed_again(kills, effective):
+def test_kill_is_verified_only_if_every_process_that_a_supervisor_respawns_is_killed_too(kills, effective):
     journal = healthy_journal().kill(10, 20, ["n1"])
     for t in (13.0, 16.0):
         journal.add("started", t, node="n1", pid=9, why="supervisor")
@@ -318,14 +318,14 @@ def test_every_respawn_during_a_kill_must_be_killed_again(kills, effective):
     assert fault(journal, "crash")[0].effective is effective
 
 
-def test_failed_verification_check_disproves_the_fault_even_without_evidence_details(monkeypatch):
+def test_failed_claim_disproves_the_fault_even_if_the_claim_result_lists_no_evidence(monkeypatch):
     failing = replace(claims()["down"], prove=lambda *_: ClaimResult(False, True))
     monkeypatch.setattr(fault_verification, "claims", lambda: {**claims(), "down": failing})
     found, verdict = fault(healthy_journal().kill(10, 20, ["n1"]), "crash")
     assert (found.effective, verdict.exit_code) == (False, 3)
 
 
-def test_a_node_that_is_not_started_again_is_not_healed():
+def test_kill_is_reported_as_not_healed_if_the_node_never_restarts():
     journal = healthy_journal().kill(10, 20, ["n1"])
     journal.extra = [e for e in journal.extra if e["event"] != "started"]
     found, verdict = fault(journal, "crash")

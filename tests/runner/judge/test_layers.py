@@ -91,7 +91,9 @@ def test_required_node_count_of_a_progress_condition_includes_nodes_of_all_layer
 @pytest.mark.parametrize(
     ("examined", "expected"), [(4, ["8 of 8 nodes"]), (0, ["4 of 4 nodes", "0 of 4 nodes"])]
 )
-def test_examined_node_counts_are_summed_across_layers_unless_a_layer_has_too_few(examined, expected):
+def test_node_coverage_is_summed_across_layers_unless_too_few_nodes_of_one_layer_were_examined(
+    examined, expected
+):
     layers = [Coverage("nodes", 4, 4, minimum=1), Coverage("nodes", examined, 4, minimum=1)]
     assert list(map(str, layer_split._total_coverage(layers))) == expected
 
@@ -164,7 +166,7 @@ def test_finality_rollback_violates_never_back_and_prefix_intact(that):
 
 @pytest.mark.parametrize("that", [{"never_back": "finalized"}, "prefix_intact"])
 @pytest.mark.parametrize(("stored", "result"), [(False, "held"), (True, "violated")])
-def test_finality_rollback_after_a_kill_is_excused_only_if_no_block_recorded_that_finality(
+def test_finality_rollback_after_a_kill_is_excused_only_if_the_lost_finality_was_not_yet_in_a_block(
     that, stored, result
 ):
     tick = 2 * 8.0
@@ -233,7 +235,7 @@ def test_selected_client_that_lacks_a_fact_is_skipped_only_if_its_partner_client
         ({"missed_slots": {"at_most": 0, "over": "3 epochs"}}, "lasts only about 20 s"),
     ],
 )
-def test_check_warns_about_a_condition_that_cannot_have_a_result(that, reason):
+def test_validation_warns_about_a_condition_that_can_never_be_evaluated(that, reason):
     devnet = Devnet(until=6.0)
     devnet.judged({"during": "fault", "that": that})
     (warning,) = unobserved_fact_warnings(make(devnet.scenario, devnet.nodes, 1))
@@ -266,7 +268,7 @@ def test_stalled_predicate_on_finality_is_conclusive_within_two_epochs(stalls, r
     assert devnet.result(during="fault", that=that) == result
 
 
-def test_a_planted_halt_stops_each_layer_at_its_own_height():
+def test_halt_simulated_for_blind_spot_analysis_violates_progress_in_the_execution_layer():
     devnet = Devnet()
     devnet.judged({"always": {"progress": {"fact": "height", "of": "el", "interval": "1 slot"}}})
     planted = Replays(devnet.scenario, devnet.events, 1).plant("halt", "el1", 60.0, None)
@@ -293,13 +295,13 @@ def test_the_final_audit_reads_each_layer_at_its_own_tip():
 
 
 @pytest.mark.parametrize("that", ["synced", "slashed == 0"])
-def test_check_does_not_warn_about_a_fact_that_any_client_of_a_participant_reports(that):
+def test_validation_does_not_warn_about_a_fact_that_at_least_one_client_of_a_participant_reports(that):
     devnet = Devnet(until=6.0)
     devnet.judged({"always": that})
     assert list(unobserved_fact_warnings(make(devnet.scenario, devnet.nodes, 1))) == []
 
 
-def test_check_warns_if_two_presets_report_the_same_fact(tmp_path):
+def test_validation_warns_if_two_presets_report_the_same_fact(tmp_path):
     (tmp_path / "own.yaml").write_text(json.dumps({"observe": CUSTOM}))
     observe = ["geth", str(tmp_path / "own.yaml")]
     scenario = load(

@@ -77,7 +77,7 @@ def test_recovery_deadline_counts_from_the_heal_however_late_the_check_is_called
     assert judge(check_scenario("after"), events).expectations == (status.result,)
 
 
-def test_live_check_deadline_counts_from_the_call_in_a_journal_of_an_older_release():
+def test_journals_of_older_releases_measure_the_deadline_from_the_time_the_live_check_was_called():
     events = journal(lambda t: not 20 < t < 44, 50, origin=None)
     assert check_status(check_scenario("after", "2s"), events).result.verdict == "held"
 

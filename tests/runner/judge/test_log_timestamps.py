@@ -65,7 +65,7 @@ def test_timestamps_from_a_frozen_or_strobing_clock_are_ignored(skew):
     assert {row["timestamped"] for row in rows.values()} == {False}
 
 
-def test_lines_during_a_change_of_skew_are_not_dated_with_the_old_skew():
+def test_timestamps_of_lines_logged_while_the_clock_skew_changes_are_ignored():
     rows = received(error=lambda t: 0.02 * (t > 10), skews=[(10, 11.5, {"offset_s": 0.02})])
     assert [name for name, row in rows.items() if not row["timestamped"]] == ["m10", "m11"]
     assert {row["delay_ms"] for row in rows.values() if row["timestamped"]} == {37.0}
@@ -87,7 +87,9 @@ def test_implausible_timestamp_is_replaced_by_the_time_the_line_was_read(error_s
         ),
     ],
 )
-def test_log_timestamps_measure_short_delays_and_a_slow_node_clock_cannot_hide_a_delay(how, expected):
+def test_propagation_delay_is_measured_from_log_timestamps_and_is_not_hidden_by_a_slow_node_clock(
+    how, expected
+):
     assert judge(*recorded(**how)).expectations[0].verdict == expected
 
 

@@ -81,7 +81,9 @@ STOPPED = {"event": "exited", "t": 1, "node": "n1", "code": None, "expected": Tr
         ),
     ],
 )
-def test_log_and_crash_verdicts_account_for_event_times_and_observation_gaps(that, events, verdict, reason):
+def test_log_and_crash_results_depend_on_when_events_and_observation_gaps_occur_relative_to_the_fault(
+    that, events, verdict, reason
+):
     found = during_split(that, *events)
     assert found.verdict == verdict
     assert reason in found.reason

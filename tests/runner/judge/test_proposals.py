@@ -56,7 +56,7 @@ def test_slots_missed_before_a_fault_ends_do_not_count_against_recovery(until, r
     assert Devnet(filled=without(2, until=until)).result(**AFTER, that=missed(0)) == result
 
 
-def test_unobserved_slots_are_neither_filled_nor_missed():
+def test_missed_slots_predicate_is_unknown_if_an_unobserved_slot_could_exceed_the_limit():
     devnet = Devnet(head_at=lambda node, t: 49.0 if 50 <= t < 52 else t)
     assert devnet.result(always=missed(0)) == "unknown"
     assert devnet.result(always=missed(1)) == "held"

@@ -147,7 +147,7 @@ def test_recovery_is_unknown_if_a_later_fault_stops_the_target_before_the_deadli
     assert judge(scenario(expectation), events.events()).expectations[0].verdict == "unknown"
 
 
-def test_reason_names_the_nodes_failing_at_the_deadline_and_the_late_recovery_is_recorded():
+def test_late_recovery_records_its_time_and_names_the_nodes_that_were_failing_at_the_deadline():
     def facts(t, node):
         failing = {"n1": t < HEAL + 11, "n3": HEAL + 11 <= t < HEAL + 20}.get(node, False)
         return {**chain(t), "synced": not failing}
@@ -159,7 +159,7 @@ def test_reason_names_the_nodes_failing_at_the_deadline_and_the_late_recovery_is
     assert after(journal(unsynced((0, 99))), "synced").late_recovery_s is None
 
 
-def test_recovery_stage_duration_includes_its_last_relapse():
+def test_time_until_heads_agree_is_measured_to_the_end_of_the_last_disagreement():
     def facts(t, node):
         return chain(t, "x" if node == "n1" and HEAL + 3 <= t < HEAL + 8 else "b", since=22)
 

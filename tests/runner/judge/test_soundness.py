@@ -285,14 +285,14 @@ def test_result_is_unknown_if_one_target_has_no_sample_in_the_window():
     assert (found.verdict, found.reason) == ("unknown", "no result in this window for n3")
 
 
-def test_recovery_statistics_match_the_recovery_time_of_a_node_count_condition():
+def test_recovery_statistics_agree_with_the_recovery_time_of_an_exactly_one_leader_expectation():
     journal = split(lambda t, n: {"leader": n == "n2" or (n == "n1" and t < 30)})
     expectation = leaders("after", "exactly 1", of="split", within=parse_duration("12s"))
     verdict = judge(scenario(expectation), journal.events())
     assert verdict.recovery["faulted"]["max_s"] == verdict.expectations[0].recovery_s == pytest.approx(9.99)
 
 
-def test_coverage_and_remedies_are_printed_and_stored():
+def test_verdict_stores_and_prints_its_coverage_and_suggested_fixes():
     expectation = scenario(expect("always", "connected"), expect("always", "synced", name="synced"))
     stored = judge(expectation, silent(12, 18).events()).to_json()
     assert Verdict.from_json(stored).to_json() == stored

@@ -96,7 +96,7 @@ def test_facts_reported_before_a_node_is_ready_can_cause_a_violation(condition, 
     assert result(restart(responds=14, ready=ready, unready=unready), condition).verdict == "violated"
 
 
-def test_unready_node_stays_exempt_in_a_journal_of_an_older_release():
+def test_facts_reported_before_a_node_is_ready_are_ignored_in_journals_of_older_releases():
     journal = restart(responds=14, ready=18, unready=lambda t: chain(t) | {"clean": False}, grace_s=None)
     assert result(journal, "clean").verdict == "held"
 

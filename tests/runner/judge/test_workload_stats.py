@@ -128,7 +128,9 @@ def test_workload_results_are_written_under_old_and_new_keys_but_need_only_new_k
 @pytest.mark.parametrize(
     ("until", "ongoing", "unserved"), [(25, False, ("during",)), (99, True, ("during", "after"))]
 )
-def test_ongoing_outage_and_phases_without_service_are_flagged(until, ongoing, unserved):
+def test_statistics_flag_an_outage_that_has_not_ended_and_phases_in_which_no_request_succeeded(
+    until, ongoing, unserved
+):
     found = figures(answer=lambda node, due: ("refused", "refused") if 14 <= due < until + 1 else ("ok", 4.0))
     assert (found.outage.ongoing, found.unserved) == (ongoing, unserved)
     assert figures().unserved == ()

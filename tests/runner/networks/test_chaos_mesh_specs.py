@@ -62,7 +62,7 @@ def test_chaos_mesh_specs_cut_the_same_node_pairs_as_the_network_model(cuts):
     assert pairs(specs(model)) == {(a, b) for a in NAMES for b in NAMES if model.is_cut(a, b)}
 
 
-def test_impaired_link_is_a_one_way_netem_resource_with_all_impairments():
+def test_all_impairments_of_a_link_are_combined_into_a_single_one_way_netem_resource():
     condition = LinkCondition(delay_s=0.05, jitter_s=0.01, loss=0.125, duplicate=0.01)
     (one,) = specs(HEALTHY.with_link("a", "bc", condition))
     assert (one["action"], one["direction"], ends(one)) == ("netem", "to", (["a"], ["b", "c"]))

@@ -51,7 +51,7 @@ def test_container_exit_missed_by_the_agent_is_a_crash_only_for_an_unrequested_e
     assert run.crashes() == crashes
 
 
-def test_late_exit_report_from_the_agent_accounts_for_exactly_one_container_exit():
+def test_late_exit_report_from_the_agent_does_not_hide_a_later_container_crash():
     run = Audited(late=[EXITED])
     run.audit.check("n", ContainerExit(2))
     assert run.crashes() == []

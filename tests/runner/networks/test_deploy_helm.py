@@ -88,7 +88,9 @@ def test_post_renderer_preserves_the_yaml_types_of_values(chart, tmp_path, monke
         (hook("ConfigMap", "post-install", namespace="prod"), None),
     ],
 )
-def test_no_hook_outside_the_namespace_reaches_helm(chart, tmp_path, extra, installed):
+def test_chart_hooks_for_resources_outside_the_trial_namespace_are_never_passed_to_helm(
+    chart, tmp_path, extra, installed
+):
     backend = backend_of(load(chart()).scenario.network, name="trial", folder=str(tmp_path))
     backend._report = print
     rendered, resources = [extra, hook("ConfigMap", "pre-delete")], {("v1", "ConfigMap"): True}

@@ -86,7 +86,7 @@ def test_each_node_of_a_service_is_discovered_once(server):
     assert headers["X-Consul-Token"] == "s3cret"
 
 
-def test_zone_tagged_address_and_health_filter_are_configurable(server):
+def test_discovery_applies_the_zone_key_the_tagged_address_and_the_health_filter_from_its_settings(server):
     server.answers = [
         (200, [instance("a"), instance("b", status="critical"), instance("c", status="warning")], {})
     ]

@@ -171,7 +171,9 @@ HISTORIES = {
 
 
 @pytest.mark.parametrize(("history", "expected"), HISTORIES.values(), ids=HISTORIES)
-def test_container_failures_and_their_excuses_are_derived_from_pod_and_job_status_updates(history, expected):
+def test_pod_and_job_status_updates_determine_which_containers_failed_and_which_failures_are_excused(
+    history, expected
+):
     ledger, late = ContainerLedger(), []
 
     def flush():  # a fault's report arrives only now
@@ -294,7 +296,7 @@ def test_failure_text_redacts_secrets_but_keeps_the_image_name():
     assert image in failure.text
 
 
-def test_the_failed_delete_hook_is_named():
+def test_uninstall_failure_is_attributed_to_the_delete_hook_that_failed():
     def hook(name, **status):
         metadata = {"name": name, "uid": name, "annotations": {"helm.sh/hook": "pre-delete"}}
         return job("") | {"metadata": metadata, "status": status}

@@ -117,7 +117,7 @@ def test_namespace_lock_is_released_even_if_the_last_renewal_response_was_lost()
     assert cluster.there is None
 
 
-def test_release_does_not_delete_a_lock_taken_over_by_another_run():
+def test_releasing_a_lock_does_not_delete_it_if_another_run_has_taken_it_over():
     cluster = Leases()
     hold = NamespaceLock(cluster, "net", run="one", owner="me", lease_s=60)
     cluster._put({"metadata": {"name": "seatrial"}, "spec": {"holderIdentity": "another"}})

@@ -33,7 +33,7 @@ def test_program_given_as_a_path_is_not_checked_because_setup_may_create_it(tmp_
     assert missing_programs(tmp_path, program) == []
 
 
-def test_node_program_may_be_missing_if_a_setup_step_exists_but_the_setup_program_may_not(tmp_path):
+def test_lookup_checks_the_setup_program_instead_of_the_node_program_if_a_setup_step_exists(tmp_path):
     assert missing_programs(tmp_path, more="  setup: {run: [sleep, 0]}") == []
     problems = missing_programs(tmp_path, "sleep", more="  setup: {run: [no-such-tool, 0]}")
     assert problems == ["'no-such-tool' was not found in PATH, but the first set-up step runs it"]

@@ -46,7 +46,7 @@ def test_series_without_a_value_yields_no_fact():
     assert measured(leader="has_leader").why == "the metrics endpoint has no series has_leader"
 
 
-def test_agent_request_keeps_only_the_mapped_metric_names():
+def test_prometheus_observer_asks_the_agent_only_for_the_metrics_that_its_facts_use():
     observer = prometheus("/m", 1, {"a": 'x{b="c"}', "b": "y.z", "c": "x"})
     assert observer.request == {"keep": ["x", "y"]}
 

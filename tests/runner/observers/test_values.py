@@ -70,7 +70,7 @@ def test_timestamps_are_parsed_in_every_supported_format_and_unit(written):
     assert parse_timestamp(written) == pytest.approx(1767323045)
 
 
-def test_zero_or_invalid_timestamps_are_rejected_and_small_numbers_ignored():
+def test_timestamp_parser_rejects_zero_or_invalid_dates_and_returns_none_for_small_numbers():
     for wrong in ("0001-01-01T00:00:00Z", "1970-01-01T00:00:00Z", "soon"):
         with pytest.raises(InvalidValue):
             parse_timestamp(wrong)

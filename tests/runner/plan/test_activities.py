@@ -124,7 +124,7 @@ def test_steps_that_depend_on_an_activity_are_rendered_at_their_latest_time():
     assert "shown at their latest" not in text(plan(drain(), kill("20s")))
 
 
-def test_step_stays_unscheduled_if_its_latest_time_exceeds_the_time_limit():
+def test_worst_case_plan_leaves_a_step_unscheduled_if_the_step_could_start_after_the_time_limit():
     planned = plan(drain(at="0s"), kill("end of drain"), limits=Limits(time=Duration(20)))
     assert worst_case_plan(planned).open_steps == ("crash",)
     assert "crash  scheduled at run time: waits for the end of 'drain'" in text(planned)

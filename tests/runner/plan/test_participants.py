@@ -91,7 +91,7 @@ def test_predicted_quorum_counts_only_the_participants_that_can_vote(fault, size
 
 
 @pytest.mark.parametrize("declared", ["[el, cl, vc]", WITH_CONSENSUS])
-def test_a_participant_with_a_stopped_client_does_not_bridge_a_cut_layer(declared):
+def test_participant_with_a_stopped_client_does_not_connect_the_sides_of_a_partitioned_layer(declared):
     steps = "for: 9s, partition: {of: cl, sides: [cl1, rest]}\nfor: 9s, kill: cl2"
     sizes, votes = predicted(planned(steps, declared=declared))
     assert (sizes[-1], votes) == (1, [])
@@ -103,7 +103,7 @@ def test_a_partition_of_one_layer_leaves_the_other_layers_connected():
     assert len(plan.warnings) == len(planned("for: 9s, partition: halves").warnings) + 1
 
 
-def test_participant_votes_while_one_of_two_redundant_clients_runs():
+def test_participant_can_vote_as_long_as_one_of_its_two_redundant_clients_is_running():
     def votes(victims):
         step, sentries = f"for: 9s, kill: {victims}", "count: 8, run: [sleep, 60]"
         return predicted(planned(step, declared="[vc, sen, sen]", sen=sentries, more=UNLIMITED))[1]

@@ -125,7 +125,7 @@ def rolling(**rest):
     )
 
 
-def test_conditional_roll_schedules_each_batch_only_when_the_batch_is_activated():
+def test_rolling_fault_with_a_condition_schedules_each_batch_only_when_that_batch_is_activated():
     one = rolling()
     assert one.open_steps == ("after",)
     assert one.occurrences[0].pending == (("n3", "n4"), ("n5",))
@@ -175,7 +175,7 @@ def test_replay_reuses_the_targets_of_the_earlier_run():
         plan(step("skew", "kill", "n1", "1s", "5s"), choices={"skew": Chosen(("n77",))})
 
 
-def test_step_with_a_where_filter_is_scheduled_in_advance_when_its_targets_are_replayed():
+def test_replay_schedules_a_step_with_a_where_filter_in_advance_because_its_targets_are_known():
     one = plan(step("x", "isolate", {"where": "leader"}, "10s", "5s"), choices={"x": Chosen(("n4",))})
     assert one.open_steps == ()
     assert one.occurrences[0].chosen.targets == ("n4",)

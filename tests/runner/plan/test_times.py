@@ -72,7 +72,7 @@ def test_flap_toggles_the_fault_within_the_step_duration():
     assert spans(plan(step("f", "isolate", "n1", "10s", "9s", flap=("4s", "2s"))))[-1] == (18, 19, None)
 
 
-def test_onset_and_heal_stagger_the_targets():
+def test_gradual_onset_and_heal_reach_the_targets_one_after_another():
     one = plan(
         step(
             "s", "isolate", ["n1", "n2", "n3"], "10s", "40s", onset=("20s", "listed"), heal=("10s", "reverse")
@@ -165,7 +165,7 @@ def test_fault_is_permanent_if_its_duration_is_the_keyword_rest():
     assert phases(one)[-1].end_s is None
 
 
-def test_simultaneous_end_and_start_merge_into_one_change():
+def test_end_of_one_fault_and_simultaneous_start_of_another_are_merged_into_one_network_change():
     one = plan(step("a", "kill", "n1", "10s", "10s"), step("b", "pause", "n2", "end of a", "10s"))
     found = changes(one)
     assert [(c.at_s, c.starts, c.ends) for c in found] == [

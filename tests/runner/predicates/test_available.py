@@ -145,7 +145,9 @@ def test_available_predicate_is_unknown_if_an_outage_lasts_until_the_end_of_a_sh
     [(4, "10s", 1), (4, "30s", 0), (3, "10s", 0)],
     ids=["long", "short", "no quorum"],
 )
-def test_caveat_names_faults_that_are_too_short_or_leave_no_quorum_to_check(sides, within, examined):
+def test_caveat_names_a_fault_that_was_not_checked_because_it_was_too_short_or_left_no_quorum(
+    sides, within, examined
+):
     found = result(served(lambda node, t: False, split([N[:sides], N[sides:]])), within)
     assert found.verdict == "held"
     assert [(c.examined, c.required) for c in found.coverage if "faults" in c.unit] == [(examined, 1)]

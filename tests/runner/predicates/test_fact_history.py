@@ -15,7 +15,7 @@ def memory():
     return history
 
 
-def test_history_of_a_requested_fact_is_retained(memory):
+def test_history_is_retained_for_a_fact_that_was_requested_in_advance(memory):
     assert memory.number("height", "n1", 1.0) == 7
     assert memory.decreases.get("height", ()) == ()
 

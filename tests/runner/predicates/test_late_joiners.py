@@ -34,7 +34,7 @@ def test_late_joiner_must_serve_reads_only_after_it_has_started(joins_at, serves
 
 
 @pytest.mark.parametrize(("joins_at", "verdict"), [(None, "held"), (14.0, "unknown")])
-def test_the_final_read_back_needs_only_nodes_that_were_started(joins_at, verdict):
+def test_final_audit_does_not_need_a_response_from_a_node_that_was_never_started(joins_at, verdict):
     journal = recorded(read={"n2": "refused"}, stored=lambda reader, *_: reader != "n2")
     (found,) = judged(journal, expect("always", "nothing_lost"), joins_at=joins_at).expectations
     assert found.verdict == verdict

@@ -15,7 +15,7 @@ def test_nodes_reporting_the_same_number_are_grouped_in_node_order():
     assert SampleChanges(REPORTS, frozenset(["height"])).numbers() == {("height", 5): ["n1", "n2", "n3"]}
 
 
-def test_strings_and_blocks_are_listed_with_their_nodes():
+def test_text_and_block_facts_are_listed_with_the_nodes_that_reported_them():
     changes = SampleChanges(REPORTS, frozenset(["head", "version"]))
     assert list(changes.texts()) == [
         ("version", "n1", "v1"),
@@ -34,7 +34,7 @@ def test_withdrawn_fact_is_distinguished_from_a_fact_never_reported():
     assert SampleChanges(REPORTS, frozenset(["head", "finalized"])).gone == [("head", "n4")]
 
 
-def test_all_facts_are_included_without_a_filter():
+def test_sample_changes_include_all_facts_if_no_filter_is_given():
     assert [report[1] for report in SampleChanges(REPORTS, None).numbers()] == [5, 3, 4, 5]
 
 

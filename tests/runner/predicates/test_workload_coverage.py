@@ -67,7 +67,7 @@ def test_loss_of_all_writes_is_a_violation_only_if_the_lookup_passed_its_self_te
 
 @pytest.mark.parametrize("that", ["nothing_lost", "no_stale_read"])
 @pytest.mark.parametrize("rejects_unsent", [False, None])
-def test_result_is_unknown_unless_the_lookup_rejects_a_key_that_was_never_sent(that, rejects_unsent):
+def test_result_is_unknown_unless_the_read_back_reports_a_never_written_key_as_missing(that, rejects_unsent):
     found = always(recorded(rejects_unsent=rejects_unsent), that)
     assert (found.verdict, "never sent" in found.reason, bool(found.remedy)) == ("unknown", True, True)
 
@@ -162,7 +162,7 @@ def test_requests_in_flight_at_the_first_fault_do_not_lower_the_baseline():
     assert after_split(recorded(answer=answer)) == "violated"
 
 
-def test_latency_caused_by_waiting_for_blocks_stays_conclusive_under_cpu_pressure():
+def test_cpu_pressure_does_not_make_the_result_unknown_if_latency_comes_from_waiting_for_blocks():
     journal = recorded(answer=lambda node, due: ("ok", 2010.0 - due % 1 * 2000), busy=lambda t: 1.0)
     assert after_split(journal) == "held"
 

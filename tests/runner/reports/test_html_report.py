@@ -117,7 +117,7 @@ def test_downsampling_keeps_the_worst_state_of_each_node(stored, monkeypatch):
     assert worst(few) == worst(whole)
 
 
-def test_track_encoding_preserves_the_recorded_values():
+def test_encoding_a_time_series_for_the_report_preserves_its_values():
     track = Track("weight", "weight", "number")
     reported = {"a": [1, 1, None, 2.5, 2.5, 0], "b": [None, 7, 7, 7, None, None]}
     for at in range(6):

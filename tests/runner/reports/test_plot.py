@@ -51,7 +51,7 @@ def test_several_scenarios_are_plotted_side_by_side():
     assert {"split: after split", "crash: after split"} <= set(words)
 
 
-def test_percentage_of_held_trials_is_plotted_without_recovery_times():
+def test_plot_shows_the_percentage_of_held_trials_if_there_are_no_recovery_times():
     words = drawn(group({"few": "1"}, recoveries={}), group({"few": "2"}, recoveries={}))[1]
     assert "trials that held (%)" in words
     assert "There are no trials to show." in drawn()[1]

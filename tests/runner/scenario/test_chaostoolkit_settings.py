@@ -226,7 +226,7 @@ def test_inline_secrets_are_redacted_from_the_saved_scenario():
     assert list(redacted_secrets(parsed.chaostoolkit.secrets)) == []
 
 
-def test_secret_group_named_type_is_redacted_like_any_other():
+def test_secrets_are_redacted_even_if_their_group_is_named_type():
     parsed = valid_scenario(scenario(more="chaostoolkit: {secrets: {type: {pin: 90210}}}\n"))
     assert without_secrets(parsed.resolved)["chaostoolkit"]["secrets"] == {"type": {"pin": "***"}}
 

@@ -127,7 +127,9 @@ def test_a_host_without_an_address_gives_one_error_and_no_allowlist_exclusion_no
     assert (len(loaded.problems), loaded.notes) == (1, [])
 
 
-def test_consul_token_source_and_destination_are_validated(tmp_path, monkeypatch):
+def test_consul_token_is_rejected_if_it_is_inline_unusable_or_would_be_sent_to_another_address(
+    tmp_path, monkeypatch
+):
     monkeypatch.delenv("CHAIN_TOKEN", raising=False)
     text = network("{find: {unit: chain}}").replace(
         "inventory: [east, {name: west, address: 192.0.2.7, groups: [eu]}]",

@@ -28,7 +28,7 @@ def test_every_preset_loads_and_has_a_read_back():
         assert load_preset(name).find or load_preset(name).register, name
 
 
-def test_preset_port_and_login_overrides_apply_to_send_and_find():
+def test_overrides_of_the_preset_port_and_login_apply_to_both_write_and_read_back_requests():
     send = "{use: bitcoind, ports: {rpc: 19443}, login: {file: $data/.cookie}}"
     (load,) = loads(f"{{send: {send}, find: {{behind: 20, within: 90s, at: n1}}}}")
     assert (load.name, load.preset, load.send.ask.rpc) == ("bitcoind", "bitcoind", "send")

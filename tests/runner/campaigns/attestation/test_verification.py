@@ -105,7 +105,7 @@ def test_up_to_date_manifest_is_not_rewritten(folder):
     assert (folder / "evidence.json").read_text() != before
 
 
-def test_manifest_takes_programs_and_machines_from_the_journals(folder):
+def test_manifest_lists_the_node_programs_and_machines_recorded_in_the_journals(folder):
     journal = folder / GOOD / "journal.jsonl"
     first, rest = journal.read_text().split("\n", 1)
     machine = {"name": "here", "kernel": "Linux 6", "architecture": "x86_64", "processors": 2}

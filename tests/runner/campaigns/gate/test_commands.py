@@ -112,7 +112,9 @@ def test_gate_tolerates_a_violated_trial_only_if_the_trial_satisfies_the_never_r
 
 
 @pytest.mark.parametrize("cache", ["edited", "cut", "deleted"])
-def test_every_command_derives_the_decision_from_the_trials(user, cache):
+def test_report_summary_and_gate_commands_recompute_the_decision_if_gate_json_is_altered_or_missing(
+    user, cache
+):
     assert user("gate", "g.yaml", trials=["late"]) == 1
     file = user.folder / "gate.json"
     text = file.read_text().replace("do not launch", "launch").replace(': "violated"', ': "held"')
@@ -201,7 +203,7 @@ def test_an_outdated_manifest_does_not_block_a_resume(user):
         ("held: 100%", "never: up", "only in part of each trial"),
     ],
 )
-def test_the_report_of_a_launch_states_what_was_not_tested(user, old, new, text):
+def test_report_of_a_passed_gate_states_what_was_not_tested(user, old, new, text):
     user.define(1, "held: 100%")
     put(user.project.path / "g.yaml", old, new)
     assert (user("check", "g.yaml"), text in user.output) == (0, True)
@@ -211,7 +213,7 @@ def test_the_report_of_a_launch_states_what_was_not_tested(user, old, new, text)
     assert all(text in (user.folder / name).read_text() for name in ("summary.md", "report.html"))
 
 
-def test_the_launch_summary_names_the_scenarios_that_do_not_check_a_never_predicate(user):
+def test_summary_of_a_passed_gate_names_the_scenarios_that_do_not_check_a_predicate_of_the_never_rule(user):
     user.define(1, "never: no_conflict")
     unchecked = "{file: s.yaml, name: blind, times: 1, set: {expect: [{always: up}]}}"
     put(user.project.path / "g.yaml", "times: 1}", f"times: 1}}, {unchecked}")

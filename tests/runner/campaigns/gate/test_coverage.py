@@ -40,7 +40,7 @@ def test_covers_rule_passes_only_if_every_held_trial_would_have_caught_the_defec
     assert {rule.name: rule.status for rule in decision.rules}[f"covers {defect}"] == status
 
 
-def test_blind_spots_and_incidents_are_listed_in_the_report_of_a_launch():
+def test_report_of_a_passed_gate_lists_blind_spots_and_incidents():
     crash = Incident("crash", 3.0, ("n1",), "n1 crashed at 3.0 s")
     found = [
         *results("a", "+", **ANALYSED),
@@ -73,7 +73,7 @@ def test_covers_rule_in_a_gate_file_accepts_only_known_defects(tmp_path):
 
 
 @pytest.mark.parametrize(("defect", "code"), [("fork", 0), ("crash", 1)])
-def test_verify_repeats_the_blind_spot_analysis_that_a_launch_relied_on(
+def test_verify_command_recomputes_blind_spots_instead_of_trusting_the_stored_verdict(
     folder, verify, capsys, monkeypatch, defect, code
 ):
     shutil.rmtree(folder / BAD)

@@ -66,7 +66,7 @@ def test_ancestor_search_ignores_a_block_that_may_have_been_read_after_the_reorg
     assert traced_depth(before + reorg, chain) == bounds
 
 
-def test_reorg_at_a_greater_height_is_traced_after_the_current_ancestor_search_ends():
+def test_second_reorg_at_a_greater_height_is_traced_after_the_first_reorg_has_been_traced():
     tracer = ReorgTracer()
     for t, tip in enumerate([(4, "a"), (5, "old"), (5, "b"), (6, "c"), (7, "old"), (8, "e")]):
         tracer.saw_tip(tip, t)

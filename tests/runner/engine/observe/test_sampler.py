@@ -67,7 +67,7 @@ def test_small_jitter_in_clock_error_is_not_journalled(sampler):
     assert offsets == [1.5, None, None, None, 1.506, None, 1.512]
 
 
-def test_response_that_differs_only_in_its_clock_writes_no_delta(sampler):
+def test_sample_records_no_change_for_a_node_if_only_its_clock_has_advanced(sampler):
     take(sampler, sample({n: status(3, ((1, "a"), (2, "b"))) for n in NAMES}))
     later = sample({n: status(3, ((1, "a"), (2, "b")), clock=100.001) for n in NAMES})
     assert take(sampler, later)["nodes"] == {}
@@ -113,7 +113,7 @@ def test_connection_between_unreachable_nodes_is_not_an_overlay_edge(sampler):
     assert out["graph"] == {"overlay": [["n2", "n3"]], "sockets": [["n1", "n2"], ["n2", "n3"]]}
 
 
-def test_reachability_has_the_timestamp_of_its_scan_or_heartbeats(sampler):
+def test_reachability_data_is_timestamped_by_the_scan_or_the_heartbeats_that_produced_it(sampler):
     """Heartbeats are current at every sample, so they do not get an earlier scan's timestamp."""
     apart, whole = ({"blocks": [["n1"], ["n2", "n3"]], "cut": cut} for cut in ([[0, 1]], []))
     at = sample({})["at"]

@@ -85,7 +85,7 @@ def test_recovery_expectation_is_unknown_if_the_activity_never_ended():
     assert "before 'drain' had ended" in verdict.expectations[0].reason
 
 
-def test_failed_rollback_does_not_count_as_a_failed_occurrence():
+def test_run_still_holds_if_an_activity_succeeds_and_only_a_rollback_fails():
     journal = drained(status="succeeded")
     journal.add("activity", 30.05, **{"trial": "drain", "of": "rollback", "status": "failed", "from": 30.0})
     assert fault(journal)[1].verdict == "held"

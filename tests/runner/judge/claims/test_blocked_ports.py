@@ -82,7 +82,7 @@ def test_port_heal_is_unknown_if_the_node_stays_unreachable(whole):
     assert (found.effective, found.healed) == (True, None)
 
 
-def test_one_healed_pair_does_not_verify_the_heal_for_an_unreachable_node():
+def test_port_heal_is_unverified_if_one_pair_stays_unreachable_even_though_another_pair_recovers():
     journal = probed(closed(), (10.05, False), (20.06, True)).beats([("n1", "n3")], (18.0, False))
     for since, through in ((1.0, True), (10.05, False)):
         fields = {"pair": ["n1", "n3"], "port": "p2p", "way": "tcp to", "through": through}

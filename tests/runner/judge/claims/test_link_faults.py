@@ -227,7 +227,7 @@ def test_reordering_is_unverified_if_packets_are_too_far_apart():
     assert "to be reordered" in found.reason
 
 
-def test_bandwidth_limit_is_verified_by_the_throughput_of_a_faster_burst():
+def test_bandwidth_limit_is_verified_if_it_throttles_probe_traffic_sent_above_the_limit():
     free = figures(rate_bit_s=1_500_000, offered_bit_s=1_500_000)
     narrow = figures(rate_bit_s=960_000, offered_bit_s=1_500_000)
     found, _ = fault(shaped(narrow, free, before=free, rate_bit_s=1e6))

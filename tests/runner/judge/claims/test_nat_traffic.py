@@ -44,13 +44,13 @@ def test_udp_flow_that_bypasses_a_partition_is_distinguished_from_external_traff
     assert is_bypassed(udp(flows, fields)) == expected
 
 
-def test_idle_udp_flow_bypasses_a_partition_unless_it_uses_a_blocked_address():
+def test_idle_udp_flow_counts_as_a_partition_bypass_unless_it_uses_a_blocked_address():
     assert is_bypassed(udp(PEERS, {}, packets=(9, 9)))
     assert not is_bypassed(udp(ACROSS, {}, packets=(9, 9)))
     assert not is_bypassed(udp(ACROSS, {}), is_active=False)
 
 
-def test_udp_peers_are_external_only_if_the_public_addresses_are_known():
+def test_udp_flow_to_an_unknown_address_counts_as_a_bypass_if_a_nodes_public_address_is_unknown():
     assert is_bypassed(udp(PEERS, KNOWN_UDP), unlisted=["b"])
     assert not is_bypassed(udp(PEERS, KNOWN_UDP), unlisted=["c"])
 
@@ -85,7 +85,7 @@ def test_byte_counts_distinguish_a_tcp_bypass_from_external_peers(client, server
     assert not is_bypassed(replies)
 
 
-def test_tcp_flow_bypasses_a_partition_if_no_known_address_is_in_use_or_the_client_ports_match():
+def test_tcp_flow_counts_as_a_partition_bypass_if_no_known_address_is_in_use_or_the_client_ports_match():
     other = [(600, 1100), (950, 2300), (1400, 3050)]
     assert is_bypassed(tcp(BUSY, other, {}, (50000, 60000)))
     assert is_bypassed(tcp(BUSY, other, OTHER_TCP, (50000, 50000)))

@@ -16,7 +16,7 @@ from tests.runner.judge.test_fault_verification import N, fault
         (20, "power_loss", True, None),
     ],
 )
-def test_power_loss_is_verified_only_by_the_canary_files_of_every_target(t, what, verified, effective):
+def test_power_loss_is_verified_only_if_canary_files_confirm_it_on_every_target(t, what, verified, effective):
     journal = Journal(World(list(N)), until=30).kill(10, 14, ["n1", "n2"])
     journal.extra[0].update(kind="power_loss", claims=["down", "power_loss"])
     journal.add("storage", 10.5, node="n1", what="power_loss", verified=True, why="canaries")

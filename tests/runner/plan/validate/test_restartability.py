@@ -30,7 +30,7 @@ def discover(network, *, folder):
         (ATTACH, "restart: n1", False),
     ],
 )
-def test_fault_is_refused_only_if_its_target_would_stay_down(network, fault, is_refused):
+def test_fault_is_rejected_only_if_it_stops_a_node_that_cannot_be_restarted(network, fault, is_refused):
     loaded = load(f"seatrial: 1\nnetwork: {network}\ntimeline: [{{at: 1s, {fault}}}]", survey=discover)
     assert loaded.problems == []
     with pytest.raises(PlanError, match="n1") if is_refused else nullcontext():
