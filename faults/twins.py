@@ -35,7 +35,10 @@ class Twins(Fault, kind="twins", timed=True):
     """Files or folders in the data folder to copy from each validator to its twin, after ``setup``."""
 
     def pairs(self, nodes: Sequence[NodeInfo]) -> dict[str, str]:
-        """Map each twin to its original. Raises ChoiceError."""
+        """Map each twin, a node of the group ``spares``, to the validator in ``of`` that it duplicates.
+
+        Raises ChoiceError.
+        """
         validators = {node.name for node in nodes if not node.helper}
         for name in self.of:
             if name not in validators or self.of.count(name) > 1:
@@ -61,13 +64,18 @@ class Twins(Fault, kind="twins", timed=True):
         return f"twins of {format_names(self.of)}"
 
     def choose(self, pool: Pool) -> Chosen:
-        """Split the other nodes at random. The targets are the originals, followed by their twins."""
+        """Choose the two sides of the partition. Raises ChoiceError.
+
+        Side ``a`` has the original validators (``of``), and side ``b`` their twins. The other participants
+        are divided between the sides at random. The targets are the originals, followed by their twins.
+        """
         twins = tuple(self.pairs(pool.nodes))
         # The validators take along the other clients of their participants, unless those are absent.
         originals = [
             name for name in pool.participants.whole(self.of) if name in self.of or name not in pool.absent
         ]
         placed = {*originals, *twins, *pool.absent}
+        # Group the remaining nodes by participant, so that a participant's nodes stay on one side.
         others = pool.participants.split(name for name in pool.members if name not in placed)
         if len(others) < 2:
             raise ChoiceError("twins need at least two other nodes, one for each side: shorten 'of'")
@@ -86,9 +94,10 @@ class Twins(Fault, kind="twins", timed=True):
     def moments(self, chosen: Chosen) -> Sequence[tuple[Unit, float, float | None]]:
         """Return the schedule as (node, from, to) in seconds from the step's start.
 
-        The other nodes are partitioned for the whole step. Each twin gets a zero-length interval, which
-        triggers the event that starts it.
+        Every node except the twins is partitioned for the whole step. Each twin gets a zero-length interval,
+        which triggers the event that starts it.
         """
+        # The targets are the original validators (``of``) and their twins.
         twins = [name for name in chosen.targets if name not in self.of]
         cuts = [(unit, 0.0, math.inf) for unit in self.units(chosen) if unit not in twins]
         twin_starts = [(name, START_DELAY_S, START_DELAY_S) for name in twins]

@@ -164,6 +164,7 @@ def run(
         quiet=quiet,
         verbose=verbose,
         color=not no_color,
+        # When the trial may end early: once its verdict is decided, only once it is violated, or never.
         early="decided" if brief else "violated" if fail_early else "",
         undisturbed=undisturbed,
         evidence=evidence or sign is not None,

@@ -15,6 +15,7 @@ def keep_running(
     """Keep the network up until a signal, ``seatrial down`` or the agent's exit."""
     # Only a new stop request ends the wait.
     stop_requests = live.stop.request_count
+    # Drop the healed faults from the plan, but keep the steps that have started nodes.
     scheduler.set_plan(edits.clear_faults(scheduler.plan, live.clock.timeline()))
 
     def run_periodic_work() -> None:

@@ -39,6 +39,11 @@ class Webhook:
         rest_s: Callable[[], float] = lambda: 0.0,
         min_drain_s: float = 0.0,
     ) -> None:
+        """Prepare to post to ``url``, and register the secrets in that URL for redaction.
+
+        ``rest_s`` is a rate limiter: it returns the seconds to wait before the next message. ``min_drain_s``
+        is the minimum time to allow for sending the remaining messages at shutdown.
+        """
         self.min_drain_s = min_drain_s
         self._url, self._bodies = url, bodies
         self._headers = {"Content-Type": "application/json; charset=utf-8", **(headers or {})}

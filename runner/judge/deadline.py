@@ -56,14 +56,14 @@ def _undecided_recovery(
 ) -> Resolution:
     """Return the unknown result, with its reason, where neither a recovery nor a violation is certain.
 
-    ``counted_samples`` are the ``samples`` without the excused gaps.
+    ``hold`` tracks the unbroken period in which the condition was met. ``counted_samples`` are the
+    ``samples`` without the gaps that are brief or that the expectation's ``missing`` allows.
     """
     frame = window.frame
     if frame.cut_short:
         incomplete = window.incomplete()
-        return incomplete._replace(
-            reason=incomplete.reason + (f"; last seen: {samples[-1].finding.reason}" if samples else "")
-        )
+        last_seen = f"; last seen: {samples[-1].finding.reason}" if samples else ""
+        return incomplete._replace(reason=incomplete.reason + last_seen)
     if hold.is_open:
         return unknown("the run ended before the recovery was seen to last", "lengthen 'within' or 'hold'")
     # The last gap gives the reason. Without gaps, use the samples that were too early or had no running
@@ -81,9 +81,12 @@ def relapse(window: Window, track: Track, marks: Sequence[SampleResult], start: 
     Return a violation for a relapse, unknown if a gap or an early end leaves that open, and None if there is
     none.
     """
+    # The hold tracks the unbroken period in which the condition is met. It is complete once that period is
+    # long enough.
     hold = follow(window.frame.new_hold(), (sample for sample in marks if sample.t >= start))
     if hold.complete or hold.relapse is None:
         return _not_seen_to_last(window.frame, marks, start)
+    # If the run ended early, the condition might still have recovered, unless it forbids an event.
     if window.frame.cut_short and not track.is_irreversible:
         return window.incomplete()
     return _relapsed(window, marks, hold.relapse)
@@ -109,7 +112,8 @@ def _forbidden_event(track: Track, samples: Sequence[SampleResult]) -> SampleRes
 def _events_missed(frame: Frame, track: Track) -> Resolution | None:
     """Return unknown if a forbidden event, such as a crash, could have been missed; otherwise None.
 
-    Only the last sample result matters, because it covers the whole window.
+    Only an irreversible condition forbids an event, and only its last sample result matters, because that
+    covers the whole window. A run that ended early (``frame.cut_short``) is not checked.
     """
     if track.is_irreversible and track.sample_results[-1].is_gap and not frame.cut_short:
         return unknown(track.sample_results[-1].finding.reason, track.sample_results[-1].finding.remedy)
@@ -172,20 +176,21 @@ def _fails_at_the_end(frame: Frame, samples: Sequence[SampleResult]) -> bool:
 def _corrected_for_poll_times(samples: Sequence[SampleResult], frame: Frame) -> list[SampleResult]:
     """Correct sample results for the time at which their facts were polled.
 
-    A failure from an outdated poll becomes unknown unless another failure follows it. A result that was still
-    pending takes on the failure that follows it.
+    A failure becomes unknown if its poll is so old that the network may have recovered since, unless another
+    failure follows it. A sample that came too early in the window to have a result (``finding.early``) takes
+    on the failure that follows it.
     """
     corrected: list[SampleResult] = []
     following_failure: Finding | None = None
-    # Go backwards in time. ``finding.early`` marks a pending result, and ``finding.polled`` is the poll's
-    # time.
+    # Go backwards in time, so that the failure that follows each result is already known.
     for t, finding in reversed(samples):
         if finding.early and following_failure is not None:
             finding = following_failure
         elif finding.answer is not Answer.VIOLATED:
             following_failure = None
         elif following_failure is None and _is_outdated(t, finding, frame):
-            reason = f"{finding.reason} (last polled at {(finding.polled or t) - frame.zero:.1f} s)"
+            polled_at = finding.polled or t
+            reason = f"{finding.reason} (last polled at {polled_at - frame.zero:.1f} s)"
             finding = Finding(Answer.UNKNOWN, reason, remedy=POLL_MORE)
         else:
             following_failure = finding
@@ -238,7 +243,10 @@ def _best_case(samples: Sequence[SampleResult], frame: Frame) -> list[SampleResu
 
 
 def _last_sampled_failure(samples: Sequence[SampleResult]) -> float:
-    """Return the time of the last failure on facts that come with every sample; 0 if there is none."""
+    """Return the time of the last failure that was observed in its own sample; 0 if there is none.
+
+    A failure with a ``polled`` time does not count, because it rests on a fact that is polled separately.
+    """
     failures = (
         sample.t for sample in samples if sample.answer is Answer.VIOLATED and sample.finding.polled is None
     )
@@ -246,9 +254,12 @@ def _last_sampled_failure(samples: Sequence[SampleResult]) -> float:
 
 
 def _recovered(window: Window, track: Track, samples: Sequence[SampleResult], hold: Hold) -> Resolution:
-    """Return the held result of a recovery, with its start time and caveats."""
+    """Return the held result of a recovery, with its start time and caveats.
+
+    ``hold`` is the unbroken period in which the condition of ``track`` was met.
+    """
     finding = next(sample.finding for sample in reversed(samples) if sample.answer is Answer.HELD)
-    # In a list of conditions, only their conjunction gets the caveats about timing.
+    # In a list of conditions, only their conjunction (``joint_track``) gets the caveats about timing.
     caveats = finding.caveats + (
         _timing_caveats(window, samples, hold) if track is window.joint_track else ()
     )
@@ -260,7 +271,9 @@ def _recovered(window: Window, track: Track, samples: Sequence[SampleResult], ho
             f"it may have recovered {_when(window.frame, gapless_hold.start)}, before a gap in the samples",
         )
     text = f"holds from {_when(window.frame, start)}"
-    return Resolution(Answer.HELD, text, start, 0.0, coverage=finding.coverage, caveats=caveats)
+    return Resolution(
+        Answer.HELD, text, start=start, distance=0.0, coverage=finding.coverage, caveats=caveats
+    )
 
 
 def _timing_caveats(window: Window, samples: Sequence[SampleResult], hold: Hold) -> tuple[str, ...]:
@@ -293,7 +306,8 @@ def _missed(window: Window, samples: Sequence[SampleResult]) -> Resolution:
     """Return the violation of a condition that did not recover by its deadline (``frame.limit``).
 
     If the condition was met for a while, beginning by the deadline, the reason also says why that was no
-    recovery: the longest such period was shorter than the hold, or lacked the required progress.
+    recovery: the longest such period was shorter than required (``frame.hold_s``), or lacked the required
+    progress.
     """
     frame, failure = window.frame, _failure_at_deadline(window.frame, samples)
     met_periods = rules.runs(samples, lambda sample: sample.answer is Answer.HELD)
@@ -372,11 +386,16 @@ def _late_recovery_text(window: Window) -> str:
 
 
 def _violated(text: str, failure: SampleResult) -> Resolution:
-    """Return a violation with ``text``. One about the whole run keeps its own reason, and has no time."""
+    """Return a violation with the reason ``text``, dated at the failed sample.
+
+    A finding about the whole run (``overall``) keeps its own reason instead, and has no time.
+    """
     finding = failure.finding
     if finding.overall:
-        return Resolution(Answer.VIOLATED, finding.reason, None, finding.distance, finding.unit)
-    return Resolution(Answer.VIOLATED, text, None, finding.distance, finding.unit, failed_at=failure.t)
+        return Resolution(Answer.VIOLATED, finding.reason, distance=finding.distance, unit=finding.unit)
+    return Resolution(
+        Answer.VIOLATED, text, distance=finding.distance, unit=finding.unit, failed_at=failure.t
+    )
 
 
 def _when(frame: Frame, t: float) -> str:

@@ -30,7 +30,8 @@ class LiveRecovery:
         self.opens = times.opens
         self.fault_began_at = begun
         self.closes = times.closes or times.opens
-        self.hold = Hold(times.hold_s - SLACK_S, times.limit + late_s)
+        # The condition must be met without interruption for ``length_s``, beginning by the time ``limit``.
+        self.hold = Hold(length_s=times.hold_s - SLACK_S, limit=times.limit + late_s)
         self.last = NOTHING_SEEN
         self._watched_until = self.closes + late_s
         self._known_at = times.opens

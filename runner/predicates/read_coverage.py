@@ -24,7 +24,7 @@ _MIN_UNREAD_WRITES = 10
 def read_coverage(load: WorkloadHistory, view: View) -> Evidence:
     """Return the coverage and gaps of the reads since the window opened."""
     reads, window = load.reads, (view.since, view.now.t)
-    pairs = {
+    pairs_with_reads = {
         (writer, reader)
         for reader, writers in reads.times_by_reader.items()
         for writer, times in writers.items()
@@ -37,16 +37,16 @@ def read_coverage(load: WorkloadHistory, view: View) -> Evidence:
     if not load.has_final_audit:  # an old journal, which does not name its readers
         return Evidence(coverage=(total, *by_fault), gaps=tuple(_ended_early(load, view)))
     possible_pairs = sum(_readers_of(load, writer) for writer in load.streams)
-    pair_coverage = Coverage("writer-reader pairs", len(pairs), possible_pairs, minimum=0)
-    # While the run goes on, the latest reads are still in flight.
+    pair_coverage = Coverage("writer-reader pairs", len(pairs_with_reads), required=possible_pairs, minimum=0)
+    # Look for unread pairs only after the run, because until then the latest reads are still in flight.
     recovering = {
         reader: _recoveries(load, view, reader) for reader in reads.readers if load.run_has_finished
     }
     gap = next(_unread_pairs(load, view, recovering), None) if load.run_has_finished else None
     caveats = recovery_caveats(recovering)
-    if len(pairs) < possible_pairs and not gap:
+    if len(pairs_with_reads) < possible_pairs and not gap:
         caveats.append("pairs with a stopped node, without a quorum or with too few writes were not read")
-    if reads.rotation_s:
+    if reads.rotation_s:  # the runner relayed keys to readers on other hosts, which takes time
         caveats.append("reads on another host than the writer's were sent up to 2 s after the write")
     return Evidence(
         coverage=(total, pair_coverage, *by_fault), gaps=(gap,) if gap else (), caveats=tuple(caveats)
@@ -65,6 +65,7 @@ def _recoveries(load: WorkloadHistory, view: View, reader: str) -> list[Span]:
     (``recovery_s``) is longer than that grace.
     """
     loads = view.memory.loads
+    # ``excused`` has the intervals in which each node was stopped, starting or without a quorum.
     if loads.recovery_s <= STARTUP_GRACE_S or reader not in loads.excused:
         return []
     read_times = sorted(
@@ -94,7 +95,8 @@ def _unread_pairs(load: WorkloadHistory, view: View, recovering: Mapping[str, li
             if reader == writer and len(reads.readers) > 1:
                 continue
             for start, end in _silences(load, view, writer, reader, recovering[reader]):
-                # Leave out the writes near the edges, whose reads may fall outside the silent period.
+                # Leave out the writes near the edges, whose reads may fall outside the silent period. A key
+                # can take ``rotation_s`` longer to reach a reader on another host.
                 inner_span = start + _EDGE_S, end - _EDGE_S - reads.rotation_s
                 if stream.acknowledged_between(*inner_span) >= min_writes:
                     detail = f" ({reads.failures[reader]})" if reader in reads.failures else ""
@@ -110,8 +112,9 @@ def _silences(
 ) -> Iterator[Span]:
     """Yield the long intervals in which an available reader read none of a writer's keys.
 
-    Intervals no longer than the time resolution are ignored. So are those in ``recovering``, in which the
-    reader was still recovering from a fault.
+    A reader is unavailable while it is stopped, starting or without a quorum (``excused``), and while it is
+    still ``recovering`` from a fault. An interval is long if it exceeds the time resolution plus the time
+    that keys need to reach readers on other hosts (``rotation_s``).
     """
     times = load.reads.times_by_reader.get(reader, {}).get(writer)
     excused = sorted([*view.memory.loads.excused.get(reader, ()), *recovering])

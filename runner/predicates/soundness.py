@@ -82,8 +82,13 @@ def coverage_gap(evidence: Evidence) -> Gap | None:
 def admissible(nodes: Mapping[str, NodeEvidence], view: View, needs: Needs) -> Mapping[str, NodeEvidence]:
     """Replace node results for which the predicate's required observations are missing.
 
-    ``needs.kind`` says which outcome stands despite a gap: a mismatch for ``history`` and ``response``, a
-    match for ``witness``, and none for ``current``.
+    Such a node gets a gap as its result, unless its outcome is conclusive anyway. That depends on
+    ``needs.kind``, which says what the predicate must observe:
+
+    - ``current``, the facts as of now: no outcome is conclusive.
+    - ``history``, the facts throughout the window: a mismatch is conclusive.
+    - ``witness``, the facts as of now until they match: a match is conclusive.
+    - ``response``, any response from the node: a mismatch is conclusive.
     """
     if not needs.facts and needs.kind != "response":
         return nodes
@@ -110,6 +115,7 @@ def _allowing_for_grace(nodes: Mapping[str, NodeEvidence], view: View) -> Mappin
     A node that responds without the fact is left out of the result. If it was never seen to become ready
     (``unconfirmed``), it is a gap instead. Windows with a deadline of their own have no grace.
     """
+    # ``memory.down`` is empty if no node has been stopped, paused or starting so far.
     if view.has_deadline or not view.memory.down or not view.now.in_grace:
         return nodes
     by_node = dict(nodes)
@@ -129,10 +135,15 @@ def _uncovered(view: View, node: str, needs: Needs, unobserved: NodeEvidence | N
     the node's first poll in the window is pending. Otherwise, only a gap in the window's history or a failed
     final audit counts.
     """
-    if unobserved and view.is_running(node) and (view.phase == "after" or unobserved[0] is Observed.PENDING):
-        return unobserved
-    rules = observations.incomplete_history, observations.failed_audit
-    return next((gap for fact in needs.facts for rule in rules if (gap := rule(view, node, fact))), None)
+    if unobserved and view.is_running(node):
+        outcome, _ = unobserved
+        if view.phase == "after" or outcome is Observed.PENDING:
+            return unobserved
+    for fact in needs.facts:
+        gap = observations.incomplete_history(view, node, fact) or observations.failed_audit(view, node, fact)
+        if gap:
+            return gap
+    return None
 
 
 def possible_results(share: Share, matching: int, unknown: int, total: int) -> set[bool]:
@@ -148,7 +159,8 @@ def is_overdue(view: View, silent_since: float) -> bool:
 def _over_nodes(evidence: Evidence, nodes: Mapping[str, NodeEvidence], view: View, needs: Needs) -> Finding:
     """Derive the result from the outcomes of single nodes.
 
-    It is held or violated only if ``share`` gives the same result whether the unobserved nodes pass or fail.
+    ``nodes`` maps each node to (outcome, description). The predicate's ``share`` says how many nodes must
+    match. The result is held or violated only if it is the same whether the unobserved nodes match or not.
     """
     if not nodes:
         return NO_TARGETS
@@ -163,7 +175,8 @@ def _over_nodes(evidence: Evidence, nodes: Mapping[str, NodeEvidence], view: Vie
     if overdue:
         nodes = {**nodes, **{node: (Observed.MISMATCH, nodes[node][1]) for node in overdue}}
     share, total = parse_share(evidence.share), len(nodes)
-    # An outdated response must not break a count such as 'exactly 1' leader.
+    # A capped share has an upper limit, such as 'exactly 1' leader. If the share is not met, discount the
+    # responses that predate a change at another node (``superseded``), because they may be outdated.
     if share.is_capped and needs.kind == "current" and needs.facts:
         matching = sum(outcome is Observed.MATCH for outcome, _ in nodes.values())
         if not share.accepts(matching, total):
@@ -171,7 +184,7 @@ def _over_nodes(evidence: Evidence, nodes: Mapping[str, NodeEvidence], view: Vie
     counts = Counter(outcome for outcome, _ in nodes.values())
     matching = counts[Observed.MATCH]
     examined = matching + counts[Observed.MISMATCH]
-    possible_answers = possible_results(share, matching, total - examined, total)
+    possible_answers = possible_results(share, matching, unknown=total - examined, total=total)
     depends_on_unobserved = len(possible_answers) == 2
     if depends_on_unobserved or not examined:
         finding = _undecided(evidence, nodes, counts)
@@ -198,7 +211,11 @@ def _over_nodes(evidence: Evidence, nodes: Mapping[str, NodeEvidence], view: Vie
 def _decided(
     evidence: Evidence, nodes: Mapping[str, NodeEvidence], share: Share, matching: int, *, holds: bool
 ) -> Finding:
-    """Return the held or violated result, with a reason that names the nodes responsible for a violation."""
+    """Return the held or violated result, with a reason that names the nodes responsible for a violation.
+
+    ``share`` says how many of the ``nodes`` must match, ``matching`` how many do, and ``holds`` whether that
+    meets the requirement. A capped share, such as 'at most 1', is also violated by too many matches.
+    """
     if holds:
         counted = "" if share.kind in ("all", "any") else f" at {matching} of {len(nodes)}"
         return Finding(Answer.HELD, evidence.summary + counted)
@@ -229,17 +246,19 @@ def _blocking_silence(
     """Return since when so many nodes have been silent that the expression cannot hold; None if too few are.
 
     ``silent`` maps each silent node to the start of its silence, and ``counts`` has the number of nodes by
-    outcome.
+    outcome. ``share`` says how many nodes must match, and ``negated`` inverts that requirement.
     """
     total, matching = counts.total(), counts[Observed.MATCH]
     unknown = total - matching - counts[Observed.MISMATCH]
-    # Try each number of undecided nodes that might pass. The expression can hold despite k silent nodes only
-    # if k + 1 consecutive numbers all give the wanted result. So the longest such streak is the number of
-    # silent nodes that blocks it.
+    # While k nodes are silent, anywhere from 0 to k of them may match. The expression can then hold only if
+    # it holds for k + 1 consecutive numbers of matching nodes. So the length of the longest such streak is
+    # the smallest number of silent nodes that blocks the expression.
     longest_streak = streak = 0
     for passing in range(unknown + 1):
-        streak = streak + 1 if share.accepts(matching + passing, total) is not negated else 0
+        expression_holds = share.accepts(matching + passing, total) is not negated
+        streak = streak + 1 if expression_holds else 0
         longest_streak = max(longest_streak, streak)
+    # The expression has been blocked since that many nodes were silent.
     silence_starts = sorted(silent.values())
     return silence_starts[longest_streak - 1] if 0 < longest_streak <= len(silence_starts) else None
 

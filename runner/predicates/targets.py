@@ -45,8 +45,8 @@ class Roster:
     def named(self, name: str) -> frozenset[str]:
         """Resolve a step, a step's side, a group, ``nodes``, a glob or a node name to nodes."""
         if name in ("nodes", "*"):
-            return frozenset(self.members)
-        if name in self.hits:
+            return frozenset(self.members)  # all nodes except helpers
+        if name in self.hits:  # the nodes that a step, or one side of its partition, has targeted
             return frozenset(self.hits[name])
         group = frozenset(n.name for n in self.nodes if n.group == name)
         if group:

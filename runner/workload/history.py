@@ -359,7 +359,8 @@ class WorkloadHistory:
 
     def busy_share(self, start: float, end: float) -> float:
         """Return the mean CPU pressure in an interval, or 0 if none was reported."""
-        # ``busy`` holds (end of a period, pressure). One further entry covers the end of the interval.
+        # ``busy`` holds (end of a period, pressure from 0 to 1) in order of time. Select the periods that end
+        # within the interval, and the next one, which covers the interval's end.
         first = bisect_left(self.busy, (start, 0.0))
         last = bisect_right(self.busy, (end, 1.0))
         pressures = [pressure for _, pressure in self.busy[first : last + 1]]

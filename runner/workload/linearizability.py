@@ -203,7 +203,7 @@ class _Register:
             value = writer.value
 
     def _overlaps(self, chains: list[_Chain]) -> Iterator[_Candidate]:
-        """Yield the first two chains in which each has an operation that precedes one of the other.
+        """Yield an anomaly candidate for the first two chains that interleave in time, if any.
 
         A chain is a write with the compare-and-sets and reads that depend on it, so two chains cannot
         interleave. The chains are swept by earliest end, and ``longest`` is the one that extends furthest.
@@ -211,9 +211,11 @@ class _Register:
         chains.sort(key=attrgetter("first_end"))
         longest = _Chain(first_end=inf, last_start=-inf, root=None)
         for chain in chains:
+            # Two chains interleave if each has an operation that ends before one of the other starts.
             if chain.first_end < longest.last_start and longest.first_end < chain.last_start:
                 yield chain.first_end, partial(self._interleaving, longest, chain)
                 return
+            # If all of a chain's operations overlap, it fits into one instant and encloses no other chain.
             if chain.last_start > longest.last_start and chain.first_end < chain.last_start:
                 longest = chain
 
@@ -315,11 +317,17 @@ class _Register:
         return self._anomaly("order", *self._with_connecting_writes(positions, early, late))
 
     def _interleaving(self, outer: _Chain, inner: _Chain) -> Anomaly:
-        """Build the anomaly of two chains that would each have to precede the other."""
-        end, start, outer_operations = self._straddle(
+        """Build the anomaly of two chains that would each have to precede the other.
+
+        A chain is a write with the compare-and-sets and reads that depend on it.
+        """
+        # Pick an operation of ``outer`` that ends before one of ``inner`` starts, and an operation that
+        # starts after one of ``inner`` has ended.
+        outer_end, outer_start, outer_operations = self._straddle(
             outer.root, ends_before=inner.last_start, starts_after=inner.first_end
         )
-        _, _, inner_operations = self._straddle(inner.root, ends_before=start, starts_after=end)
+        # Pick the operations of ``inner`` that prove those two orderings.
+        _, _, inner_operations = self._straddle(inner.root, ends_before=outer_start, starts_after=outer_end)
         return self._anomaly("order", *outer_operations, *inner_operations)
 
     def _straddle(

@@ -44,6 +44,7 @@ def exit_code(pid: int, pidfd: int) -> int | None:
 def listens(pid: int, parent: int) -> bool:
     """Check whether a process has a TCP or UDP server socket that it did not inherit from its parent."""
     socket_inodes = _socket_inodes(pid)
+    # Discount the sockets that the parent also has, unless the parent is the agent itself.
     if socket_inodes and parent != os.getpid():
         socket_inodes -= _socket_inodes(parent)
     if not socket_inodes:

@@ -81,14 +81,20 @@ class ScheduleQueue:
         """Templates that the current trial does not use."""
 
     def trials(self, per_network: int, jobs: int) -> Iterator[Schedule]:
-        """Yield the schedules of each trial as rounds, until the budget or the space is exhausted."""
+        """Yield one combined schedule per trial, until the budget or the search space is exhausted.
+
+        A trial runs up to ``per_network`` schedules, its *rounds*, in sequence on one network. ``jobs`` is
+        the number of parallel trials, among which the budget is divided.
+        """
         max_rounds = min(per_network, (self._budget.schedules or math.inf) / jobs)
         if any("at" in template for template in self._space.templates):
             max_rounds = 1  # a fixed start time counts from the start of the trial
         while True:
-            # Each trial uses its own subset of the default faults, and most trials age their volumes.
+            # Each trial uses its own subset of the default faults. Most trials also "age" their volumes:
+            # their power losses wait until the nodes' start-up files have reached the disk.
             self._left_out = self._random_subset() if self._space.defaults else set()
             self._ages_volumes = bool(self._space.defaults) and self._rng.random() < AGED_PROBABILITY
+            # Trials start short, because a short one is quicker to shrink, and grow with the schedules used.
             growing_size = FIRST_TRIAL + self._used
             affordable = self._budget.left(self._used, self._pace.scale())
             rounds = self._fill_trial(min(max_rounds, growing_size, affordable))
@@ -128,7 +134,12 @@ class ScheduleQueue:
         return plan_timeline(self._scenario, timeline, self._seed)
 
     def _random_subset(self) -> set[int]:
-        """Choose the templates that a trial leaves out: random kinds of fault, and usually the rare ones."""
+        """Return the indexes of the step templates that the next trial leaves out.
+
+        Leaving out some kinds of fault lets the others repeat and combine. A trial uses each kind with
+        ``KIND_PROBABILITY``, and the ``rare`` templates, which would probably repeat a finding, with
+        ``REPEAT_PROBABILITY``.
+        """
         kinds = list(map(kind_of, self._space.templates))
         unused_kinds = {kind for kind in dict.fromkeys(kinds) if self._rng.random() > KIND_PROBABILITY}
         unused_rare = self.rare if self._rng.random() > REPEAT_PROBABILITY else set()
@@ -161,7 +172,8 @@ class ScheduleQueue:
             first_template = (
                 self._rng.choice(untried) if untried and self._rng.random() < UNTRIED_PROBABILITY else None
             )
-            # The trial's subset may be empty or exhausted although the space is not.
+            # Avoid the templates that this trial leaves out (``_left_out``) only in the first quarter of the
+            # attempts, because the remaining templates may be unable to give a new schedule.
             uses_subset = (
                 attempt < MAX_GENERATION_ATTEMPTS // 4 and len(unavailable | self._left_out) < template_count
             )
@@ -178,7 +190,12 @@ class ScheduleQueue:
         return None
 
     def _aged(self, schedule: Schedule) -> Schedule:
-        """In most trials, delay a default power loss until the start-up files have reached the disk."""
+        """Return the schedule, with all steps marked ``aged`` if it has a power loss that should wait.
+
+        Aged steps wait until the nodes' start-up files have reached the disk, so that a power loss tests log
+        recovery. This applies only in trials with ``_ages_volumes``, and only to power losses that the user
+        did not request (``defaults``).
+        """
         defaults = (step for step in schedule if step.template in self._space.defaults)
         if self._ages_volumes and any(map(cuts_power, map(self._space.written, defaults))):
             return tuple(replace(step, aged=True) for step in schedule)
@@ -228,7 +245,8 @@ class ScheduleQueue:
             return "it is a duplicate"
         self._seen.add(fingerprint)
         # Lasting effects: a membership change that is not undone, a hazard such as a wipe, or a fault that
-        # may be permanent (``stays``), schedules itself (``timed``) or starts nodes.
+        # lasts for the ``rest`` of the run, may be permanent (``stays``), schedules itself (``timed``) or
+        # starts nodes.
         changes_membership_for_good = any(change.reversal is None for change in changes)
         has_lasting_fault = hazards(map(self._space.written, schedule)) or any(
             step.lasting == "rest" or step.fault.stays or step.fault.timed or "started" in step.fault.claims()

@@ -144,9 +144,10 @@ class Search(TrialRunner):
         Each finished trial updates the coverage, the pace and the skipped faults, and the search is saved.
         Schedules that were not reached are queued again.
         """
-        unfinished: list[Schedule] = []
+        unfinished: list[Schedule] = []  # taken from the queue, but without a result so far
 
         def schedules() -> Iterator[Schedule]:
+            """Yield the queue's schedules, each after any reruns that earlier trials have requested."""
             yield from self._take_reruns()
             for schedule in queue.trials(self.per_network, self.parallel):
                 unfinished.append(schedule)
@@ -167,6 +168,7 @@ class Search(TrialRunner):
                     self.unresolved.append(f"trial {trial.result.trial.number}: {trial.unexplained_outage}")
                     self.note(f"possible finding in {self.unresolved[-1]}; {MORE_CPU}")
                 self._save()
+                # A failure is "uncounted" if it is not a violation, because a fault was unverified.
                 if trial.failed or trial.uncounted_failure:
                     queue.put_back([steps for schedule in unfinished for steps in rounds_of(schedule)])
                     return trial
@@ -208,7 +210,12 @@ class Search(TrialRunner):
                 self.note(f"skipping a fault: {skip_reasons[template]}")
 
     def _measure_pace(self, trial: Trial) -> None:
-        """Time the recoveries and elections of a trial, until the pace of the default faults is settled."""
+        """Add a trial's recovery and election times to ``pace``, until it has enough measurements.
+
+        The pace gives the factor by which fault durations are stretched to suit a slow network. It is
+        measured only in searches with faults that the user did not request (``space.defaults``), and only
+        from trials that injected faults and did not fail.
+        """
         is_final = self.pace.is_final(has_leader=self.space.election_s is not None)
         if is_final or trial.failed or not (self.space.defaults and trial.faults and trial.result.run):
             return
@@ -255,8 +262,9 @@ class Search(TrialRunner):
     def _investigate(self, failure: Trial, queue: ScheduleQueue) -> None:
         """Record a failure as a finding, then shrink and confirm it.
 
-        A duplicate, or a failure that needs default faults beyond the fault model, is only recorded. Such
-        faults, and power losses that reproduce a failure, become rare in ``queue``.
+        A duplicate is only recorded. So is a failure that needs a *hazard*, a fault that a system need not
+        survive, if the search uses faults that the user did not request (``space.defaults``). ``queue`` then
+        uses that hazard rarely. It also uses power losses rarely once they have reproduced a failure.
         """
         self._failures[failure.executed_schedule] = failure
         counterexample = self._finding(failure.executed_schedule, broke=0, tried=0, after_s=self._clock.now())
@@ -278,7 +286,9 @@ class Search(TrialRunner):
             failure = within_model
         self.note(f"found a failure in trial {failure.result.trial.number}; shrinking the fault schedule")
         smallest, reproductions = self._shrink_and_confirm(failure)
-        counterexample = self._finding(smallest, reproductions, CONFIRMATION_RUNS, counterexample.after_s)
+        counterexample = self._finding(
+            smallest, broke=reproductions, tried=CONFIRMATION_RUNS, after_s=counterexample.after_s
+        )
         self._record(earlier_findings, counterexample)  # replaces the unshrunk finding recorded above
         if not reproductions:
             self.note("the failure did not reproduce; continuing the search")
@@ -319,21 +329,12 @@ class Search(TrialRunner):
         self._outcomes.clear()
         self._must_not_recover = failure.recovered is False
         original = failure.executed_schedule
-        rounds = [in_rounds([steps]) for steps in rounds_of(original)]
-        # First try one round alone: the one in which a write was lost (``failure.suspect``), or the last.
-        # A failure to recover belongs to the last round.
-        suspects = [] if self._must_not_recover else rounds
-        suspect = next(
-            (steps for steps in suspects if failure.suspect in map(self.space.name, steps)), rounds[-1]
-        )
-        # A fresh network may elect another leader, so the role is tried before the name.
-        variants = (self.space.aimed_at_leader(suspect), suspect)
-        narrowed = self._first_failure([variant for variant in variants if variant != original])
-        smallest = shrink_schedule(narrowed or original, self._first_failure, self.parallel)
+        failing_round = self._retry_suspect_round(failure)
+        smallest = shrink_schedule(failing_round or original, self._first_failure, self.parallel)
         reproductions = self._confirm(smallest)
-        # Simpler values can turn a certain failure into a rare one.
+        # Shrinking removes steps and then simplifies their values, which can make a certain failure rare.
+        # So the first failing schedule with as few steps as the smallest still has its original values.
         failing_schedules = filter(None, (original, *self._outcomes.values()))
-        # The first of them with as few steps as the smallest still has its original values.
         unsimplified = next(schedule for schedule in failing_schedules if len(schedule) == len(smallest))
         if reproductions == 1 and self.space.timeline(unsimplified) != self.space.timeline(smallest):
             self.note("the shrunk schedule rarely fails; retrying it with its original values")
@@ -344,6 +345,23 @@ class Search(TrialRunner):
             if reproductions := self._confirm(original):
                 return original, reproductions
         return smallest, reproductions
+
+    def _retry_suspect_round(self, failure: Trial) -> Schedule | None:
+        """Rerun only the round of a trial that probably caused its failure; return it if it fails again.
+
+        A round is one of the schedules that a trial runs in sequence on the same network.
+        """
+        original = failure.executed_schedule
+        rounds = [in_rounds([steps]) for steps in rounds_of(original)]
+        # Suspect the round with the step during which a write was lost (``failure.suspect``), or else the
+        # last round. A failure to recover always belongs to the last round.
+        candidates = [] if self._must_not_recover else rounds
+        suspect = next(
+            (steps for steps in candidates if failure.suspect in map(self.space.name, steps)), rounds[-1]
+        )
+        # A fresh network may elect another leader, so first target the leader by role instead of by name.
+        variants = (self.space.aimed_at_leader(suspect), suspect)
+        return self._first_failure([variant for variant in variants if variant != original])
 
     def _confirm(self, schedule: Schedule) -> int:
         """Rerun a schedule ``CONFIRMATION_RUNS`` times, and return the number of violated runs."""
@@ -396,7 +414,15 @@ class Search(TrialRunner):
         labels = hazards(timeline) + twin_hazards(plan)
         trial = self._failures[schedule]
         # The empty path is a placeholder: ``_record`` names the file after the finding's rank.
-        counterexample = Counterexample(Path(), timeline, trial.reason, broke, tried, labels, after_s)
+        counterexample = Counterexample(
+            file=Path(),
+            timeline=timeline,
+            reason=trial.reason,
+            reproductions=broke,
+            confirmation_runs=tried,
+            hazards=labels,
+            after_s=after_s,
+        )
         run = self.folder / TRIALS / trial.result.run if trial.result.run else None
         errors = [f"{node}: {lines[0]}" for node, lines in error_lines(run).items()] if run else []
         return replace(

@@ -103,10 +103,12 @@ def _results(
 ) -> Iterator[tuple[str, str]]:
     """Yield (predicate name, result) for the checks of the ``never`` predicates in a trial.
 
-    If an expectation with several members did not hold, its members are judged again separately.
+    An expectation's *members* are the conditions in its list. If an expectation with several members did not
+    hold, the stored verdict does not say which of them failed, so each is judged again from the journal.
     """
     # Invariants that the scenario checks only in a window are judged again over the whole trial.
     widened = [expectation for name, expectation in _as_invariants(scenario) if name in never]
+    # ``separate`` collects the extra expectations to judge. The number makes each name unique.
     separate = [replace(e, name=f"{e.name} {number}") for number, e in enumerate(widened)]
     expectation_names = {e.name for e in scenario.expect}
     # If the trial held, so did all its expectations, and only the widened invariants need judging.

@@ -33,6 +33,7 @@ def check_files(
     gates = [file for file in files if inputs.is_gate(file)]
     scenario_files = [file for file in files if file not in gates]
     scenarios, problems = inputs.read(scenario_files, network=network, params=param, sets=sets)
+    # Plan each scenario. The result for each file is (problems, warnings).
     plan_findings = {str(file): inputs.plan_problems(file, scenario) for file, scenario in scenarios.items()}
     problems += [problem for file_problems, _ in plan_findings.values() for problem in file_problems]
     # Check a scenario's sweep values only if the scenario itself can be planned.
@@ -58,15 +59,25 @@ def check_files(
         rows = [asdict(problem) for problem in problems]
         console.out(jsonlib.dumps({"problems": rows, "warnings": warnings}, indent=2, ensure_ascii=False))
     else:
-        for problem in problems:
-            console.note(clean(str(problem)))
-        for warning in warnings:
-            console.note(clean(f"{warning['file']}: warning: {warning['text']}"))
-        invalid_files = {problem.file for problem in problems}
-        for name, size in sizes.items():
-            if name not in invalid_files:
-                console.out(f"{name}: ok ({size})")
+        _print_results(problems, warnings, sizes)
     return exit_codes.BAD_INPUT if problems else exit_codes.HELD
+
+
+def _print_results(
+    problems: Sequence[Problem], warnings: Sequence[dict[str, str]], sizes: dict[str, str]
+) -> None:
+    """Print the problems and warnings, then an "ok" line for each valid file.
+
+    ``sizes`` maps each file's name to a description of its size, such as its number of nodes.
+    """
+    for problem in problems:
+        console.note(clean(str(problem)))
+    for warning in warnings:
+        console.note(clean(f"{warning['file']}: warning: {warning['text']}"))
+    invalid_files = {problem.file for problem in problems}
+    for name, size in sizes.items():
+        if name not in invalid_files:
+            console.out(f"{name}: ok ({size})")
 
 
 def _check_gate(file: Path, network: Path | None) -> tuple[list[Problem], Sequence[str], str]:

@@ -121,7 +121,7 @@ class Observation:
         }
 
     def _requests(self) -> dict[str, dict[str, Any]]:
-        """Return the current query definitions by key."""
+        """Return the query definitions by key, with the latest fact values filled into their parameters."""
         return {
             entry["key"]: entry | self._sent_fact_fields.get(entry["key"], {}) for entry in self._sent_entries
         }
@@ -134,7 +134,11 @@ class Observation:
         return None if udp.ports == [] else {"ports": udp.ports}
 
     def _substitute_variables(self, driver: Driver) -> None:
-        """Rebuild the queries with each node's variables substituted in its fact paths."""
+        """Rebuild the queries with each node's variables substituted in its fact paths.
+
+        Also rebuild the sampler and the height schedule, which depend on the queries, and mark the
+        observation as started. Raises NetworkError for an unknown variable.
+        """
         try:
             self._queries = queries.build_queries(
                 self._scenario, self._names, node_substitutions(driver), self._watched
@@ -142,7 +146,8 @@ class Observation:
         except command_variables.UnknownVariable as error:
             raise NetworkError(f"'observe': {error}") from None
         udp = UdpEdges(self._names, self._scenario.network.udp, self._helpers)
-        self._sampler, self._started = Sampler(self._names, self._queries, self._watched, udp), True
+        self._sampler = Sampler(self._names, self._queries, self._watched, udp)
+        self._started = True
         self._schedule = HeightSchedule(self._sampler.records)
 
     def _entries(self, driver: Driver) -> list[dict[str, Any]]:
@@ -186,7 +191,7 @@ class Observation:
         ``reach`` is the reachability from heartbeats, if known, and ``runs`` maps nodes to process liveness.
         """
         self._last_sample_at = t
-        self._update_anchors(t)
+        self._update_anchors(t)  # the pre-fault blocks, which are read again after a fault
         answers = sample.get("answers", {})
         # Where a node rejected a request whose credentials could not be read, add that cause to the reason.
         refused = {key: reason for key, reason in answers.items() if str(reason).startswith(AUTH_FAILURES)}
@@ -252,21 +257,21 @@ class Observation:
         if event["pattern"] not in self.patterns:
             return False
         self._sampler.add_log_line(
-            event["node"],
-            self.patterns[event["pattern"]],
-            event["text"],
-            event["at"],
-            link.wall,
+            node=event["node"],
+            pattern=self.patterns[event["pattern"]],
+            line=event["text"],
+            t=event["at"],
+            wall_of=link.wall,
             skipped=bool(event.get("skipped")),
         )
         return True
 
     def update_queries(self, driver: Driver, *, swept: bool) -> None:
-        """Send the next heights and changed parameters, and resend all queries if credentials have changed.
+        """Bring the monitor processes' queries up to date. Raises LinkError, NetworkError.
 
-        Raises LinkError, NetworkError.
-
-        With ``swept``, every sample includes a reachability scan.
+        After an authentication failure, all queries are resent if their credentials have changed; ``swept``
+        then says whether every sample includes a reachability scan. Next, the query parameters whose facts
+        have changed are sent, and finally the block heights whose hashes the monitors should fetch.
         """
         if self._has_auth_failure and self._entries(driver) != self._sent_entries:
             self.begin(driver, swept=swept)
@@ -320,14 +325,16 @@ def _with_equivalents(scenario: Scenario, facts: list[str]) -> frozenset[str]:
 
 def node_substitutions(driver: Driver, kept: Iterable[str] = ("height", "fact")) -> dict[str, Substitute]:
     """Return each node's variable substitution function; variables in ``kept`` are left intact."""
+    # Only some drivers know a node's data folder, or have variables that its set-up steps saved.
     data_of: Any = getattr(driver, "data_of", lambda name: None)
-    saved_of: Any = getattr(driver, "saved", lambda name: {})  # only drivers that support set-up
+    saved_of: Any = getattr(driver, "saved", lambda name: {})
     all_nodes = {
         node.name: command_variables.node_variables(
             node,
             run="",
             data=str(data_of(node.name) or ""),
             ports=group_of(driver.network, node.name).ports,
+            # A kept variable stays intact because its value is its own placeholder.
             saved={**{name: f"${name}" for name in kept}, **saved_of(node.name)},
         )
         for node in driver.nodes

@@ -35,6 +35,7 @@ class Replays:
             expectation for expectation in scenario.expect if expectation.phase != "before"
         )
         self._scenario, self._budget = scenario, budget
+        # The facts that the scenario expects to rise, which a planted halt must therefore hold back.
         self._counters = {check.fact for check in progress_checks(scenario)} - CLOCK_FACTS
         node_entries = next((event.get("nodes", ()) for event in events if event["event"] == "run"), ())
         nodes = tuple(map(node_of, node_entries))

@@ -49,6 +49,7 @@ def dns_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -
     unverified_reasons: list[str] = []
     heals: list[tuple[bool | None, str]] = []
     disproved = False
+    # ``interval.units`` names the targets that this interval affects; None means all of them.
     nodes = [target for target in occurrence.targets if interval.units is None or target in interval.units]
     for node in nodes:
         state_midway = index.model_timeline.state((interval.start + end) / 2)
@@ -63,6 +64,7 @@ def dns_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -
         for t, responses in checks:
             summary, unaffected = _compare_responses(before, responses, blocked_hostnames)
             disproved = disproved or bool(unaffected)
+            # The control query is for a name that no fault blocks. Its response shows that DNS is reachable.
             control_ok = all(
                 _has_response(response)
                 for host, response in responses.items()
@@ -73,11 +75,11 @@ def dns_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -
                 unverified_reasons.append(f"{node}: the control DNS query also failed")
             evidence.append(
                 Evidence(
-                    f"DNS queries from {node}",
-                    f"DNS failure for {names(blocked_hostnames, 3)}",
-                    summary,
-                    t,
-                    agrees,
+                    what=f"DNS queries from {node}",
+                    expected=f"DNS failure for {names(blocked_hostnames, 3)}",
+                    seen=summary,
+                    at_s=t,
+                    agrees=agrees,
                 )
             )
         if not occurrence.permanent:
@@ -88,6 +90,7 @@ def dns_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -
     if effective is None:
         reason = unverified_reasons[0] if unverified_reasons else "no DNS query was sent from any node"
     measured = ClaimResult(effective, healed, evidence=tuple(evidence), why=reason, why_left=heal_problem)
+    # Add the times at which the agents finished applying and removing the fault.
     return as_commanded(index, interval, end, measured)
 
 
@@ -209,11 +212,14 @@ class DnsMeasurement(Measurement):
         for occurrence in phase.plan.occurrences:
             if "dns" not in occurrence.fault.claims():
                 continue
-            if is_active := phase.has(occurrence):
+            is_active = phase.has(occurrence)
+            if is_active:
+                # Remember the hostnames, so that a later phase can query them to verify the heal.
                 self._blocked_hosts[occurrence.name] = self._hosts_by_node(occurrence, phase.change.at_s)
             now, until, available_s = phase.now_s, phase.until_s, phase.available_s
             # For an occurrence that is no longer active, the query verifies its heal.
             ended_occurrence = "" if is_active else occurrence.name
+            # The last query must finish before the phase ends (``until``), if that end is known.
             last_query_s = (
                 now + OPEN_PHASE_SAMPLE_S if until is None else until - BEFORE_END_S - QUERY_TIMEOUT_S
             )

@@ -61,10 +61,13 @@ class StreamMeasurement(Measurement):
     def begun(self, phase: Phase) -> None:
         """Schedule samples of the connections across each active cut, if the phase is long enough.
 
-        Paths through NAT exist with or without the cut, so a cut that was too short is sampled afterwards.
+        A cut across hosts also needs a *NAT check*, which looks for paths that bypass it through NAT. Such
+        paths exist with or without the cut, so a cut that ends before its check is sampled afterwards.
         """
         active_keys = set()
-        for occurrence in () if phase.healed else phase.present:
+        active_occurrences = () if phase.healed else phase.present
+        for occurrence in active_occurrences:
+            # ``state`` describes the occurrence's cuts in this phase, if it has any.
             if state := phase.state_of(occurrence).get(self.of):
                 key = occurrence.name, repr(state)
                 active_keys.add(key)
@@ -77,14 +80,18 @@ class StreamMeasurement(Measurement):
                         self._plan(cut, phase, end_s)
         for key, cut in self._cuts.items():
             has_just_ended = key not in active_keys and not cut.has_late_samples
-            # The end of a run drops the samples that were scheduled before it.
+            # The end of a run (``healed``) drops all scheduled samples, so they are scheduled again.
             if cut.needs_nat_check and (phase.healed or has_just_ended):
                 cut.has_late_samples = True
                 self._plan_late(cut, NatTraffic(cut.state, self._run.fleet.unlisted), last=False)
 
     def _register(self, occurrence: str, state: Mapping[str, Any], phase: Phase) -> _Cut:
-        """Journal that a new cut across hosts is unverified until its NAT check is done."""
-        cut = _Cut(occurrence, state, self._run.fleet.several, _drained_s(phase))
+        """Return the record of a new cut, and journal whether its NAT check is outstanding.
+
+        The NAT check looks for paths that bypass the cut through NAT. Only a network on several hosts needs
+        it.
+        """
+        cut = _Cut(occurrence, state, needs_nat_check=self._run.fleet.several, drained_s=_drained_s(phase))
         if cut.needs_nat_check:
             emit(self._run.write, NatCheckEvent, trial=occurrence, done=False)
         return cut
@@ -92,13 +99,16 @@ class StreamMeasurement(Measurement):
     def _plan(self, cut: _Cut, phase: Phase, end_s: float) -> None:
         """Schedule a series of connection samples, from the start of the phase until ``end_s``."""
         # Begin once the cut has settled and earlier packets have arrived, but leave room for two samples.
-        times = sample_times(min(max(phase.now_s + SETTLE_S, cut.drained_s), end_s - SETTLE_S), end_s)
+        settled_s = max(phase.now_s + SETTLE_S, cut.drained_s)
+        times = sample_times(first=min(settled_s, end_s - SETTLE_S), last=end_s)
         # Convert the end of the phase from timeline seconds to journal time.
         phase_end = inf if phase.next_s is None else phase.next_s + self._run.now() - self._run.timeline()
         nat = NatTraffic(cut.state, self._run.fleet.unlisted)
         sample = partial(self._sample, cut, PartitionTraffic(), nat, phase_end)
         for i, at_s in enumerate(times):
-            udp = i > 0 or len(times) == 2  # on a slow link, datagrams are still in flight at first
+            # On a slow link, datagrams are still in flight at the first sample. Ignore them there, unless
+            # that would leave only one sample with datagrams.
+            udp = i > 0 or len(times) == 2
             self._run.look(at_s, partial(sample, udp=udp, last=at_s == times[-1]))
 
     def _sample(
@@ -122,13 +132,14 @@ class StreamMeasurement(Measurement):
         at = self._run.journalled(response["at"])
         # A reading that outlasts the phase may include traffic from after the heal.
         is_active = at + max(response.get("took_s", [0.0])) < phase_end
-        if is_active or traffic.is_empty:
+        if is_active or traffic.is_empty:  # so keep a late reading only if it is the first
             streams = [
                 *response["streams"],
                 *response.get("relayed", ()),
                 *(response.get("datagrams", ()) if udp else ()),
             ]
-            traffic.record(at, streams, response.get("unix", ()), response.get("together", ()))
+            # Node pairs that share a Unix socket or a network namespace (``together``) can bypass the cut.
+            traffic.record(at, streams, unix=response.get("unix", ()), together=response.get("together", ()))
         nat.record(response, is_active=is_active, is_complete=is_complete)
         if last:
             self._journal(cut, traffic, nat)
@@ -145,12 +156,14 @@ class StreamMeasurement(Measurement):
         """
         if not cut.needs_nat_check or self._is_forgotten(cut):
             return
-        cut.has_late_samples = False  # if the samples fail, the next phase repeats them
+        # Clear the flag until another sample is scheduled. If the request fails, the next phase starts over.
+        cut.has_late_samples = False
         response, is_complete = self._request(cut)
         nat.record(response, is_active=False, is_complete=is_complete)
         if last:
+            # The event needs the time of the sample, but no connection from after the cut.
             traffic = PartitionTraffic()
-            traffic.record(self._run.journalled(response["at"]), ())
+            traffic.record(self._run.journalled(response["at"]), streams=())
             self._journal(cut, traffic, nat)
         else:
             cut.has_late_samples = True
@@ -160,7 +173,8 @@ class StreamMeasurement(Measurement):
         """Return a sample, and whether it is complete: the response leaves out unreachable hosts."""
         fleet = self._run.fleet
         was_complete = not fleet.unreachable
-        return fleet.request("streams", eye=True, of=cut.state), was_complete and not fleet.unreachable
+        response = fleet.request("streams", eye=True, of=cut.state)  # ``eye`` addresses the monitor processes
+        return response, was_complete and not fleet.unreachable
 
     def _journal(self, cut: _Cut, traffic: PartitionTraffic, nat: NatTraffic) -> None:
         """Journal the sampled traffic, and the end of the NAT check if it had enough samples."""
@@ -182,16 +196,16 @@ def _drained_s(phase: Phase) -> float:
 
 
 def _sampling_ends(phase: Phase, *, needs_nat_check: bool) -> list[float]:
-    """Return the end of each series of samples in a phase.
+    """Return the timeline time at which each series of connection samples in a phase ends.
 
-    A long phase gets an early series as well, because clients of a live network wait for the NAT check.
+    Normally one series runs until just before the next fault change (``phase.next_s``). If no change is
+    planned, it ends early. A long phase gets both series if the check for paths through NAT is outstanding,
+    because clients of a live network wait for that check.
     """
     early_end_s = phase.now_s + OPEN_PHASE_SAMPLE_S
     if phase.next_s is None:
         return [early_end_s]
     final_end_s = phase.next_s - BEFORE_END_S
-    return (
-        [early_end_s, final_end_s]
-        if needs_nat_check and phase.length_s > 2 * OPEN_PHASE_SAMPLE_S
-        else [final_end_s]
-    )
+    if needs_nat_check and phase.length_s > 2 * OPEN_PHASE_SAMPLE_S:
+        return [early_end_s, final_end_s]
+    return [final_end_s]

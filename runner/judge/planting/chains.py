@@ -37,17 +37,18 @@ def _tips(events: Events, nodes: Collection[str], at: float, counters: Collectio
 
     The progress facts are the [height, hash] pairs, ``height``, and the numeric facts named in ``counters``.
     """
-    latest: dict[str, dict[str, Any]] = {}
-    first: dict[str, Any] = {}
+    latest: dict[str, dict[str, Any]] = {}  # fact → node → its last value before ``at``
+    first: dict[str, Any] = {}  # fact → its first value, if it had none before ``at``
     for t, node in samples.replay(events, nodes):
+        has_any_value = bool(latest or first)
         # Before ``at``, keep each node's latest values. If there were none, take the first ones after it.
-        if "facts" in node.entry and (t < at or not (latest or first)):
+        if "facts" in node.entry and (t < at or not has_any_value):
             for fact, value in _progress(node, counters).items():
                 if t < at:
                     latest.setdefault(fact, {})[node.name] = value
                 else:
                     first[fact] = value
-        # Also take the first value of a point that only appears later.
+        # Also take the first value of a [height, hash] fact that only appears later.
         elif t >= at and (changed_facts := node.entry.get("facts")):
             for fact in changed_facts.keys() - latest.keys() - first.keys():
                 if isinstance(changed_facts[fact], list | tuple) and is_point(changed_facts[fact]):
@@ -110,20 +111,25 @@ class Ceiling:
     def blocks(self, fact: str, blocks: Blocks, key: str) -> Blocks:
         """Return a fact's blocks without those above its limit.
 
-        ``key`` is "points" for newly reported blocks. Other keys are queries for old blocks, which return the
-        block at the limit instead of the dropped ones.
+        ``key`` is "points" for blocks that the node newly reported. With any other key, the blocks answer
+        queries, so the block at the limit is added in place of the dropped ones, unless it is already there.
         """
         limit = self.limits.get(fact)
         if not isinstance(limit, list | tuple):
             return blocks
         limit_height = limit[0]  # the limit and the blocks are [height, hash]
         kept = [block for block in blocks if block[0] <= limit_height]
-        if key != "points" and len(kept) < len(blocks) and all(block[0] != limit_height for block in kept):
+        were_blocks_dropped = len(kept) < len(blocks)
+        if key != "points" and were_blocks_dropped and all(block[0] != limit_height for block in kept):
             kept.append(limit)
         return kept
 
     def apply(self, t: float, node: RecordedNode) -> tuple[Mapping[str, Any], Entry]:
-        """Return the facts that are held at their limit, and the entry without higher blocks."""
+        """Apply the limits to one node in the sample at ``t``.
+
+        Return the facts to overwrite, which are those above their limit and ``block_age``, and the node's
+        entry in the sample without the blocks above the limits.
+        """
         limited = {
             fact: limit
             for fact, limit in self.limits.items()
@@ -131,7 +137,7 @@ class Ceiling:
         }
         self.changed.update(limited)
         if isinstance(age := node.facts.get("block_age"), int | float):
-            # While the chain is held back, the age of its block grows with the time.
+            # Remember the last real block age. While the chain is held back, add the time since then.
             if not limited or node.name not in self._ages:
                 self._ages[node.name] = t, age
             else:
@@ -156,7 +162,8 @@ def stop(
     nodes_by_layers: dict[tuple[bool, ...], list[str]] = {}
     for node in nodes:
         nodes_by_layers.setdefault(tuple(node in layer for layer in layers), []).append(node)
-    planted_events, ceilings = events, dict[str, Ceiling]()
+    planted_events = events
+    ceilings: dict[str, Ceiling] = {}  # node → the values beyond which its progress facts must not rise
     for members in nodes_by_layers.values():
         ceiling = Ceiling(_tips(events, members, at, counters))
         ceilings |= dict.fromkeys(members, ceiling)
@@ -169,14 +176,11 @@ def stop(
     planted_events = workloads.stall(planted_events, nodes, at)
     began = samples.first_change(events, planted_events)
     if began is None:
-        return (
-            NO_EFFECT
-            if any(ceiling.limits for ceiling in ceilings.values()) or workloads.declared(events)
-            else UNOBSERVED
-        )
-    return Planted(
-        planted_events, began, frozenset().union(*(ceiling.changed for ceiling in ceilings.values()))
-    )
+        # No event changed. The halt is unobserved if the run recorded neither progress nor a workload.
+        has_progress_facts = any(ceiling.limits for ceiling in ceilings.values())
+        return NO_EFFECT if has_progress_facts or workloads.declared(events) else UNOBSERVED
+    changed_facts = frozenset(fact for ceiling in ceilings.values() for fact in ceiling.changed)
+    return Planted(planted_events, began, changed_facts)
 
 
 class Rollback:
@@ -192,15 +196,20 @@ class Rollback:
         self._rolled_back_facts: set[str] = set()
 
     def apply(self, t: float, node: RecordedNode) -> tuple[Mapping[str, Any], Entry]:
-        """Return the facts that are rolled back in this sample, and the node's entry."""
+        """Apply the rollback to the node in the sample at ``t``.
+
+        A fact is rolled back by capping it in ``ceiling.limits``. Return the facts to overwrite and the
+        node's entry in the sample. Only a permanent rollback removes the higher blocks from that entry.
+        """
         limits = self.ceiling.limits
-        # A fact's first value after a wipe may be lower anyway, so it only serves as the reference.
+        # Roll back only facts that the node also reported in the previous sample: its first value after an
+        # outage may be lower anyway, because its disk may have been wiped.
         previous_facts = self._previous if node.answered_before else {}
         self._previous = _progress(node, self._counters)
         for fact, value in self._previous.items():
             self.is_observed = True
             reported = self._reported.setdefault(fact, [])
-            # At its first poll from the onset on, cap a fact at an earlier value. Unless the rollback is
+            # At its first poll from ``_at`` on, cap a fact at an earlier value. Unless the rollback is
             # permanent, lift the cap at the next poll.
             if t >= self._at and node.was_polled(fact):
                 if fact in self._rolled_back_facts and not self._is_permanent:
@@ -218,7 +227,7 @@ class Rollback:
         if not limits:
             return {}, node.entry
         limited, entry = self.ceiling.apply(t, node)
-        return limited, entry if self._is_permanent else node.entry
+        return limited, (entry if self._is_permanent else node.entry)
 
 
 def _rollback_value(reported: list[Any], current: Any) -> Any | None:
@@ -252,8 +261,12 @@ def roll_back(
 
 
 def fork(events: Events, node: str, at: float) -> Planted | NotPlanted:
-    """Plant a fork: give a different hash to each block that a node reports above its tips at ``at``."""
-    tip_heights = {fact: tip[0] for fact, tip in _tips(events, [node], at, ()).items() if is_point(tip)}
+    """Plant a fork: give a different hash to each block that a node reports above its tips at ``at``.
+
+    A *tip* is the highest block of a fact such as ``head``. Each block, or *point*, is [height, hash].
+    """
+    tips = _tips(events, [node], at, counters=())
+    tip_heights = {fact: tip[0] for fact, tip in tips.items() if is_point(tip)}
     forked_facts: set[str] = set()
 
     def fork_blocks(fact: str, old: Blocks, _key: str = "") -> Blocks:
@@ -276,12 +289,15 @@ def fork(events: Events, node: str, at: float) -> Planted | NotPlanted:
         if t < at:
             return {}, state.entry
         current_tips = {fact: value for fact in tip_heights if is_point(value := state.facts.get(fact))}
-        forked_tips = {
-            fact: new for fact, old in current_tips.items() if (new := fork_blocks(fact, [old])[0]) is not old
-        }
+        forked_tips = {}
+        for fact, tip in current_tips.items():
+            [forked_tip] = fork_blocks(fact, [tip])
+            if forked_tip is not tip:
+                forked_tips[fact] = forked_tip
         return forked_tips, _with_blocks(state.entry, fork_blocks)
 
-    planted_events = _with_audit(samples.rewrite(events, [node], edit), [node], at, fork_blocks)
+    with_forked_samples = samples.rewrite(events, [node], edit)
+    planted_events = _with_audit(with_forked_samples, [node], at, fork_blocks)
     began = samples.first_change(events, planted_events)
     if began is None:
         return NO_EFFECT if tip_heights else UNOBSERVED

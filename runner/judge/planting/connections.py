@@ -33,14 +33,16 @@ def disconnect(events: Events, node: str, start: float, end: float) -> list[Even
 
     def edit(t: float, state: RecordedNode) -> tuple[Mapping[str, Any], Entry]:
         """Return one node's peer lists and peer count in a sample, without the disconnected node."""
-        if reported := (state.entry.get("facts") or {}).get(ID_FACT):
-            directory.add_id(state.name, reported)
+        # Learn the nodes' peer IDs from every sample, so that peer lists can be resolved to node names.
+        if peer_id := (state.entry.get("facts") or {}).get(ID_FACT):
+            directory.add_id(state.name, peer_id)
         if not start <= t < end:
             return {}, state.entry
         facts: dict[str, Any] = {}
         for name, text in state.facts.items():
             is_peer_list = name.startswith(PREFIX)
             if is_peer_list and text:
+                # The disconnected node loses all its peers. Every other node loses only that node.
                 peers = [] if state.name == node else text.split()
                 remaining = " ".join(
                     peer for peer in peers if directory.resolve(peer, ids_complete=True) != {node}
@@ -74,12 +76,15 @@ def _directory(events: Events) -> PeerDirectory:
 def _without_edges(
     events: Events, node: str, start: float, end: float
 ) -> tuple[list[Event], dict[float, set[str]]]:
-    """Remove a node's edges. Also return its recorded overlay neighbours by sample time."""
+    """Return the events without a node's edges in the peer graphs sampled in ``[start, end)``.
+
+    Also return, for each of those sample times, the nodes at both ends of its recorded overlay edges.
+    """
     result = list(events)
     neighbours: dict[float, set[str]] = {}
     recorded_graphs: dict[str, Any] = {}
     peers: set[str] = set()
-    was_cut = False
+    was_cut = False  # whether the last rewritten sample lacks the node's edges
     for index, event in enumerate(events):
         if event["event"] != "sample":
             continue
@@ -101,6 +106,8 @@ def _without_edges(
             peers = {
                 end_node for edge in recorded_graphs.get("overlay", ()) if node in edge for end_node in edge
             }
+            # Replace the sample if it loses any edge, or if an earlier sample did: the edges must then stay
+            # out or, at the end of the disconnection, be restored.
             if was_cut or any(
                 len(planted_graphs[kind]) != len(recorded_graphs[kind]) for kind in planted_graphs
             ):

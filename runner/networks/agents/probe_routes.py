@@ -55,6 +55,7 @@ def survey_routes(
 
     def send_and_collect(pairs: Sequence[Sequence[Any]] = (), *, last: bool = False) -> None:
         """Have the agents probe ``pairs``, and record the probes that arrived. ``last`` ends the survey."""
+        # ``eye`` addresses the agents' monitor processes.
         reply = request("survey", eye=True, pairs=pairs, last=last, within_s=30)
         for sender, receiver, protocol, address, port in reply["arrived"]:
             arrived[sender, receiver].add((protocol, address, port))
@@ -94,6 +95,7 @@ def survey_routes(
 
 def _dialed_ports(request: Callable[..., Any], nodes: Sequence[str]) -> dict[str, set[int]]:
     """Return the ports at which each node has connections from the others, such as its published ports."""
+    # ``eye`` addresses the agents' monitor processes.
     listening = request("sockets", eye=True, within_s=30)["listening"]
     dialed: dict[str, set[int]] = {node: set() for node in nodes}
     # One block with all nodes, cut from itself, selects every pair.

@@ -33,7 +33,10 @@ def location() -> str:
 
 @contextmanager
 def preferring(files: str) -> Iterator[None]:
-    """Use the files of an earlier ``location`` instead of ``KUBECONFIG``, if any of them still exists."""
+    """Use these kubeconfig files instead of ``KUBECONFIG`` within the block, if any of them exists.
+
+    ``files`` is a list of paths in the form of ``KUBECONFIG``, as ``location()`` returned it earlier.
+    """
     token = _PREFERRED.set(files if any(map(os.path.exists, files.split(os.pathsep))) else "")
     try:
         yield

@@ -38,6 +38,10 @@ class WriteProbe:
     """One test write in a child process, sized to verify a limit of ``speed`` bytes/s if given."""
 
     def __init__(self, loop: Loop, folder: str, group: Cgroup | None, speed: int | None, done: Done) -> None:
+        """Start a test write to ``folder`` from inside the node's cgroup ``group``, if it has one.
+
+        ``done`` is called with the result once the child process has exited or timed out.
+        """
         self._loop = loop
         self._done = done
         self._free_bytes = _free_bytes(folder)

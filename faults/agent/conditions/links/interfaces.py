@@ -90,7 +90,8 @@ def choose_hook(ground: InterfaceSource, *, netem: bool, queue: str, note: str) 
 
     If one namespace routes all nodes' traffic (``ground.central``), it is forward, after the partition rules.
     A node's own namespace uses postrouting for netem and prerouting for NFQUEUE. ``queue`` is the kind of
-    NFQUEUE rule, and ``note`` the table's ownership comment.
+    NFQUEUE rule, and ``note`` the table's ownership comment. The result is ``grouped`` if all nodes' packets
+    pass the hook. A lower ``priority`` runs earlier; ``_RAW`` and ``_MANGLE`` are standard priorities.
     """
     if ground.central:
         return NetfilterHook(

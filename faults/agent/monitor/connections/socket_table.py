@@ -205,7 +205,8 @@ def _format_port(address_id: int, port: bytes) -> str:
 def shape(graph: Mapping[str, Any]) -> tuple[Any, ...]:
     """Return the parts of ``Table.graph`` that count as a change.
 
-    These are the edges and whether they are alive, half-open connections, and listening ports.
+    These are the edges, the half-open connections (``half``), the connections to other hosts (``far``) and
+    the listening ports. Idle times are reduced to whether a connection is alive, and byte counts are dropped.
     """
     return (
         [(a, b, idle_ms < FRESH_MS) for a, b, idle_ms, _ in graph["edges"]],
@@ -304,11 +305,12 @@ class Sockets:
         all_nodes = [*self._nodes.remote.values(), *self._nodes]
         ids = address_ids(all_nodes)
         at = monotonic()
-        ends: dict[End, tuple[int, int]] = {}
+        ends: dict[End, tuple[int, int]] = {}  # endpoint → (ms since its last ACK, bytes acknowledged)
         listening: dict[str, list[int]] = {}
-        unmatched: list[UnmatchedEndpoint] = []
+        unmatched: list[UnmatchedEndpoint] = []  # endpoints whose peer address matches no node
         slice_end = at + SLICE_S
-        # Shared namespaces come first: reading the others needs the endpoints that are ambiguous there.
+        # Read the namespaces that several nodes share first. An address there does not identify its node, so
+        # reading the other namespaces needs the owners of those ``ambiguous`` endpoints.
         shared = self._group_by_namespace()
         ambiguous, shared_ends = self._read_shared(shared, ids, unmatched)
         selected_ids = {watched.index for watched in selected}
@@ -319,7 +321,7 @@ class Sockets:
             if node.identity in shared:
                 ports = shared[node.identity].ports
             elif not node.lacks_namespace:
-                ports = self._read_node(node, ids, ends, ambiguous, unmatched, at - listened_s)
+                ports = self._read_node(node, ids, ends, ambiguous, unmatched, since=at - listened_s)
             listening[node.name] = sorted(ports)
             if monotonic() >= slice_end:
                 yield None
@@ -327,7 +329,8 @@ class Sockets:
         self._exclude_probe_connections(ends)
         remote = {watched.index: watched.name for watched in self._nodes.remote.values()}
         unmatched = [endpoint for endpoint in unmatched if endpoint.node in selected_ids]
-        return Table(at, {watched.index: watched for watched in selected}, ends, listening, remote, unmatched)
+        nodes = {watched.index: watched for watched in selected}
+        return Table(at, nodes, ends, listening, remote_nodes=remote, unmatched_endpoints=unmatched)
 
     def unfiltered_pairs(self, pairs: set[tuple[str, str]]) -> Task[dict[str, list[list[str]]]]:
         """Find the pairs that could bypass a packet filter. Raises Refused.
@@ -370,7 +373,8 @@ class Sockets:
     def closed_connections(self, names: Iterable[str]) -> Task[list[list[Any]]]:
         """Return ``[node, peer or None, port]`` for the TIME_WAIT sockets at the nodes' declared ports.
 
-        Such sockets have no owner, so other ports could be those of other programs. Raises Refused.
+        Such sockets have no owner, so other ports could be those of other programs. The result is empty
+        unless some nodes run on other hosts. The task yields after each node. Raises Refused.
         """
         nodes_by_index = {watched.index: watched for watched in (*self._nodes.remote.values(), *self._nodes)}
         ids_by_address = address_ids(nodes_by_index.values())

@@ -83,7 +83,9 @@ class Matches:
     ) -> None:
         """Report the lines in which a pattern's captured values change.
 
-        Beyond ``MAX_FACT_LINES``, only the latest line for each combination of captured groups is kept.
+        ``name`` is the pattern's name, and ``written`` the interval in which the node wrote the lines. Beyond
+        ``MAX_FACT_LINES``, lines are delayed until the next flush, and only the latest is kept for each set
+        of regex groups that matched.
         """
         last_values = None
         for match in filter(None, map(pattern.regex.search, lines)):
@@ -103,7 +105,10 @@ class Matches:
     def _add_ids(
         self, node: str, name: str, pattern: Pattern, lines: Sequence[str], written: Interval
     ) -> None:
-        """Report the message IDs that a pattern captures, or a gap if they are too many or too long."""
+        """Report the message IDs that a pattern captures, or a gap if they are too many or too long.
+
+        ``name`` is the pattern's name, and ``written`` the interval in which the node wrote the lines.
+        """
         ids: dict[str, tuple[str, int]] = {}  # ID → its first line, and its position there
         for line in lines:
             for match in pattern.regex.finditer(line):
@@ -112,7 +117,7 @@ class Matches:
         self._id_counts[node, name] += len(ids)
         has_too_many = self._id_counts[node, name] > MAX_IDS
         if has_too_many or any(len(message_id) > MAX_ID_LENGTH for message_id in ids):
-            self.gap(node, written, "flood", name)
+            self.gap(node, written, cause="flood", pattern=name)
         elif ids:
             stamps = self._timestamp_fields((node, name), ids.values(), written.end)
             self._emit_line(node, name, "", written, ids=list(ids), **stamps)
@@ -130,6 +135,7 @@ class Matches:
         if self._decimals[key] < MIN_DECIMALS or not any(stamps):
             return {}
         wall = self._wall_offset() + at
+        # ``nearest`` removes the log's unknown time zone offset from each difference.
         return {
             "stamps_s": [round(nearest(stamp.seconds - wall), 6) if stamp else None for stamp in stamps],
             "resolution_s": 10.0 ** -self._decimals[key],
@@ -143,7 +149,11 @@ class Matches:
         return max(time.clock_gettime(time.CLOCK_REALTIME) - self._clock() for _ in range(2))
 
     def gap(self, node: str, written: Interval, cause: str, pattern: str | None = None) -> None:
-        """Record that lines may have been missed, for one pattern or for all."""
+        """Record that a node's log lines may have been missed in the interval ``written``.
+
+        The gap concerns one ``pattern``, or all if that is None. Gaps with the same node, cause and pattern
+        are merged until the next flush.
+        """
         previous = self._gaps.get((node, cause, pattern), written)
         self._gaps[node, cause, pattern] = Interval(
             min(previous.start, written.start), max(previous.end, written.end)
@@ -159,12 +169,14 @@ class Matches:
         self._delayed_facts.clear()
 
     def flush(self) -> None:
-        """Send all log events that rate limiting has delayed."""
+        """Send all delayed log events and recorded gaps, and renew the rate limits."""
         self.flush_facts()
         self._id_counts.clear()
         self._fact_line_counts.clear()
-        # A node and pattern without a pending batch regains one line of its burst allowance.
-        self._unbatched_counts -= Counter(self._unbatched_counts.keys() - self._batches.keys())
+        # ``_unbatched_counts`` counts the lines that were reported one by one, up to ``BURST``. Subtract one
+        # for each (node, pattern) without a pending batch, so that a quiet log slowly regains its allowance.
+        quiet_keys = self._unbatched_counts.keys() - self._batches.keys()
+        self._unbatched_counts -= Counter(quiet_keys)
         for key in list(self._batches):
             self._send_batch(key)
         for (node, cause, pattern), (start, end) in self._gaps.items():

@@ -54,6 +54,7 @@ class ProbeTolerances:
 
     def slack(self, names: Iterable[str]) -> float:
         """Return the largest extra delay allowed between any of these nodes, in seconds."""
+        # A block is a group of nodes with the same tolerances. -1 stands for no block.
         blocks = {self._block_of.get(name, -1) for name in names}
         return max(
             (slack_s for (i, j), (slack_s, _) in self._pairs.items() if i in blocks and j in blocks),

@@ -191,7 +191,11 @@ class DeployedPods(KubernetesDriver):
     # -- KubernetesDriver hooks
 
     def _programs(self, reply: Mapping[str, Any]) -> Iterator[fingerprints.NodeProgram]:
-        """Yield the image fingerprints of the nodes, of their pods' other containers, and of late nodes."""
+        """Yield the fingerprints of all images that the network uses.
+
+        These are the images of the running nodes, of their pods' init and sidecar containers, and of the
+        nodes that still await a ``start`` step.
+        """
         programs = list(super()._programs(reply))
         yield from programs
         pod_images = {
