@@ -195,6 +195,8 @@ def _reap(agent_pid: int, wakeup_read_fd: int, outer_pipe_fd: int) -> int:
     """Reap children until the agent exits, and return its exit code.
 
     Returns 1 if the outer process exits, or if the agent outlives EOF on stdin by ``_TIMEOUT_S``.
+    ``wakeup_read_fd`` becomes readable on SIGCHLD, and ``outer_pipe_fd`` is a pipe from the outer process,
+    which is the parent of this PID namespace.
     """
     poll = select.poll()
     poll.register(wakeup_read_fd, select.POLLIN)
@@ -221,7 +223,7 @@ def _reap(agent_pid: int, wakeup_read_fd: int, outer_pipe_fd: int) -> int:
             poll.unregister(0)
             timeout_ms = int(_TIMEOUT_S * 1000)
         with contextlib.suppress(BlockingIOError):
-            os.read(wakeup_read_fd, 4096)
+            os.read(wakeup_read_fd, 4096)  # empty the pipe, so that the next poll blocks
 
 
 def _exit_code(status: int) -> int:

@@ -54,9 +54,11 @@ class ClockCondition(OnNodes, key="clocks"):
 
     def differs(self, other: ClockCondition, start: float, end: float) -> bool:
         """Return whether this clock differs from ``other`` in the interval [``start``, ``end``)."""
+        # A strobe makes the clock jump by its amplitude and back, once every half period.
         strobes = (*self.strobes, *other.strobes)
         first_jumps = [since + half_period for since, amplitude, half_period in strobes if amplitude]
-        # Sample both ends and each strobe's first jump. The hour bounds an interval that has no end.
+        # Compare the clocks at both ends and at each strobe's first jump. ``end`` may be infinite, so look
+        # no further than an hour after the last of those jumps.
         horizon = max([start, *first_jumps]) + 3600
         last_time = min(end, horizon) - EPSILON_S  # ``end`` itself is outside the interval
         times = [t for t in (start, last_time, *first_jumps) if start <= t <= last_time]

@@ -27,8 +27,10 @@ class Entry:
     def is_interrupted(self) -> bool:
         """Whether the trial was stopped with its campaign while still inconclusive. It is then run again."""
         ending = self.attempt.ending
+        # Without a record of the trial's exit, the run's own folder tells whether it was interrupted.
         stopped = ending.cancelled if ending else self.result.ended == "interrupt"
-        return stopped and not self.result.counts and self.result.exit_code == ABORTED
+        is_conclusive = self.result.counts
+        return stopped and not is_conclusive and self.result.exit_code == ABORTED
 
 
 @dataclass
@@ -90,14 +92,18 @@ def read_history(campaign: Path, *, never: Sequence[str] = (), listed: Sequence[
         ]
     damage += unrecorded(campaign, listed)
     recorded_runs = {record.run for record in records}
-    for run in sorted(p.name for p in (campaign / TRIALS).glob("*/") if p.name not in recorded_runs):
+    run_folders = (campaign / TRIALS).glob("*/")
+    unrecorded_runs = sorted(folder.name for folder in run_folders if folder.name not in recorded_runs)
+    for run in unrecorded_runs:
         trial = GateTrial(series=run, number=1)  # a folder without a record belongs to no known series
         result = read_result(trial, campaign / TRIALS / run)
         if has_records:
             damage.append(f"{TRIALS}/{run} ({result.outcome}) has no record in {trial_records.FOLDER}/")
         else:  # earlier versions did not list the trials that were running when they stopped
             ending = TrialExit(ABORTED, result.outcome, cancelled=True)
-            records.append(Attempt(len(records) + 1, trial, run, ending=ending, imported=(False, False)))
+            sequence = len(records) + 1
+            health_flags = False, False  # ``unhealthy`` and ``left_unhealthy``
+            records.append(Attempt(sequence, trial, run, ending=ending, imported=health_flags))
     return History({record.sequence: read_entry(campaign, record, never) for record in records}, damage)
 
 

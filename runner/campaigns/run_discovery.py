@@ -107,9 +107,11 @@ def _drop_copies(discovered: FoundRuns) -> None:
     for record in sorted(discovered.records, key=lambda r: (r.outcome != "violated", r.outcome == "held")):
         # Copies share a name, seed and wall-clock start time. A run without that time counts as unique.
         started = record.header.get("wall") or record.folder
-        first = unique_records.setdefault(f"{record.verdict.run} {record.verdict.seed} {started}", record)
+        run_key = f"{record.verdict.run} {record.verdict.seed} {started}"
+        first = unique_records.setdefault(run_key, record)
         if first is not record:
             discovered.unread[str(record.folder)] = f"the run is a copy of {first.folder}"
+    # Filter the original list, so that the records keep their order.
     folders = {record.folder for record in unique_records.values()}
     discovered.records = [record for record in discovered.records if record.folder in folders]
 
@@ -217,13 +219,15 @@ def _read_record(run: RunDirectory, campaign_result: Result | None) -> RunRecord
 
 def _validate_verdict(verdict: Verdict) -> None:
     """Raise VerdictError if the values needed for aggregation are invalid."""
-    numbers = [verdict.sampled_s, *(n for e in verdict.expectations for n in (e.recovery_s, e.within_s))]
-    names = [e.name for e in verdict.expectations]
+    durations_s: list[object] = [verdict.sampled_s]
+    for expectation in verdict.expectations:
+        durations_s += [expectation.recovery_s, expectation.within_s]
+    names = [expectation.name for expectation in verdict.expectations]
     if (
         verdict.verdict not in ("held", "violated", "inconclusive")
-        or any(not isinstance(n, int | float | None) for n in numbers)
+        or any(not isinstance(duration_s, int | float | None) for duration_s in durations_s)
         or not isinstance(verdict.scenario, dict)
-        or any(not isinstance(n, str) for n in names)
+        or any(not isinstance(name, str) for name in names)
     ):
         raise VerdictError("the verdict is damaged: it has invalid values")
     measure(verdict)  # raises VerdictError if a figure is damaged
@@ -235,14 +239,16 @@ def _header(run: RunDirectory) -> dict[str, Any]:
     To avoid reading the whole journal, give up ``PROGRAMS_LOOKAHEAD`` events after the steady state.
     """
     header: dict[str, Any] = {}
+    has_reached_steady_state = False
     events_left = PROGRAMS_LOOKAHEAD
     for event in Reader(run.journal).events():
         if event["event"] == "run":  # repeated once more details are known; keep the first wall-clock time
             header = {**event, "wall": header.get("wall", event.get("wall"))}
         elif event["event"] == "programs":
             return {**header, "programs": _programs(event.get("programs"))}
-        is_counting_down = events_left < PROGRAMS_LOOKAHEAD
-        if event["event"] == "steady" or is_counting_down:
+        elif event["event"] == "steady":
+            has_reached_steady_state = True
+        if has_reached_steady_state:
             events_left -= 1
         if not events_left:
             break

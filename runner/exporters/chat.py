@@ -55,7 +55,7 @@ def message(notices: Sequence[Notice]) -> str:
 
 
 def _priority(notice: Notice) -> int:
-    """Return a notice's priority: highest if it needs attention, lowest for routine progress."""
+    """Return a notice's priority: 2 if it needs attention, 0 for routine progress, and 1 otherwise."""
     if notice.event in ("left-behind", "gate", "stopped") or notice.about.get("verdict") == "violated":
         return 2
     return 0 if notice.event.startswith(("run-", "fault-")) else 1

@@ -55,13 +55,15 @@ def other_faults(
     """Describe how other faults bear on the recovery window of ``own_faults``, which opens at ``opens``.
 
     Faults that were over before the own faults ended are ignored. Of the others, only one that begins after
-    that end, or one named in ``despite``, excuses a relapse.
+    that end, or one named in ``despite``, excuses a relapse: if a recovered condition fails again from then
+    on, the failure is attributed to that fault.
     """
     all_occurrences = list(occurrences)
     own_occurrences = [occurrence for occurrence in all_occurrences if occurrence.name in own_faults]
     planned_end = max(
         (occurrence.end for occurrence in own_occurrences if occurrence.end is not None), default=opens
     )
+    # The margin lets a fault that begins just as the own faults end count as a later one.
     own_end = min(opens, planned_end) - EDGE_S
     other_occurrences = [
         occurrence
@@ -138,7 +140,9 @@ def _stopped(own: list[Occurrence], others: list[Occurrence], opens: float) -> I
             continue
         for interval in occurrence.intervals:
             nodes = set(occurrence.targets if interval.units is None else interval.units)
-            if interval.start < own_start or (interval.end is not None and interval.end < opens):
+            ended_before_window = interval.end is not None and interval.end < opens
+            if interval.start < own_start or ended_before_window:
                 continue
-            if interval.end is not None or (own_targets and own_targets <= nodes):
+            is_temporary = interval.end is not None
+            if is_temporary or (own_targets and own_targets <= nodes):
                 yield from nodes

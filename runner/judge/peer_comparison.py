@@ -28,15 +28,15 @@ class PeerComparisons:
 
         A sample without connection data is skipped, which lowers the time resolution.
         """
-        zero = self._history.zero
-        if zero is None:
+        steady_at = self._history.zero
+        if steady_at is None:  # the steady state has not been reached yet
             return
         for name, graph in now.reported.items():
             if graph.lists and name not in self._graphs:
                 self._graphs[name] = _Comparison()
             if name in self._graphs and now.overlay is not None:
                 neighbors = neighbours(now.overlay, self._history.roster.members)
-                self._graphs[name].feed(now.t - zero, graph.lists, neighbors, now)
+                self._graphs[name].feed(now.t - steady_at, graph.lists, neighbors, now)
 
     def results(self) -> dict[str, PeerComparison]:
         """Return, for each kind of peer list that nodes reported, how it compares with their connections."""
@@ -62,6 +62,7 @@ class _Comparison:
     ) -> None:
         """Open, extend and close the intervals in which a node lists a peer without a live connection.
 
+        Such a peer is stale. ``t`` is the time of the sample ``now``, in seconds since the steady state.
         ``lists`` has the peers that each node reports, and ``near`` its observed neighbors.
         """
         stopped = {name for name, node in now.nodes.items() if node.status in ("down", "paused")}
@@ -74,7 +75,8 @@ class _Comparison:
         for node, listed in lists.items():
             previously_live = self._live.get(node, frozenset())
             live = (listed & near[node]) - stopped
-            # A peer that is gone from both graphs at once was lost only if a fault explains it.
+            # A peer that went from live to unlisted within one sample was never seen stale. It still counts
+            # as a lost peer, with an interval of length zero, if it is stopped or cut off.
             unreachable = {
                 peer for peer in previously_live - listed if peer in stopped or _is_cut(now, node, peer)
             }

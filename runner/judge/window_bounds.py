@@ -39,12 +39,15 @@ def frames_of(
     """Yield the windows of an expectation.
 
     ``before``, ``always`` and ``after: faults`` have one window. Others have one per occurrence of their
-    step. ``rolling`` names the steps that have ``roll``.
+    step. ``proofs`` has each fault occurrence's measurements, ``units`` the seconds of units such as a slot,
+    and ``rolling`` the steps that have ``roll``.
     """
     sample_s = index.every()
+    # A check is an expectation that a client added to the live run by calling ``expect()``.
     is_check = expectation.name in index.checks and expectation.phase in ("during", "after")
     build_frames = _check_frames if is_check else _frames
     for frame in build_frames(expectation, index, proofs, units, rolling):
+        # The run's observation ended (``index.closed``) more than one sample before the window's end.
         is_cut_short = index.closed < frame.closes - sample_s and expectation.phase in ("during", "after")
         yield replace(
             frame,
@@ -104,9 +107,11 @@ def _check_frames(
     units: Mapping[str, float],
     rolling: Collection[str],
 ) -> Iterator[Frame]:
-    """Yield the window of a ``check`` event. It is watched for ``within`` plus ``hold`` after the call.
+    """Yield the windows of an expectation that a client added to a live run by calling ``expect()``.
 
-    ``within`` counts from the last start or end of a fault, so that a late call extends no deadline.
+    The network is watched for ``within`` plus ``hold`` after the call. If the client gave ``within``, the
+    deadline counts from the last start or end of a fault, so that a late call does not extend it.
+    ``rolling`` names the steps that have ``roll``.
     """
     called_at = index.checks[expectation.name]
     ended_faults = {
@@ -114,7 +119,9 @@ def _check_frames(
         for occurrence in index.occurrences.values()
         if occurrence.end is not None and occurrence.end <= called_at
     }
-    within_s, hold_s = within_and_hold(expectation, units, 2 * float(index.learnt.get("hold_s") or HOLD_S))
+    # By default, a ``during`` check holds for twice the stall time that the steady state showed.
+    stall_s = float(index.learnt.get("hold_s") or HOLD_S)
+    within_s, hold_s = within_and_hold(expectation, units, learnt_s=2 * stall_s)
 
     def deadline(fault_name: str, fault_began_at: float, opens: float, origin: str) -> Frame:
         """Return a recovery window whose deadline counts from ``opens``, the event named ``origin``.
@@ -137,6 +144,7 @@ def _check_frames(
     heal_times = (ended(index, proofs[name]) for name in ended_faults if name in proofs)
     # ``within`` counts from the call, or else from the last heal before the call.
     counts_from = called_at if from_call else max((t for t in heal_times if t is not None), default=-inf)
+    # Build the ordinary windows without ``within``, and then apply it from that time.
     for frame in _frames(replace(expectation, within=None), index, proofs, units, rolling):
         if frame.why_unknown:
             yield frame
@@ -144,8 +152,8 @@ def _check_frames(
             origin = CALL if from_call else f"the end of {frame.occurrence}"
             yield deadline(frame.occurrence, frame.fault_began_at, max(counts_from, frame.opens), origin)
         else:
-            start = max(counts_from, frame.onsets[0])
-            yield _clipped(frame, start + within_s, max(called_at, start) + within_s + hold_s)
+            start = max(counts_from, frame.onsets[0])  # not before the fault first took effect
+            yield _clipped(frame, opens=start + within_s, closes=max(called_at, start) + within_s + hold_s)
 
 
 def _counts_from_call(origin: str | None, within_s: float) -> bool:
@@ -167,9 +175,17 @@ def _recovery_frame(
     """Return a recovery window that opens at ``opens`` and has the expectation's deadline and hold."""
     times = window_times(expectation, units, fault_began_at, opens)
     assert times.closes is not None
-    # One sample after the close shows whether the hold lasted to its end.
-    spans = ((opens, min(times.closes + index.every(), index.closed)),)
-    return Frame(fault_name, opens, times.limit, times.closes, times.hold_s, fault_began_at, spans)
+    # Watch for one more sampling interval, unless the run ends first, to see whether the hold lasted.
+    watched_until = min(times.closes + index.every(), index.closed)
+    return Frame(
+        fault_name,
+        opens=opens,
+        limit=times.limit,
+        closes=times.closes,
+        hold_s=times.hold_s,
+        fault_began_at=fault_began_at,
+        spans=((opens, watched_until),),
+    )
 
 
 def _clipped(frame: Frame, opens: float, closes: float) -> Frame:
@@ -222,11 +238,12 @@ def _before(expectation: Expectation, index: JournalIndex, units: Mapping[str, f
         return _not_steady("faults", index)
     hold_s = float(index.learnt.get("hold_s") or HOLD_S)
     opens = window_times(expectation, units, index.begun, None, hold_s).opens
-    if sample_times := [t for t in index.samples if t <= index.begun + 1e-3]:
+    margin_s = 1e-3  # keeps the samples at the window's edges inside it, despite rounding
+    # The sample that completed the steady state counts; those after it belong to the faults.
+    closes = index.begun + margin_s
+    if sample_times := [t for t in index.samples if t <= closes]:
         # Include at least the last sample, even if the hold is shorter, but do not open before the first.
         opens = max(min(opens, sample_times[-1]), sample_times[0])
-    # The sample that completed the steady state counts; those after it belong to the faults.
-    closes = index.begun + 1e-3
     return Frame(
         "faults",
         opens=opens,
@@ -234,7 +251,7 @@ def _before(expectation: Expectation, index: JournalIndex, units: Mapping[str, f
         closes=closes,
         hold_s=closes - opens,
         fault_began_at=opens,
-        spans=((opens - 1e-3, closes),),
+        spans=((opens - margin_s, closes),),
     )
 
 
@@ -255,7 +272,10 @@ def _always(index: JournalIndex) -> Frame:
 
 
 def ended(index: JournalIndex, proof: Proof) -> float | None:
-    """Return the time by which a fault was removed and its targets ran again; None if never."""
+    """Return the time by which a fault was removed and its targets ran again; None if never.
+
+    ``proof`` has the fault's planned occurrence, and the measurements of each interval in which it acted.
+    """
     if proof.occurrence.permanent or not proof.intervals or proof.occurrence.end is None:
         return None
     # The run was stopped before the fault's planned end.
@@ -263,8 +283,10 @@ def ended(index: JournalIndex, proof: Proof) -> float | None:
         return None
     if "activity" in proof.occurrence.claims and all(interval.healed is None for interval in proof.intervals):
         return None  # The activity's end was not reported.
+    # The agents removed the fault with the state change near its planned end.
     removal = index.model_timeline.near(proof.occurrence.end)
     removed_at = removal.done if removal else proof.occurrence.end
+    # The intervals that ended with the step. The others are lasting changes, such as an upgrade.
     finished = [
         interval
         for interval in proof.intervals
@@ -315,13 +337,14 @@ def _after(
         )
         return _no_window(fault_name, f"the run was over before '{unfinished}' had ended")
     fault_began_at = min(proof.occurrence.start for proof in temporary)
-    frame = _recovery_frame(
-        expectation, index, fault_name, fault_began_at, max(end for end in ends if end is not None), units
-    )
+    last_end = max(end for end in ends if end is not None)
+    frame = _recovery_frame(expectation, index, fault_name, fault_began_at, opens=last_end, units=units)
     own_faults = {proof.occurrence.name for proof in temporary}
     others = other_faults(index.occurrences.values(), own_faults, frame.opens, expectation.despite)
-    # Forbidden events, such as crashes, count from the heal on (``claimed``), even before the window opens.
-    return replace(frame.among(others), claimed=(_healed_at(index, temporary, frame.opens), frame.closes))
+    frame = frame.among(others)  # attach the other faults, which may excuse a relapse
+    # Forbidden events, such as crashes, count from the heal on, even before the window opens.
+    event_period = _healed_at(index, temporary, frame.opens), frame.closes
+    return replace(frame, claimed=event_period)
 
 
 def _healed_at(index: JournalIndex, proofs: Sequence[Proof], opens: float) -> float:
@@ -345,7 +368,9 @@ def _during(
 ) -> Frame:
     """Return the window in which a fault is active, with one span for each flap.
 
-    For a staggered fault, it covers either the whole fault or only the time in which all parts are active.
+    A staggered fault starts and ends on its targets one after another; these transitions are its ramps. The
+    window covers either the whole fault, or skips the ramps and covers only the time in which all parts are
+    active. ``rolls`` is whether the step has ``roll``.
     """
     occurrence = proof.occurrence
     if not proof.intervals:
@@ -364,6 +389,7 @@ def _during(
         )
         active_periods = [all_parts_active if skips_ramps else whole_fault]
         caveats = ramp_caveats(occurrence, whole_fault, all_parts_active) if skips_ramps else ()
+    # Samples count within the spans. A span opens ``within`` after its onset, when the fault took effect.
     spans, onsets = [], []
     for start, end in active_periods:
         span_start, span_end = window_times(expectation, units, start, end).opens, end
@@ -377,7 +403,8 @@ def _during(
         return _ended_too_soon(occurrence.name)
     opens, closes = spans[0][0], spans[-1][1]
     events_from = window_times(expectation, units, onsets[0], None).opens
-    if events_from == onsets[0]:  # Without a grace period, events count from the command.
+    # Without ``within``, forbidden events such as crashes count from when the fault was commanded.
+    if events_from == onsets[0]:
         events_from = min(
             first_start, *(interval.commanded or interval.start for interval in proof.intervals)
         )
@@ -412,7 +439,8 @@ def _active_periods(index: JournalIndex, proof: Proof) -> list[Span]:
         occurrence.claims - instantaneous_claims()
     )
     if occurrence.end is not None and (occurrence.has_lasting_effect or mixes_instant_and_lasting):
-        # With churn, or effects that outlast the step, use the step's own duration.
+        # The intervals do not show when the fault is active if it mixes instants with outages, as churn does,
+        # or if its effect outlasts the step. Use the step's own duration instead.
         change = index.model_timeline.near(occurrence.start)
         return [(change.done if change else occurrence.start, heals_at(occurrence.end))]
     return [

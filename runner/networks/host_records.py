@@ -52,9 +52,10 @@ def abandoned_records(runs: Path, network_file: Path | None) -> Iterator[tuple[P
             record = HostRecord.model_validate_json(path.read_bytes())
             same_file = network_file is not None and record.used(network_file)
             is_selected = same_file or Path(record.run_directory).is_relative_to(runs.resolve())
-            pid, started = record.runner
+            pid, started = record.runner  # the runner's process ID and start time
             # Another start time means that the PID was reused. A zombie has no ``exe``.
             is_dead = start_ticks(pid) != started or not Path(f"/proc/{pid}/exe").exists()
+            # Only the current user's own records are trusted.
             if is_selected and is_dead and path.stat().st_uid == os.geteuid():
                 yield path, record
 

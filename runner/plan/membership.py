@@ -22,13 +22,9 @@ def waiting_nodes(scenario: Scenario) -> frozenset[str]:
 
 
 def absent_nodes(scenario: Scenario, occurrences: OccurrenceIndex, at_s: float) -> frozenset[str]:
-    """Return the waiting nodes that no ``start`` step has started by ``at_s``.
-
-    ``up_from`` maps each node to the time at which a step first starts it.
-    """
-    return frozenset(
-        node for node in waiting_nodes(scenario) if occurrences.up_from.get(node, math.inf) > at_s
-    )
+    """Return the nodes that wait for a ``start`` step, and that none has started by ``at_s``."""
+    first_start_s = occurrences.up_from
+    return frozenset(node for node in waiting_nodes(scenario) if first_start_s.get(node, math.inf) > at_s)
 
 
 def stake_changes(plan: Plan) -> list[tuple[float, float, PlannedOccurrence]]:
@@ -53,10 +49,14 @@ def participants_at(plan: Plan, at_s: float) -> Participants:
     if not any(step.kind == "request" for step in plan.scenario.timeline):
         return plan.participants
     participant_of = plan.participants.key
-    due = ((stake, occurrence) for change_s, stake, occurrence in stake_changes(plan) if change_s <= at_s)
-    return plan.participants.with_stakes(
-        {participant_of(node): stake for stake, occurrence in due for node in occurrence.chosen.targets}
-    )
+    # The changes are in chronological order, so each participant ends up with its latest stake.
+    stake_by_participant = {
+        participant_of(node): stake
+        for change_s, stake, occurrence in stake_changes(plan)
+        if change_s <= at_s
+        for node in occurrence.chosen.targets
+    }
+    return plan.participants.with_stakes(stake_by_participant)
 
 
 def departed_nodes(occurrences: Sequence[PlannedOccurrence], at_s: float) -> frozenset[str]:
@@ -115,10 +115,11 @@ def _split_spans(
     occurrence: PlannedOccurrence,
     intervals_by_unit: Mapping[tuple[str, Unit], Sequence[tuple[float, float, PlannedOccurrence]]],
 ) -> tuple[Span, ...]:
-    """Split a fault's active intervals where later faults of its kind target the same nodes or links.
+    """Return a fault's spans, with its endless ones interrupted wherever a later fault takes over a unit.
 
-    ``intervals_by_unit`` maps (fault kind, unit) to sorted (start, end, occurrence) entries. An end of -1
-    means permanent.
+    A unit is a node or a link, and a span is a period in which the fault is active on some units. Only faults
+    of the same kind take over. ``intervals_by_unit`` maps (fault kind, unit) to sorted (start, end,
+    occurrence) entries. An end of -1 means permanent.
     """
     all_units = frozenset(occurrence.fault.units(occurrence.chosen))
     units_by_span: dict[tuple[float, float | None], set[Unit]] = {}
@@ -134,10 +135,10 @@ def _split_spans(
             for start, end, other in intervals[first_later:]:
                 if active_since is None:
                     break
-                # Only faults that start after this step has ended, and after the effect last resumed, take
-                # over.
-                if other is occurrence or other.start_s < (occurrence.end_s or 0.0) or start <= active_since:
+                is_later_fault = other is not occurrence and other.start_s >= (occurrence.end_s or 0.0)
+                if not is_later_fault or start <= active_since:
                     continue
+                # The other fault takes over, so the effect pauses at ``start``.
                 units_by_span.setdefault((active_since, start), set()).add(unit)
                 # The effect resumes when the other fault ends, unless that one is instantaneous or permanent.
                 active_since = end if end > start else None
@@ -148,6 +149,7 @@ def _split_spans(
         Span(start, end, None if units == all_units and len(units_by_span) == 1 else frozenset(units))
         for (start, end), units in units_by_span.items()
     ]
+    # Sort by start and then by end, with endless spans last.
     return tuple(sorted(spans, key=lambda s: (s.start_s, s.end_s is None, s.end_s or 0.0)))
 
 

@@ -23,7 +23,7 @@ class StepTargets(Mapping[str, tuple[str, ...]]):
         self._at_s = at_s
 
     def __contains__(self, word: object) -> bool:
-        """Return whether a selector such as ``STEP.SIDE`` names a step other than the requesting one."""
+        """Return whether the selector ``word`` (as in ``STEP.SIDE``) names a step besides the requester."""
         if not isinstance(word, str):
             return False
         step, _, _ = word.partition(".")
@@ -36,7 +36,12 @@ class StepTargets(Mapping[str, tuple[str, ...]]):
         return len(self._steps) - (1 if self._requester in self._steps else 0)
 
     def __getitem__(self, word: str) -> tuple[str, ...]:
-        """Resolve ``STEP``, ``STEP.N``, ``STEP.SIDE`` or ``STEP.N.SIDE``. Raises Undecided or ChoiceError."""
+        """Return the nodes that a selector names: ``STEP``, ``STEP.N``, ``STEP.SIDE`` or ``STEP.N.SIDE``.
+
+        ``N`` is an occurrence's number. Without it, the latest occurrence that has started is meant, or else
+        the first. ``SIDE`` is a named subset of the targets, such as a side of a partition. Raises Undecided
+        if the targets have not been chosen yet, and ChoiceError if the occurrence or side does not exist.
+        """
         step, *suffixes = word.split(".")
         occurrences = self._occurrences.by_name(step)
         if not occurrences:

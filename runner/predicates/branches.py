@@ -39,15 +39,16 @@ class Branch(NamedTuple):
 def unlinked_branches(ledger: Ledger, among: Collection[str]) -> dict[str, Branch]:
     """Return the branch of each node that has one, in a single pass down from the highest tip.
 
-    A branch is the part of a node's chain above the last block that it shares with the highest chain. Such a
-    shared block makes the node ``linked``.
+    A branch is the part of a node's chain above the last block that it shares with the highest chain. A node
+    is ``unlinked`` from its tip down to that shared block, and ``linked`` from there on. Only the nodes in
+    ``among`` are compared.
     """
     tips = {node: ledger.tip[node] for node in among if node in ledger.tip}
     highest_tip = max(tips.values(), default=None)
     linked = {node for node, tip in tips.items() if tip == highest_tip}
     # The nodes with other tips, lowest first. If there are none, the scan below is skipped.
     not_yet_reached = sorted(tips.keys() - linked, key=tips.__getitem__)
-    ledger.flush()
+    ledger.flush()  # apply any buffered reports
     branches: dict[str, Branch] = {}
     unlinked: set[str] = set()
     heights_to_scan = sorted(ledger.reports, reverse=True) if not_yet_reached else []
@@ -68,13 +69,15 @@ def _visit(
 ) -> None:
     """Process one height of the downward scan, updating ``linked``, ``unlinked`` and ``branches``.
 
-    An unlinked node that shares a block with a linked node becomes linked, and this height is the base of its
-    branch. Any other block that it has here lengthens its branch.
+    ``linked`` has the nodes known to be on the highest chain at this height, and ``unlinked`` those still on
+    a branch of their own. An unlinked node that shares a block with a linked node becomes linked, and this
+    height is the base of its branch. Any other block that it has here lengthens its branch.
     """
     has_linked_block = False
     for digest, reporters in ledger.reports[height].items():
         if digest == EMPTY:
             continue
+        # ``reporters`` maps nodes to when they reported the block. The holders have not replaced it since.
         holders = {node for node in reporters if ledger.latest.get(node, {}).get(height) == digest}
         is_linked = not linked.isdisjoint(holders)
         for node in holders & unlinked:
@@ -95,10 +98,11 @@ def _visit(
 
 
 def possible_fork_depths(ledger: Ledger, among: Collection[str], reported_by: float) -> dict[str, Depth]:
-    """Return bounds on each node's fork depth, from the chain branches reported up to a given time.
+    """Return bounds on each node's fork depth, from the branches first reported by the time ``reported_by``.
 
-    A branch is a run of blocks that no common block links to the highest chain. It only may be a fork, so the
-    lower bound is always 0.
+    A branch is a run of blocks that no common block links to the highest chain, and its base is the last
+    height that it shares with that chain. Only the branches of the nodes in ``among`` count. A branch need
+    not be a fork, so the lower bound is always 0.
     """
     bases = {
         node: branch.base
@@ -112,7 +116,7 @@ def possible_fork_depths(ledger: Ledger, among: Collection[str], reported_by: fl
     lowest_base = min(bases.values())
     longest_branch = max(ledger.tip[node][0] - base for node, base in bases.items())
     return {
-        node: Depth(0, max(0, min(longest_branch, tip_height - lowest_base)))
+        node: Depth(least=0, most=max(0, min(longest_branch, tip_height - lowest_base)))
         for node, (tip_height, _) in ledger.tip.items()
     }
 
@@ -166,8 +170,9 @@ def _reporters_by_height(ledger: Ledger, bits: dict[str, int], all_bits: int) ->
 def _parallel(heights: Sequence[tuple[int, int]], longest: int) -> tuple[_Run, ...]:
     """Return two interleaved runs of blocks without a common reporter, or an empty tuple.
 
-    ``heights`` has (height, bit set of its reporters). One run must have more than ``longest`` blocks, and
-    the other at least ``RIVAL_BLOCKS``. The search ends early once a single long run remains.
+    A run is a set of blocks that common reporters link together. ``heights`` has (height, bit set of the
+    nodes that reported it), in ascending order. One run must have more than ``longest`` blocks, and the other
+    at least ``RIVAL_BLOCKS``. The search ends early once a single long run remains.
     """
     runs: list[_Run] = []
     for height, reporter_bits in heights:
@@ -186,13 +191,9 @@ def _parallel(heights: Sequence[tuple[int, int]], longest: int) -> tuple[_Run, .
             break
         for other in runs:
             shorter, longer = sorted((run.blocks, other.blocks))
+            are_long_enough = longer > longest and shorter >= RIVAL_BLOCKS
             # The runs must overlap in height, and the run that has just grown must be the shorter one.
-            if (
-                longer > longest
-                and shorter >= RIVAL_BLOCKS
-                and run.first < other.last
-                and run.blocks == shorter
-            ):
+            if are_long_enough and run.first < other.last and run.blocks == shorter:
                 return run, other
         runs.append(run)
     return ()
@@ -201,16 +202,17 @@ def _parallel(heights: Sequence[tuple[int, int]], longest: int) -> tuple[_Run, .
 def rejoined_forks(ledger: Ledger, since: float, fallen: Collection[str]) -> Iterator[tuple[str, int]]:
     """Yield (node, height) for nodes that reported different blocks at a height, but share a later block.
 
-    Equal hashes imply equal ancestors, so some of them replaced that block, although none was read again.
-    Conflicts that were known before ``since`` are ignored. The nodes in ``fallen`` are known to have replaced
-    blocks, so only their replacements are compared.
+    A shared block implies shared ancestors, so some of these nodes must have had a reorg that was never
+    observed. Conflicts that were known before the time ``since`` are ignored. The nodes in ``fallen`` are
+    already known to have replaced blocks, so only their replacements are compared.
     """
     # ``unchained`` marks a chain whose hashes do not commit to their ancestors, so the rule does not hold.
     if ledger.unchained or not ledger.forked:
         return
-    ledger.flush()
+    ledger.flush()  # apply any buffered reports
+    # ``forked`` lists the heights with conflicting hashes. Check only the most recent ones.
     for height in ledger.forked[-FORKS:]:
-        by_hash = ledger.reports[height]
+        by_hash = ledger.reports[height]  # hash → node → the time of its report
         report_counts = Counter(node for reporters in by_hash.values() for node in reporters)
         latest = {node: ledger.latest.get(node, {}).get(height, EMPTY) for node in report_counts}
         # Each node's latest block at this height. A node in ``fallen`` counts only if it has reported more

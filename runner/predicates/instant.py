@@ -60,7 +60,11 @@ class Instant:
         return self.phase in ("after", "before")
 
     def is_running(self, node: str) -> bool:
-        """Return whether a node should be running. The start-up grace applies only without a deadline."""
+        """Return whether a node is expected to be running.
+
+        A node is ``starting`` from the end of a fault until its first response. It is exempt during that
+        time, except in a window with a deadline, which already allows for the start.
+        """
         node_view = self.now.nodes.get(node)
         if node_view is None:
             return True

@@ -72,26 +72,30 @@ class _Reorg:
 class _NodeReorgs:
     def __init__(self) -> None:
         self.reorgs: list[_Reorg] = []
-        self.tip = self.verified = -1
-        """The node's height, and the greatest height that was read again."""
+        self.tip = -1
+        """The node's current height."""
+        self.verified = -1
+        """The greatest height whose block was read a second time, to see whether it was replaced."""
         self.unverified_since = inf
-        """When the node first left a tip, since a block was last read again."""
+        """When the tip first advanced past an unverified block; infinite again once any block is reread."""
         self.jumps: list[tuple[float, int]] = []
         """The time and former height of each advance after which no earlier block was read again."""
         self.rewind: _Rewind | None = None
+        """A restart below the former tip, until the node regains that height or replaces a block."""
         self._blocks: dict[int, _Block] = {}
         self._first_seen_filled: dict[int, float] = {}
         self._first_seen_empty: dict[int, float] = {}
         """Height → when it was first seen with a block, and without one."""
-        self._top, self._tip_seen_at = -1, -inf
+        self._top = -1
+        """The greatest height that the node's current chain may have reached."""
+        self._tip_seen_at = -inf
 
     def take(self, t: float, points: Sequence[Point], tip: Point | None, restarts: Sequence[float]) -> None:
         """Process the blocks of one report, and detect a tip that fell because of a restart or a reorg.
 
-        ``tip`` is the reported (height, hash), if any, and ``self.tip`` the node's previous height.
-
-        ``points`` are the (height, hash) pairs reported at the time ``t``, and ``restarts`` the times of the
-        node's restarts.
+        ``points`` are the blocks reported at the time ``t``, and ``tip`` is the head block if it was
+        reported, each as (height, hash). ``restarts`` are the times of the node's restarts. ``self.tip`` is
+        the node's previous height.
         """
         tip_height = tip[0] if tip else self.tip
         has_fallen = tip_height < self.tip
@@ -114,7 +118,8 @@ class _NodeReorgs:
         if tip:
             if self.rewind and tip_height >= self.rewind.tip:
                 self.rewind = None  # from here on, the former tip is read again like any other
-            # The node left a tip that has not been read again, so a reorg to a longer chain could be hidden.
+            # The node advanced, and its former tip has not been read a second time (``verified``). Until it
+            # is, the advance could hide a reorg to a longer chain.
             if self.verified < self.tip < tip_height:
                 self.unverified_since = min(self.unverified_since, t)
                 self.jumps.append((t, self.tip))
@@ -135,6 +140,7 @@ class _NodeReorgs:
         possibly_replaced = range(reorg.intact + 1, reorg.top + 1)
 
         def seen_before_reorg(first_seen: Mapping[int, float]) -> set[int]:
+            """Return the possibly replaced heights that were first seen before the reorg was noticed."""
             # Iterate over the smaller collection, for speed.
             candidates = possibly_replaced if max_depth < len(first_seen) else first_seen
             return {
@@ -143,7 +149,8 @@ class _NodeReorgs:
                 if height in possibly_replaced and first_seen.get(height, inf) < reorg.noticed
             }
 
-        # Empty slots are not blocks.
+        # Some heights are empty slots, which do not count as blocks. The lower bound counts only the heights
+        # that were seen filled, and the upper bound omits those that were only ever seen empty.
         filled, empty = seen_before_reorg(self._first_seen_filled), seen_before_reorg(self._first_seen_empty)
         min_depth = max(1, sum(reorg.lowest <= height <= reorg.highest for height in filled))
         return min_depth, max(min_depth, max_depth - len(empty - filled))
@@ -177,7 +184,11 @@ class _NodeReorgs:
         return self.reorgs[first:]
 
     def _record_replaced(self, t: float, height: int, old: _Block) -> None:
-        """Record a replaced block: as the end of a rewind, as part of a known reorg, or as a new reorg."""
+        """Record that the block ``old`` at ``height`` was found replaced at ``t``: widen a reorg, or add one.
+
+        A reorg happened between the times ``after`` and ``noticed``. It certainly replaced the heights
+        ``lowest`` to ``highest``, and at most those above ``intact``, up to ``top``.
+        """
         # The node restarted below its former tip (a rewind), and has now replaced a block from before that.
         if (rewind := self.rewind) and old.last_seen < rewind.t:
             self.reorgs.append(
@@ -197,7 +208,8 @@ class _NodeReorgs:
         for reorg in self._reorgs_since(old):
             is_inside = old.last_seen < reorg.noticed and reorg.intact < height <= reorg.top
             if is_inside and not self._is_separate(reorg, height, old):
-                reorg.is_buried = old.is_buried if height < reorg.lowest else reorg.is_buried
+                if height < reorg.lowest:  # ``is_buried`` is whether the lowest block had a descendant
+                    reorg.is_buried = old.is_buried
                 reorg.lowest, reorg.highest = min(reorg.lowest, height), max(reorg.highest, height)
                 return
         top = max(self._top, height)
@@ -215,14 +227,14 @@ class _NodeReorgs:
     def _is_separate(self, reorg: _Reorg, height: int, old: _Block) -> bool:
         """Return whether the replaced block ``old`` at ``height`` may belong to another reorg than ``reorg``.
 
-        That is possible if the lower of the replaced blocks had no descendant (was not buried), and a block
-        between them was already known when the higher one was last seen. That block may have orphaned the
-        lower one on its own.
+        This compares two replaced blocks: ``old``, and the block at the nearer end of the reorg's heights.
+        They may be separate if the lower one had no descendant (was not buried), and a block between the two
+        was already known when the higher one was last seen. That block may have orphaned the lower one alone.
         """
         if height < reorg.lowest:
             low, high = height, reorg.lowest
             lower_is_buried = old.is_buried
-            higher_seen_at = reorg.after
+            higher_seen_at = reorg.after  # the last time at which the reorg had not happened yet
         else:
             low, high = reorg.highest, height
             lower_is_buried = reorg.is_buried or reorg.lowest < reorg.highest
@@ -233,17 +245,21 @@ class _NodeReorgs:
         )
 
     def _record_kept(self, t: float, height: int, old: _Block) -> None:
-        """Use a block that was found unchanged to narrow the bounds of the rewind and of recent reorgs.
+        """Narrow the bounds of recent reorgs, because the block ``old`` was found unchanged at ``t``.
 
-        A rewind is a restart below the former tip. Of a reorg, ``intact`` is the greatest height known to be
-        kept, and ``top`` the greatest that may have been replaced.
+        A reorg certainly replaced the heights ``lowest`` to ``highest``. It kept those up to ``intact``, and
+        the old chain ended at ``top`` or below.
         """
+        # After a restart below its former tip (a rewind), the node has replayed its chain up to this block.
         if (rewind := self.rewind) and old.first_seen < rewind.t and height > rewind.replayed:
             self.rewind = rewind._replace(replayed=height, checked=t)
         for reorg in self._reorgs_since(old):
-            if height < reorg.lowest and old.first_seen <= reorg.after:
+            predates_reorg = old.first_seen <= reorg.after
+            if height < reorg.lowest and predates_reorg:
                 reorg.intact = max(reorg.intact, height)
-            elif reorg.highest < height <= reorg.top:  # the block was on the new chain already
+            elif reorg.highest < height <= reorg.top:
+                # An unchanged block above a replaced one was on the new chain all along. The old chain
+                # can include only the lower blocks that were seen before it.
                 earlier_heights = (
                     block_height
                     for block_height, block in self._blocks.items()
@@ -263,7 +279,10 @@ class Reorgs:
     def record(
         self, t: float, nodes: Sequence[str], points: Sequence[Point], tip: Point | None = None
     ) -> None:
-        """Queue the blocks that the nodes reported, whether new, changed or unchanged."""
+        """Queue the blocks that all ``nodes`` reported at ``t``, whether new, changed or unchanged.
+
+        ``points`` has each block as (height, hash). ``tip`` is the nodes' head block, if it was reported.
+        """
         self._queued.append((t, nodes, points, tip))
 
     def forget(self, node: str) -> None:
@@ -302,10 +321,11 @@ class Reorgs:
         return deepest(*depths)
 
     def _catch_up(self) -> None:
-        """Process the queued reports. One without blocks is a wipe, which keeps only the node's reorgs."""
+        """Process the queued reports of blocks, and empty the queue."""
         for t, nodes, points, tip in self._queued:
             for node in nodes:
                 node_reorgs = self._nodes.get(node)
+                # A report without blocks marks a disk wipe: forget the node's blocks, but keep its reorgs.
                 if node_reorgs is None or not points:
                     self._nodes[node] = _NodeReorgs()
                     self._nodes[node].reorgs = node_reorgs.reorgs if node_reorgs else []

@@ -35,8 +35,8 @@ class Up(NodePredicate, name="up"):
             # ``unready`` is why the readiness check has not passed. A node that does not respond is returned
             # as a match here, because the required response (``needs``) is checked afterwards.
             if node.unready is not None and node.answers:
-                # The start-up grace does not apply in a window with a deadline, or to explicitly selected
-                # targets.
+                # During its start-up grace, a node that is not ready yet is undecided and not a mismatch. The
+                # grace does not apply in a window with a deadline, or to explicitly selected targets.
                 in_grace = node.grace != "none" and not (view.has_deadline or has_selector(self))
                 outcome = Observed.GAP if in_grace else Observed.MISMATCH
                 return outcome, "is not ready" + (f" ({node.unready})" if node.unready else "")

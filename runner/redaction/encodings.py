@@ -43,10 +43,10 @@ def decoded(text: str) -> tuple[str, Sequence[int]]:
 
 def _decode_escape(match: re.Match[str]) -> str:
     """Return the canonical text for one match of ``_ESCAPE``; lone backslashes give an empty string."""
-    kind = match.lastgroup
+    kind = match.lastgroup  # the name of the regular expression's group that matched
     if kind is None:
         return ""
-    if kind in ("space", "blank"):
+    if kind in ("space", "blank"):  # an escape such as ``\n``, or literal white space or ``+``
         return " "
     # ``%41`` or ``\x41``: the last two characters are the byte in hex.
     if kind in ("percent", "byte"):
@@ -54,6 +54,7 @@ def _decode_escape(match: re.Match[str]) -> str:
     # A UTF-16 surrogate pair: two Unicode escapes that form one character.
     elif kind == "low":
         data = bytes.fromhex(match["high"] + match["low"]).decode("utf-16-be").encode()
+    # ``\u0041`` (a UTF-16 code unit), or else an HTML entity or a literal character.
     else:
         character = chr(int(match[kind], 16)) if kind == "unit" else html.unescape(match[kind])
         data = character.encode(errors="surrogatepass")

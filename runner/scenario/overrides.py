@@ -53,10 +53,11 @@ def assemble(
     if not isinstance(document.data, dict):
         return assembly
     if network is not None:
-        assembly.swapped = True
+        assembly.swapped = True  # the scenario no longer runs on its own network
         _include_network_file(assembly, Path(network), Position("--network"))
     for override in sets:
         _apply_override(assembly, override)
+    # Last, because an override may have changed which file ``network`` names.
     _include_named_network(assembly)
     return assembly
 
@@ -166,11 +167,15 @@ def _drop_positions(document: Document, loc: Loc) -> None:
 
 
 def value_of(text: str, place: str) -> Document:
-    """Parse an option's value as YAML, attributing all positions to the option named ``place``."""
+    """Parse a command-line option's value as YAML.
+
+    ``place`` names the option. It replaces the source positions of all values, keys and problems, so that
+    messages refer to the option and not to a line and column.
+    """
     document = read(text, place)
     position = Position(place)
     document.values = dict.fromkeys(document.values, position)
-    document.values[()] = position
+    document.values[()] = position  # the empty path is the document's root
     document.keys = dict.fromkeys(document.keys, position)
     document.cut = {}  # trailing comments are not reported for an option
     document.problems = [Problem(place, 0, 0, problem.message) for problem in document.problems]

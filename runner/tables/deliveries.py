@@ -18,14 +18,20 @@ COLUMNS = (
 
 
 def delivery_rows(scenario: Scenario, journal: Iterable[Event]) -> list[tuple[Any, ...]]:
-    """Return the deliveries behind the verdict's propagation figures. The journal is read twice."""
+    """Return a row for each message that a ``propagates`` check traced, and each node that had to receive it.
+
+    The journal is read twice.
+    """
     index, _ = index_of(journal)
-    history = History(index, frozenset())
+    history = History(index, about=frozenset())  # no fact's history is needed
     for event in journal:
         history.feed(event)
     units = {**scenario.network.units, **(index.header.get("units") or {})}
-    all_spreads = spreads(scenario, index, history, units)
-    return [row for match, spread in all_spreads.items() for row in _rows(match, spread, index.start)]
+    # A spread holds the messages that match one log pattern, and when each node logged them.
+    spread_by_pattern = spreads(scenario, index, history, units)
+    return [
+        row for pattern, spread in spread_by_pattern.items() for row in _rows(pattern, spread, index.start)
+    ]
 
 
 def _rows(pattern: str, spread: Spread, timeline_start: float) -> Iterator[tuple[Any, ...]]:
@@ -37,6 +43,8 @@ def _rows(pattern: str, spread: Spread, timeline_start: float) -> Iterator[tuple
         origin, start = message.first_sighting()
         message_cells = round(start - timeline_start, 6), pattern, message.id, phase, origin
         observed_ms = round(1000 * (spread.end - start), 3)
+        # The remaining columns are node, delivered, delay_ms, observed_ms (for how long the message could be
+        # observed), and timestamped (whether both the node's and the origin's log lines have a timestamp).
         for node in receivers:
             if (sighting := message.sightings.get(node)) is None:
                 yield *message_cells, node, False, None, observed_ms, None

@@ -70,7 +70,8 @@ class MonitorLoop:
     def task(self, work: Task[R], done: Callable[[R], Any], failed: Callable[[Exception], Any]) -> None:
         """Run a task, starting in the next iteration, and pass its result to ``done``.
 
-        ``failed`` receives any exception that the task or ``done`` raises.
+        The task ``work`` is a generator that yields the monotonic time at which to resume it, or None for as
+        soon as possible. ``failed`` receives any exception that the task or ``done`` raises.
         """
 
         def step() -> None:

@@ -41,8 +41,9 @@ def script_of(arguments: Sequence[str], folder: str, *, root: str = "") -> str:
 
 
 def of_processes(pids: Collection[int]) -> Iterator[tuple[str, str, bool]]:
-    """Yield each program's name, a path to read it from, and whether another of ``pids`` started it.
+    """Yield the executable of each process, and the script that it runs, if any.
 
+    Each item is (path as the process sees it, path to read it from, whether the parent is among ``pids``).
     Processes that have exited or cannot be inspected are skipped.
     """
     for pid in pids:

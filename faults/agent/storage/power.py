@@ -42,6 +42,8 @@ def cut_power(volume: Volume) -> dict[str, Any]:
 
     Two canary files verify the power loss: one that was synced earlier must survive, and one that is written
     now without a sync must be lost. On a full disk, the second is an empty file, which needs no block.
+
+    The canaries are in the volume's root. The node's data folder is mounted over that root, at the same path.
     """
     unsynced = os.path.join(volume.folder, f"unsynced-{time.monotonic_ns()}")
     require_own_device(os.stat(volume.folder), volume.device)
@@ -62,7 +64,8 @@ def cut_power(volume: Volume) -> dict[str, Any]:
     is_empty_canary_lost = has_empty_canary and not os.path.exists(f"{unsynced}-empty")
     volume.mount_data()
     _remove_ballast(volume.folder)
-    if is_full and not is_empty_canary_lost:  # a periodic journal commit saves an empty file
+    # An empty canary that survived proves nothing, because a periodic journal commit may have saved it.
+    if is_full and not is_empty_canary_lost:
         return {"verified": None, "why": "the disk was too full for the unsynced canary"}
     fate = {True: "survived", False: "was lost"}
     summary = f"the synced canary {fate[synced_survived]} and the unsynced canary {fate[unsynced_survived]}"

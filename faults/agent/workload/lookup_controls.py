@@ -48,7 +48,11 @@ class Control:
         timeout: float,
         report: Callable[[dict[str, Any]], None],
     ) -> None:
-        """Open the transport for the lookup ``described``. ``report`` gets each new result."""
+        """Open a transport to the node, as the lookup's settings (``described``) specify.
+
+        ``prefix`` begins the text of the workload's keys, ``timeout`` limits each lookup in seconds, and
+        ``report`` receives each new result.
+        """
         self.node = str(described["node"])
         self._lookup, self._prefix, self._timeout, self._report = lookup, prefix, timeout, report
         self.transport = lookup.open_transport(described, self._on_response)
@@ -60,7 +64,12 @@ class Control:
         self._failure = ""
         self._attempts = 0
         self._next_at = 0.0
-        self._waiting = self._unsent_next = self._just_found = False
+        self._waiting = False
+        """Whether a lookup is in flight."""
+        self._unsent_next = False
+        """Whether the next lookup is that of the never-sent key."""
+        self._just_found = False
+        """Whether the latest lookup of a written key found it."""
 
     @property
     def finished(self) -> bool:
@@ -79,8 +88,10 @@ class Control:
         """
         if self._waiting or self.finished or now < self._next_at or not self._candidates:
             return
-        key = _NEVER_SENT
-        if not self._unsent_next:
+        if self._unsent_next:
+            key = _NEVER_SENT
+        else:
+            # Reuse a written key that was found before, or else try the acknowledged keys in turn.
             key = self._found_key or self._candidates[self._attempts % len(self._candidates)]
             self._attempts += 1
         self._waiting = True
@@ -105,12 +116,13 @@ class Control:
             self._report({"request": self._lookup.name, "node": self.node, **results, "why": self._failure})
 
     def _record_unsent_outcome(self, outcome: Outcome) -> None:
-        """Decide from a lookup of the never-sent key whether the node rejects it.
+        """Decide from a lookup of the never-sent key whether the node rejects it, as it should.
 
-        A repeated, identical error is remembered as the node's way to say "not found".
+        A definite response decides at once. An error (``UNKNOWN``) counts as a rejection once it has come
+        ``_ROUNDS`` times. If it was the same each time, it is remembered as the way to say "not found".
         """
         kind, reason = outcome
-        if kind not in (UNKNOWN, UNSENT):
+        if kind not in (UNKNOWN, UNSENT):  # ``UNSENT``: the lookup itself could not be sent
             self._rejects_unsent = kind in (REFUSED, WRONG)
         # An error counts only if the node has just found a written key, which shows that it is healthy.
         elif kind == UNKNOWN and self._just_found:

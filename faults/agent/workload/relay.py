@@ -43,11 +43,14 @@ class LoadRelay:
     def __init__(
         self, loop: MonitorLoop, link: AgentStream, nodes: Callable[[], list[dict[str, Any]]]
     ) -> None:
+        """Create the relay. ``link`` leads to the agent, and ``nodes`` returns the nodes' descriptions."""
         self._loop, self._link, self._nodes = loop, link, nodes
         self._pid = 0
         self._stream: AgentStream | None = None
+        """The connection to the generator; None while the generator does not run."""
         self._socket: socket.socket | None = None
         self._pending: dict[int, Request | None] = {}
+        """ID of an unanswered message → the request that receives its reply, if any."""
         self._last_id = 0
 
     def load(self, request: Request) -> None:
@@ -67,7 +70,7 @@ class LoadRelay:
         if self._stream is not None:
             # An entry without a network namespace (``ns``) removes its node.
             nodes = [*self._nodes(), *({"name": name, "ns": None} for name in gone)]
-            self._send({"do": "nodes", "nodes": nodes}, None)
+            self._send({"do": "nodes", "nodes": nodes}, request=None)
 
     def _send(self, fields: dict[str, Any], request: Request | None) -> None:
         """Send fields to the generator under a new ID. Its reply goes to ``request``, if there is one."""

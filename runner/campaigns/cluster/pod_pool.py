@@ -95,7 +95,7 @@ def pod_settings(
     options: PodOptions = DEFAULT_OPTIONS,
 ) -> PodSettings:
     """Derive the pod settings. Raises SetupError if the gate cannot run in a cluster, or NetworkError."""
-    driver_settings = []
+    driver_settings = []  # of the Kubernetes networks only
     for scenario in scenarios.values():
         network = scenario.network
         if network.driver == "kubernetes":
@@ -113,16 +113,16 @@ def pod_settings(
     # The first deployment that creates a namespace for each trial, if any.
     deploy = next(filter(None, map(namespace_deployment, scenarios.values())), None)
     if deploy:
-        require_for_deployment(cluster, namespace)
+        require_for_deployment(cluster, namespace)  # checks the permissions
     privileged = len(driver_settings) < len(scenarios)  # the other networks run inside the pod
     return PodSettings(
         cluster,
         namespace,
-        image or image_of(driver_settings[0]),
-        min(parallel, max_parallel),
-        privileged,
-        options,
-        deploy,
+        image=image or image_of(driver_settings[0]),
+        count=min(parallel, max_parallel),
+        privileged=privileged,
+        options=options,
+        deploy=deploy,
     )
 
 
@@ -307,12 +307,14 @@ class PodPool(TrialProcesses):
             self._exits.put(ProcessExit(task.trial, code, out="", err=str(error)))
             return
         try:
+            # Start the trial's command in the pod, with a stream to its stdin and stdout.
             stream = pod.speak([*ENTRYPOINT, "trial"])
         except NetworkError:
             self._tasks.put(task)
             raise
         try:
-            code, output, directory = unpack(self._exchange(stream, trial), task.out, task.run)
+            archive = self._exchange(stream, trial)
+            code, output, directory = unpack(archive, task.out, task.run)
             run_json = json.dumps({"run": directory.name}) if directory else ""
             if directory and self._on_event:
                 common = {"wall": datetime.now(UTC).isoformat(), RUN_KEY: directory.name}

@@ -53,10 +53,15 @@ def shrink_schedule(schedule: Schedule, breaks: FailureFinder, jobs: int = 1) ->
 
 
 def _fewer_rounds(schedule: Schedule, breaks: FailureFinder) -> Schedule:
-    """Find the failing rounds. The last is the likeliest, but a lost write may be noticed much later."""
+    """Return the schedule with as few rounds as were seen to fail.
+
+    Rounds are sub-schedules that run in turn on one network. The last round is the likeliest cause, but a
+    lost write may be noticed much later, so longer parts are tried too. ``breaks`` runs the candidates and
+    returns the first that fails, or None.
+    """
     while len(rounds := rounds_of(schedule)) > 1:
         half = len(rounds) // 2
-        # The failure may depend on the node that was hit, and not on its role.
+        # A step's role selects its target, such as the leader. The failure may depend on the node instead.
         last_without_roles = tuple(replace(step, role="") for step in rounds[-1])
         candidates = (rounds[-1:], [last_without_roles], rounds[-2:], rounds[half:], rounds[:half])
         failing = breaks([in_rounds(candidate) for candidate in candidates if len(candidate) < len(rounds)])
@@ -69,13 +74,17 @@ def _fewer_rounds(schedule: Schedule, breaks: FailureFinder) -> Schedule:
 def _keep_failing_edits(
     edits: Sequence[Edit], schedule: Schedule, breaks: FailureFinder, jobs: int
 ) -> Schedule:
-    """Keep each edit after which the schedule still fails. Try ``jobs`` edits at a time."""
+    """Return the schedule with each edit applied after which it still fails.
+
+    ``breaks`` runs up to ``jobs`` edited schedules at once, and returns the first that fails, or None.
+    """
     # Drop the edits that would empty the schedule, or that no longer change it.
     while edits := [edit for edit in edits if edit(schedule) not in ((), schedule)]:
         batch = edits[:jobs]
         schedule = breaks([edit(schedule) for edit in batch]) or schedule
         was_edit_kept = any(edit(schedule) == schedule for edit in batch)  # repeating it changes nothing
-        # The edits beside a successful one may have been cancelled, so they are tried again.
+        # Discard the batch only if none of it failed. After a failure, its other trials may have been
+        # cancelled, so their edits are tried again.
         if not was_edit_kept:
             edits = edits[jobs:]
     return schedule

@@ -40,10 +40,16 @@ class QuietHours:
         """Return whether fault injection is forbidden at this time."""
         local_time = moment.astimezone(self.zone)
         minute = local_time.hour * 60 + local_time.minute
-        return local_time.weekday() not in self.days or any(
-            start <= minute < end if start < end else minute >= start or minute < end
-            for start, end in self.hours
-        )
+        if local_time.weekday() not in self.days:  # trials may run only on these days
+            return True
+
+        def is_within(start: int, end: int) -> bool:
+            if start < end:
+                return start <= minute < end
+            return minute >= start or minute < end  # the range wraps past midnight
+
+        # ``hours`` has the quiet ranges, in minutes of the day.
+        return any(is_within(start, end) for start, end in self.hours)
 
     def next_window(self, moment: datetime, lasting_s: float) -> TrialWindow | None:
         """Return the first window of at least ``lasting_s`` from ``moment``, or None if no week has one."""

@@ -34,7 +34,7 @@ class CountsOnlyThePresent(Core):
     ) -> None:
         """Exclude a disconnected peer's stake from the quorum calculation."""
         super().on_closed(link, now, why=why, quiet=quiet)
-        if link.up and link.name is not None:
+        if link.up and link.name is not None:  # the link had completed its handshake
             self._away.add(link.name)
 
     def has_quorum(self, bits: int) -> bool:

@@ -37,10 +37,14 @@ class Measurements:
         self._clock = clock
         self._background = BackgroundRequests(fleet, lambda error: self.missed(str(error)))
         self._phase_jobs: Jobs = []
+        """Jobs that are dropped when the active faults change, which begins the next phase."""
         self._quick_jobs: Jobs = []
+        """Jobs that still run if the next phase has only just begun."""
         self._persistent_jobs: Jobs = []
+        """Jobs that run regardless of phase changes."""
         self._baseline_scheduled: set[str] = set()
         self._ending = False
+        # A claim's ``measure`` is the class that measures it. Claims that share a class share one instance.
         kinds = dict.fromkeys(claim.measure for claim in claims().values() if claim.measure)
         self._kinds = [kind(self) for kind in (*kinds, TrafficMeasurement)]
         self._baseline_claims = {
@@ -125,7 +129,10 @@ class Measurements:
                 kind.before(plan, matching, available_s)
 
     def on_change(self, change: PlannedChange, plan: Plan, next_s: float | None) -> None:
-        """Schedule the measurements of the phase between this change and the next."""
+        """Schedule the measurements of the phase between this change of the active faults and the next.
+
+        ``next_s`` is the time of the next change, if any. The previous phase's pending jobs are dropped.
+        """
         now = self.timeline()
         # No change follows the run's last phase, so a fixed time limit ends its measurements.
         until = now + SETTLE_S + FINAL_TIMEOUT_S if self._ending else next_s
@@ -134,7 +141,8 @@ class Measurements:
         self._phase_jobs = []
         # Of the previous phase's jobs, keep only the quick ones that are almost due.
         self._quick_jobs = [(due_s, job) for due_s, job in self._quick_jobs if due_s <= now + BEFORE_END_S]
-        phase = Phase(plan, change, now, next_s, until, healed)
+        phase = Phase(plan, change, now_s=now, next_s=next_s, until_s=until, healed=healed)
+        # Each kind of measurement schedules its own jobs for the phase.
         for kind in self._kinds:
             kind.begun(phase)
 

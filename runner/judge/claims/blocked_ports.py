@@ -57,25 +57,31 @@ class PortHeartbeats(Heartbeats):
     def works(self, start: float, end: float) -> bool:
         """Check whether probes ever pass while the port is open.
 
-        A probe set up just before the fault may not pass until after the heal.
+        The port is blocked from ``start`` to ``end``. A probe set up just before the fault may not pass until
+        after the heal, so the time from ``end`` to the end of the journal counts too.
         """
-        return self.passed_before(start) or self.first(True, end, self.index.last_t) is not None
+        if self.passed_before(start):
+            return True
+        passed_after_heal_at = self.first(through=True, start=end, end=self.index.last_t)
+        return passed_after_heal_at is not None
 
     def is_closed_alone(self, start: float, end: float) -> bool:
         """Check whether probes were dropped in the interval while ordinary heartbeats passed."""
         # Look for a dropped period, a passing period and the interval overlapping by more than the tolerance.
         return any(
             min(dropped_to, passing_to, end) - max(dropped_from, passing_from, start) > TOLERANCE_S
-            for dropped_from, dropped_to in self.spans(False)
-            for passing_from, passing_to in self.others.spans(True)
+            for dropped_from, dropped_to in self.spans(through=False)
+            for passing_from, passing_to in self.others.spans(through=True)
         )
 
     def is_hidden(self, start: float, end: float) -> bool:
         """Check whether no ordinary heartbeats passed in the interval, which hides the port's state."""
-        return not any(
-            min(passing_to, end) - max(passing_from, start) > TOLERANCE_S
-            for passing_from, passing_to in self.others.spans(True)
+        ordinary_heartbeats = self.others
+        overlaps_s = (
+            min(passing_to, end) - max(passing_from, start)
+            for passing_from, passing_to in ordinary_heartbeats.spans(through=True)
         )
+        return not any(overlap_s > TOLERANCE_S for overlap_s in overlaps_s)
 
 
 def port_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -> ClaimResult:
@@ -88,11 +94,14 @@ def port_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) 
     end = index.closed if interval.end is None else interval.end
     fault_midpoint = active_midpoint(index, occurrence, interval, end)
     probed = cut_by(list(_probes(index, occurrence, fault_midpoint)), start, end)
+    # A probe is usable if it passes while its port is open, and leaks if it also passes during the fault.
     usable = [probe for probe in probed if probe.works(start, end)]
     leaks = [item for probe in usable for item in probe.passed(occurrence.name, start, end)]
     traffic, _ = traffic_across(index, occurrence, start, end)
+    # The probes that were dropped while other traffic passed, and when each was first dropped.
     blocked = [probe for probe in usable if probe.is_closed_alone(start, end)]
-    blocked_times = [t for probe in blocked if (t := probe.first(False, start, end)) is not None]
+    first_drops = (probe.first(through=False, start=start, end=end) for probe in blocked)
+    blocked_times = [t for t in first_drops if t is not None]
     evidence = [*_excluded_probes(probed, usable, start, end), *leaks, *traffic]
     if blocked:
         text = (
@@ -100,7 +109,13 @@ def port_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) 
             f"{_describe_probes(blocked)}"
         )
         evidence.append(
-            Evidence("blocked ports", "none pass", text, min(blocked_times, default=None), not leaks)
+            Evidence(
+                "blocked ports",
+                expected="none pass",
+                seen=text,
+                at_s=min(blocked_times, default=None),
+                agrees=not leaks,
+            )
         )
     healed, healed_at, heal_problem = _verify_heal(index, usable, end)
     if heal_problem:
@@ -121,9 +136,9 @@ def port_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) 
     return ClaimResult(
         effective,
         healed,
-        max(blocked_times, default=None),
-        healed_at,
-        tuple(evidence),
+        effective_at=max(blocked_times, default=None),
+        healed_at=healed_at,
+        evidence=tuple(evidence),
         why=unverified_reason if effective is None else "",
         why_left=heal_problem,
     )
@@ -142,13 +157,13 @@ def _probes(index: JournalIndex, occurrence: Occurrence, middle: float) -> Itera
             side = label.split()[-1]
             yield PortHeartbeats(
                 index,
-                f"{name} at {port} ({label})",
-                (a, b),
-                transitions,
-                is_dropped_at,
-                port,
-                side,
-                ordinary_heartbeats,
+                name=f"{name} at {port} ({label})",
+                pair=(a, b),
+                transitions=transitions,
+                is_cut=is_dropped_at,
+                port=port,
+                side=side,
+                others=ordinary_heartbeats,
             )
 
 
@@ -181,9 +196,9 @@ def _excluded_probes(
 
 def _describe_probes(blocked: Sequence[PortHeartbeats]) -> str:
     """Format probes as ``p2p from n1 to n3, p2p from n2 to n4``."""
-    return names(
-        list(dict.fromkeys(f"{probe.port} from {probe.pair[0]} to {probe.pair[1]}" for probe in blocked)), 5
-    )
+    descriptions = (f"{probe.port} from {probe.pair[0]} to {probe.pair[1]}" for probe in blocked)
+    unique_descriptions = list(dict.fromkeys(descriptions))
+    return names(unique_descriptions, 5)  # lists at most five
 
 
 def _unverified_port(
@@ -239,10 +254,12 @@ def _verify_heal(
     ``end`` is the end of the fault. A probe's state is None while no other traffic passes.
     """
     healed, healed_at, problem = verify_heal(index, usable, end)
+    # The probes that never passed after the heal, and whose state is unknown at the end of the journal.
     cut_off = [
         probe.name
         for probe in usable
-        if probe.state(index.last_t) is None and probe.first(True, end, index.last_t) is None
+        if probe.state(index.last_t) is None
+        and probe.first(through=True, start=end, end=index.last_t) is None
     ]
     if healed and cut_off:
         return (
@@ -273,9 +290,13 @@ class PortMeasurement(StreamMeasurement):
         return Random(self._run.seed).sample(probes, MAX_PROBES)
 
     def _choose_probes(self, plan: Plan, models: Sequence[NetworkModel], count: int) -> list[Probe]:
-        """Choose ``count`` node pairs per link and port, preferring pairs that are not fully cut."""
+        """Choose ``count`` node pairs for each blocked port between two blocks (groups of nodes).
+
+        ``models`` are the network states of the plan. Pairs that no fault cuts completely are preferred.
+        Return the probes as (source, destination, port).
+        """
         ports = ports_of(plan)
-        probes: dict[Probe, None] = {}
+        probes: dict[Probe, None] = {}  # an ordered set
         for model in models:
             blocks, port_cuts = model.on_links(PortCut)
             for (i, j), cut in port_cuts.items():

@@ -48,7 +48,8 @@ class _Flow:
     def mirrors(self, other: _Flow) -> bool:
         """Check whether the byte counts fit the two ends of one TCP connection.
 
-        Hosts are not sampled at the same instant, so each end is compared with the other's next sample.
+        One end's acknowledged bytes are the other end's received bytes. Hosts are not sampled at the same
+        instant, so the check is that neither end is ahead of the other end's next sample.
         """
         common_samples = self.counts.keys() & other.counts.keys()
         consecutive = [i for i in common_samples if i + 1 in common_samples]
@@ -58,7 +59,7 @@ class _Flow:
         # Very small byte counts (below ``LEAST``) often match by chance.
         if min(sum(end.counts[latest_sample]) for end in (self, other)) < LEAST:
             return False
-        # The counts are (acknowledged, received), so each must not exceed the other end's opposite count.
+        # The counts are (acknowledged, received), so reverse the other end's. The SYN may add a byte.
         return all(
             earlier <= later + SYN_BYTES
             for flow, opposite in ((self, other), (other, self))
@@ -74,6 +75,7 @@ class NatTraffic:
     """
 
     def __init__(self, cuts: Mapping[str, Any], unlisted: Collection[str] = ()) -> None:
+        """Prepare for the partition ``cuts``. The ``unlisted`` nodes may have unknown public addresses."""
         # ``blocks`` lists the nodes of each side. Each ``cut`` entry begins with the indexes of two sides.
         self._side_by_node = {node: i for i, nodes in enumerate(cuts["blocks"]) for node in nodes}
         self._cut_side_pairs = {frozenset(link[:2]) for link in cuts["cut"]}
@@ -105,11 +107,10 @@ class NatTraffic:
         """
         if is_complete:
             self._complete.add(self._sample_count)
-        rows = {"TCP": reply.get("unidentified", ()), "UDP": reply.get("udp_unidentified", ())}
-        for protocol in rows:
-            for node, direction, port, client_port, address, *counts in rows[protocol]:
-                # "across" flows go to a known node on the other side, which is normal once the partition has
-                # ended.
+        rows_by_protocol = {"TCP": reply.get("unidentified", ()), "UDP": reply.get("udp_unidentified", ())}
+        for protocol, rows in rows_by_protocol.items():
+            for node, direction, port, client_port, address, *counts in rows:
+                # A flow to a known node on the other side ("across") is normal after the partition.
                 if is_active or direction != "across":
                     flows = self._flows.setdefault((protocol, direction, port), {}).setdefault(node, {})
                     flow = flows.setdefault((client_port, address), _Flow(client_port))
@@ -121,8 +122,10 @@ class NatTraffic:
 
     def _record_known_addresses(self, reply: Mapping[str, Any]) -> None:
         """Record the nodes and ports that have traffic between known addresses."""
-        for a, b, *_ in chain(*(reply.get(kind, ()) for kind in ("streams", "relayed", "datagrams"))):
-            self._connected.update((a, b))
+        # Each row of the agent's reply begins with two node names. ``streams`` are their TCP connections.
+        for kind in ("streams", "relayed", "datagrams"):
+            for a, b, *_ in reply.get(kind, ()):
+                self._connected.update((a, b))
         for a, b, port in reply.get("udp_identified", ()):
             self._known_ports.setdefault(port, set()).update((a, b))
         for a, b, port_pair, _ in reply.get("streams", ()):
@@ -130,7 +133,10 @@ class NatTraffic:
                 self._known_ports.setdefault(int(port), set()).update((a, b))
 
     def bypasses(self) -> list[tuple[str, str, str]]:
-        """Return a pair of partitioned nodes that may still be connected, with the reason; or nothing."""
+        """Find the first pair of partitioned nodes that may still be connected.
+
+        Return ``[(node, other node, reason)]``, or an empty list if there is no such pair.
+        """
         # First look for a flow that one node sends and a node on the other side receives on the same port.
         for (protocol, direction, port), clients in sorted(self._flows.items()):
             servers = self._flows.get((protocol, "in", port), {}) if direction != "in" else {}
@@ -140,7 +146,8 @@ class NatTraffic:
                 ):
                     return [(a, b, UNIDENTIFIED.format(protocol=protocol, port=port))]
         # A node whose UDP packets cannot be counted may have such a flow, unless it used known addresses.
-        for a, b in self._separated(self._udp_errors.keys() - self._connected, self._side_by_node):
+        uncounted_nodes = self._udp_errors.keys() - self._connected
+        for a, b in self._separated(uncounted_nodes, self._side_by_node):
             return [(a, b, UNCOUNTED.format(node=a, error=self._udp_errors[a]))]
         return self._short_lived_bypasses()
 
@@ -149,12 +156,13 @@ class NatTraffic:
 
         Only the end that closed a connection remembers it, so it cannot be matched with the other end.
         """
-        # If any traffic across the partition used known addresses, those are the addresses that the nodes
-        # use.
+        # There is no bypass if any open or closed connection crossed the partition by known addresses,
+        # because then those are the addresses that the nodes use.
         known_pairs = ((node, peer) for node, peer, _ in self._closed if peer)
         if self._connected or any(any(self._separated([node], [peer])) for node, peer in known_pairs):
             return []
-        for node, port in sorted((node, port) for node, peer, port in self._closed if peer is None):
+        closed_with_unknown_peer = sorted((node, port) for node, peer, port in self._closed if peer is None)
+        for node, port in closed_with_unknown_peer:
             for a, b in self._separated([node], self._side_by_node):
                 # One of the two must be able to have a public address that Seatrial does not know.
                 if not self._unlisted.isdisjoint((a, b)):
@@ -172,18 +180,18 @@ class NatTraffic:
     ) -> bool:
         """Check whether the flows that one node sends could be those that the other node receives.
 
-        For UDP, known addresses count only on the same port number, because each protocol of a node may
-        advertise a different address.
-
         ``sent`` and ``received`` are the flows of the two nodes in ``pair`` on the server ``port``.
         ``direction`` is "out" for flows to unknown addresses, and "across" for those to a known node on the
-        other side of the partition.
+        other side of the partition. The evidence, strongest first, is matching TCP byte counts, a common
+        source port, and the mere presence of flows at both nodes.
         """
+        # Do both nodes also reach the other side by addresses that Seatrial knows? For UDP, only the same
+        # port number counts, because each protocol of a node may advertise a different address.
         on_known_addresses = self._connected if protocol == "TCP" else self._known_ports.get(port, set())
         uses_known_addresses = on_known_addresses.issuperset(pair)
-        # Unidentified flows are attributed to external peers only if the two nodes use known addresses, have
-        # no unlisted ones, and had such a flow from the start. A flow that appears only during the partition
-        # looks like a fallback to another address.
+        # If so, the flows are attributed to peers outside the network, unless a node may have an unknown
+        # public address (``_unlisted``), or no flow was in the first sample (number 0). A flow that appears
+        # only during the partition looks like a fallback to another address.
         is_in_first_sample = any(0 in flow.counts for flow in chain(sent, received))
         leads_to_external_peers = (
             uses_known_addresses and self._unlisted.isdisjoint(pair) and is_in_first_sample

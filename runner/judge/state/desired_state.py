@@ -36,11 +36,14 @@ class AppliedState:
         return nodes.union(*(order.get("nodes", ()) for order in self.events if order.get("wipe")))
 
     def restarted(self, before: Mapping[str, Any]) -> set[str]:
-        """Return the nodes that this change restarts, including version changes from ``before``."""
+        """Return the nodes that this change restarts, by a ``restart`` event or by changing their version.
+
+        ``before`` is the previous network state.
+        """
         new, old = self.state.get("versions") or {}, before.get("versions") or {}
-        changed_version = (
-            {node for node in (*new, *old) if new.get(node) != old.get(node)} if new != old else set()
-        )
+        changed_version: set[str] = set()
+        if new != old:
+            changed_version = {node for node in (*new, *old) if new.get(node) != old.get(node)}
         restart_targets = (event.get("nodes", ()) for event in self.events if event.get("do") == "restart")
         return changed_version.union(*restart_targets)
 
@@ -55,7 +58,9 @@ class ModelTimeline:
         self.membership = Membership()
         self._change_times: list[float] = []
         self._cuts_by_change: dict[int, tuple[Mapping[str, int], Reach]] = {}
+        """Index of a change → its parsed cuts, as cached by ``is_cut``."""
         self._crash_points: dict[str, list[float]] = {}
+        """Node → the times at which it reached the trigger of a crash-point fault."""
         for change in sorted(changes, key=lambda change: change.at):
             self.add(change)
 
@@ -72,21 +77,26 @@ class ModelTimeline:
         self._crash_points.setdefault(node, []).append(t)
 
     def joins(self) -> dict[str, float]:
-        """Return the time at which each waiting node was first started; infinite if it never was."""
+        """Return when each node that waits for a ``start`` step was first started; infinite if never."""
         join_times = dict.fromkeys(self.waiting, inf)
         # Go backwards, so that the earliest start overwrites the later ones.
         for change in reversed(self.changes if join_times else ()):
-            started = (n for order in change.events if order.get("do") == "start" for n in order["nodes"])
+            start_events = (event for event in change.events if event.get("do") == "start")
+            started = (node for event in start_events for node in event["nodes"])
             join_times |= dict.fromkeys(self.waiting.intersection(started), change.at)
         return join_times
 
     def suspended(self, start: float, end: float) -> set[str]:
-        """Return the nodes that a crash point keeps paused at some time in ``[start, end]``."""
+        """Return the nodes that a crash point keeps paused at some time in ``[start, end]``.
+
+        A crash point is a rule in the commanded state that stops a node when it reaches a trigger. If the
+        rule pauses the node, the pause lasts for as long as the rule stays unchanged.
+        """
         nodes = set()
         for node, times in self._crash_points.items():
-            # Check the last crash point up to ``start``, and those in the range. A pause lasts as long as its
-            # rule.
-            for t in times[max(0, bisect_right(times, start) - 1) : bisect_right(times, end)]:
+            # ``times`` is when the node reached a trigger. Check the last up to ``start``, and all in range.
+            last_before_range = max(0, bisect_right(times, start) - 1)
+            for t in times[last_before_range : bisect_right(times, end)]:
                 rule = _pause_rule(self.state(t), node)
                 if rule and all(_pause_rule(state, node) == rule for state in self.states(t, start)):
                     nodes.add(node)
@@ -139,6 +149,7 @@ class ModelTimeline:
         status = self.state(t).get("status", {}).get(node)
         if status:
             return str(status["is"])
+        # A crash point can pause a node although the commanded state gives it no status.
         return "paused" if node in self._crash_points and node in self.suspended(t, t) else "running"
 
 
@@ -151,13 +162,13 @@ def model_of(event: ModelEvent) -> AppliedState:
     """Parse the network state that the agents applied from a ``model`` journal event."""
     at = float(event.get("at", event["t"]))
     return AppliedState(
-        at,
-        float(event.get("done", at)),
-        float(event.get("asked", at)),
-        event.get("state") or {},
-        str(event.get("key", "")),
-        tuple(event.get("events") or ()),
-        tuple(map(str, event.get("problems") or ())),
+        at=at,
+        done=float(event.get("done", at)),
+        scheduled_at=float(event.get("asked", at)),
+        state=event.get("state") or {},
+        key=str(event.get("key", "")),
+        events=tuple(event.get("events") or ()),
+        problems=tuple(map(str, event.get("problems") or ())),
     )
 
 

@@ -69,6 +69,11 @@ class History(Timeline):
         *,
         groups: Mapping[str, Declaration] | None = None,
     ) -> None:
+        """Create the state before the first event.
+
+        ``ahead`` is the index of the whole journal, or None in a live run. ``about`` names the facts whose
+        history is kept (None: all). ``groups`` has what the queries of each group declare.
+        """
         super().__init__()
         self._groups = groups
         self._has_full_index = ahead is not None
@@ -89,6 +94,7 @@ class History(Timeline):
         self._learned_in_steady_state: set[str] = set()
         """The facts whose interval the steady state showed."""
         self._hidden: set[str] = set()
+        """The nodes that could not be observed at the last sample."""
         self._last_sampled: Snapshot | None = None
         self._sample_times: deque[float] = deque(maxlen=24)
         self._baselines: list[tuple[GraphBaselines, tuple[str, ...]]] = []
@@ -106,6 +112,7 @@ class History(Timeline):
             self._index.feed(record)
         if kind == "missed":
             return self._missed(typed(record))
+        # Dispatch by name: a ``steady`` event goes to ``_steady``, and ``exited`` to ``_nodes.exited``.
         if kind in _TIMELINE_EVENTS:
             getattr(self, f"_{kind}")(record)
         elif kind in _NODE_EVENTS:
@@ -153,19 +160,18 @@ class History(Timeline):
         """Record a planned occurrence, and make its targets selectable by name."""
         super()._step(event)
         self._update_fault_periods()
-        self.roster = Roster(
-            self.roster.nodes, {**self.roster.hits, **targets_of(self.occurrences[event["trial"]])}
-        )
+        occurrence = self.occurrences[event["trial"]]  # the journal calls an occurrence a trial
+        targets_by_name = {**self.roster.hits, **targets_of(occurrence)}
+        self.roster = Roster(self.roster.nodes, targets_by_name)
 
     def _update_fault_periods(self) -> None:
-        """Update the faults' (start, end) times, which determine when baselines are measured.
-
-        ``begun`` is the start of the current experiment, and ``loads`` holds the workload histories.
-        """
+        """Update the faults' (start, end) times, which determine when baselines are measured."""
         self.memory.faults = sorted(
             (occurrence.start, inf if occurrence.end is None else occurrence.end)
             for occurrence in self.occurrences.values()
         )
+        # In a live run, also give the workloads their fault-free period: from the start of the current
+        # experiment (``begun``) to the first fault.
         if not self._has_full_index:
             record_baseline_period(self.memory.loads, self.occurrences.values(), self.begun)
 
@@ -209,6 +215,7 @@ class History(Timeline):
         """Compare the blocks that were read again at the end with all earlier reports."""
         fact, nodes = event["fact"], event["nodes"]
         self.memory.audited.add(fact)
+        # A report is (node, current facts, blocks by fact). An audit has only blocks, as (height, hash).
         self.memory.record(
             float(event["t"]), [(node, {}, {fact: audit["points"]}) for node, audit in nodes.items()]
         )
@@ -261,14 +268,15 @@ class History(Timeline):
         self._last_sampled = Snapshot(
             t,
             nodes,
-            self._edges(event, "overlay", previous.overlay if previous else None),
-            self._edges(event, "sockets", previous.sockets if previous else None),
-            self._current_reach(event, t),
-            self.model_timeline.state(t),
-            self._escaped(float(event.get("swept", t)), t),  # since the last reachability scan
+            overlay=self._edges(event, "overlay", previous.overlay if previous else None),
+            sockets=self._edges(event, "sockets", previous.sockets if previous else None),
+            reach=self._current_reach(event, t),
+            model=self.model_timeline.state(t),
+            escaped=self._escaped(float(event.get("swept", t)), t),  # since the last reachability scan
             udp=event.get("udp", previous.udp if previous else None),
         )
         self.snapshot = self._hide_unreachable(self._last_sampled)
+        # Add the graphs that the nodes' own peer lists describe.
         if reported := self._reported.update(self.snapshot.nodes, self.memory.known, t):
             self.snapshot = replace(self.snapshot, reported=reported)
         for baselines, members in self._baselines:
@@ -279,7 +287,7 @@ class History(Timeline):
     def _hide_unreachable(self, snapshot: Snapshot) -> Snapshot:
         """Mark nodes on unreachable hosts as unobserved. If there are any, drop the graphs too.
 
-        Also record when each node's observation was interrupted or resumed.
+        Return the changed snapshot. Also record when each node's observation was interrupted or resumed.
         """
         steady_at = self.zero or 0.0
         # Note a lost host or a failed stop or start command (``lost``), which may explain liveness failures.
@@ -291,6 +299,7 @@ class History(Timeline):
             None,
         ):
             snapshot = replace(snapshot, lost=failed_command.text, lost_remedy=failed_commands.REMEDY)
+        # Unobserved node → the reason. The nodes are not scanned if no host has had an outage.
         hidden = {
             node.name: outage.text(steady_at)
             for node in (self.roster.nodes if any(self._index.outages) else ())
@@ -304,7 +313,8 @@ class History(Timeline):
         previous_sample_at, _ = self.memory.last_two_sample_times
         for name in hidden:
             self.memory.visibility.interrupt(previous_sample_at, node=name)
-        for name in self._hidden - hidden.keys():
+        no_longer_hidden = self._hidden - hidden.keys()
+        for name in no_longer_hidden:
             if snapshot.nodes[name].answers:
                 self.memory.visibility.resume(snapshot.t, node=name)
         self._hidden = set(hidden)
@@ -384,7 +394,11 @@ class History(Timeline):
         return max(intervals_s, default=None)
 
     def learned_late(self, facts: Iterable[str]) -> dict[str, Interval]:
-        """Return the intervals of these facts that became known only after the steady state."""
+        """Return the block intervals of these facts that became known only after the steady state.
+
+        A fact's block interval is the usual time between its increases. A value in ``late_intervals``
+        overrides the running estimate.
+        """
         estimators = (
             (key, estimator)
             for key, estimator in self._estimators(facts).items()

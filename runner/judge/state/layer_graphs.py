@@ -15,12 +15,16 @@ class LayerGraphs:
     """Resolves each peer list among the nodes of its layer, which may share addresses with other layers."""
 
     def __init__(self, roster: Roster, layers: Layers) -> None:
-        self._layers, self._all_layers = layers, ReportedGraphTracker(roster)
+        self._layers = layers
+        self._all_layers = ReportedGraphTracker(roster)
+        """The tracker of the peer lists that belong to no layer. It resolves peers among all nodes."""
         self._trackers = [
             (ReportedGraphTracker(Roster(tuple(n for n in roster.nodes if n.name in nodes))), nodes)
             for nodes in layers.members.values()
         ]
+        """For each layer: a tracker that knows only the layer's nodes, and the names of those nodes."""
         self._joined: dict[str, tuple[Sequence[ReportedGraph], ReportedGraph]] = {}
+        """Graph name → the layers' latest graphs, and their cached union."""
 
     def add_addresses(self, node: str, addresses: Collection[str]) -> None:
         """Record the new addresses of a node that has moved."""
@@ -30,11 +34,13 @@ class LayerGraphs:
     def update(
         self, nodes: Mapping[str, NodeView], facts: Iterable[str], t: float
     ) -> Mapping[str, ReportedGraph]:
-        """Return the graphs of the sample at ``t``. ``facts`` names all facts that any node has reported."""
-        if not self._trackers:
+        """Return the graphs that the nodes' peer lists describe in the sample at ``t``, by name.
+
+        ``facts`` names all facts that any node has reported. A peer list that belongs to a layer is resolved
+        within each layer, and the results are joined. Any other list is resolved among all nodes.
+        """
+        if not self._trackers:  # the network has no layers
             return self._all_layers.update(nodes, facts, t)
-        # Peer lists that belong to a layer are resolved in each layer and then joined; the others among all
-        # nodes.
         # The name of a peer-list fact, or of its error, has the graph's name after the colon.
         list_facts = {
             list_fact(fact.partition(":")[2]) for fact in facts if fact.startswith((PREFIX, ERROR_PREFIX))

@@ -103,10 +103,11 @@ class Fleet:
             raise
         with self._lock:
             hosts = {**self._hosts, name: host}
-            order = dict.fromkeys([*self._host_of.values(), *hosts])  # independent of join order
+            # Order the hosts by their nodes, so that the order does not depend on which host joined first.
+            order = dict.fromkeys([*self._host_of.values(), *hosts])
             # Replace the mapping instead of changing it, because other threads iterate over it.
             self._hosts = {host_name: hosts[host_name] for host_name in order if host_name in hosts}
-            self._sample_merger = None
+            self._sample_merger = None  # the next sample creates one that includes the new host
             if self._clock_thread is None:
                 self._clock_thread = threading.Thread(
                     target=self._measure_offsets_periodically, name="clocks", daemon=True
@@ -278,7 +279,7 @@ class Fleet:
         if do == "reconcile":
             with self._placement_lock:
                 return self._request(do, fields, options)
-        if do in SYNCHRONIZED_REQUESTS and self.several:
+        if do in SYNCHRONIZED_REQUESTS and self.several:  # several hosts must start it together
             self._prepare_synchronized(do, fields)
         # gRPC queries, and changes to the polled queries once gRPC is in use, need protobuf translation.
         has_grpc = any("grpc" in query for field in ("gets", "fetch") for query in fields.get(field) or ())
@@ -322,6 +323,7 @@ class Fleet:
                 query.get("key") or query["node"]: query["node"] for query in fields.get("fetch") or ()
             }
         requests = self._split_request(do, fields, options)
+        # ``reconcile`` carries fault changes. Note the hosts that must confirm this generation of them.
         if do == "reconcile":
             self._changes.record_sent(fields["generation"], requests)
         replies, errors = self._send_all(requests)
@@ -333,7 +335,7 @@ class Fleet:
         if errors and only_unreachable and replies and do in BEST_EFFORT_REQUESTS:
             if do == "reconcile":
                 self._changes.record_sent(fields["generation"], replies)
-                self._emit_began()
+                self._emit_began()  # report the changes that those hosts have already confirmed
         elif errors:
             name, error = next(iter(errors.items()))
             text = f"{name}: {error}" if self.several else str(error)
@@ -386,7 +388,8 @@ class Fleet:
         # A single request is sent in this thread. Several are submitted to the pool before any is awaited.
         result_getters = requests
         if len(requests) > 1 and self._pool is not None:
-            result_getters = {name: self._pool.submit(send).result for name, send in requests.items()}
+            futures = {name: self._pool.submit(send) for name, send in requests.items()}
+            result_getters = {name: future.result for name, future in futures.items()}
         for name, get_result in result_getters.items():
             try:
                 replies[name] = get_result()

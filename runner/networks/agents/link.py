@@ -193,6 +193,7 @@ class AgentLink:
         if not isinstance(message, dict):
             if not self._has_received:
                 return
+            # Redact more than is shown, so that the cut does not leave part of a secret unrecognized.
             excerpt = redact(line[:1000].decode(errors="replace")).encode()[:200]
             text = f"the agent sent a line that is not a valid protocol message: {excerpt!r}"
             self._on_event({"event": "problem", "text": text})

@@ -55,6 +55,11 @@ class ComposeProject:
         storage: ComposeStorage,
         logs: Path,
     ) -> None:
+        """Start recording the exits of the containers that ``model``, a Compose configuration, describes.
+
+        ``compose`` is the command line that runs Compose, ``nodes`` are the names of the nodes' containers,
+        and ``logs`` is the folder for log files.
+        """
         self._backend, self._engine, self._model, self._compose = backend, engine, model, compose
         self._name, self._nodes, self._storage, self._logs = backend.name, nodes, storage, logs
         self._planned = {container.name: container for container in compose_model.containers(model)}
@@ -75,10 +80,11 @@ class ComposeProject:
         return self._engine.containers([f"{PROJECT}={self._name}"])
 
     def settle(self, tasks: Mapping[str, bool]) -> None:
-        """Wait for running tasks and unhealthy helpers, then record the state of all containers.
+        """At the end of a run, wait for the containers that are not nodes, then record all containers' state.
 
-        Helpers are containers that are not nodes. ``tasks`` maps the services that may be meant to exit to
-        whether they are declared so. Services that are allowed to fail are not awaited.
+        The wait is for unhealthy containers to recover, and for tasks to finish. A task is a service that
+        is meant to exit. ``tasks`` has True for each declared task, and False for each service that may be
+        one. Services that are allowed to fail are not awaited.
         """
         backend = self._backend
         began = time.monotonic()
@@ -94,7 +100,7 @@ class ComposeProject:
             awaited = {
                 service
                 for service, container in non_nodes
-                if waited_s < self._wait_limit_s(container, tasks.get(service))
+                if waited_s < self._wait_limit_s(container, is_task=tasks.get(service))
                 and not backend.deploy.allows_failure(service)
             }
             if not awaited or backend.is_abandoned():
@@ -132,6 +138,7 @@ class ComposeProject:
         With ``until_ns``, a Unix time in nanoseconds, later output is ignored, such as that after a restart.
         """
         until = f"--until={until_ns // 10**9}.{until_ns % 10**9:09}"
+        # Docker applies ``--tail`` before ``--until``, so the tail must reach back past the later output.
         range_options = ("--tail=200", until) if until_ns else ("--tail=1",)
         with suppress(NetworkError):
             log = self._backend.tool(self._engine.command("logs", *range_options, container))
@@ -199,22 +206,19 @@ class ComposeProject:
             others = {container.name: container for container in self.containers()}
             if (old_container := others.pop(name, None)) is None:
                 raise NetworkError(f"another process removed the container {name}")
-            # A container that has never run and has the right image can stay, unless it must be wiped or is
-            # one of several replicas, which Compose cannot start separately.
+            # Compose cannot start one of several replicas separately, so a replica is always recreated.
             is_replica = old_container.labels[SERVICE] != compose_model.own_service(
                 self._model, service, name
             )
-            if (
-                old_container.state == "created"
-                and old_container.image_id == digest
-                and not wipe
-                and not is_replica
-            ):
+            has_never_run = old_container.state == "created"
+            can_stay = has_never_run and old_container.image_id == digest and not wipe and not is_replica
+            if can_stay:
                 return Replacement()
             sidecars = [
                 others.pop(sidecar_name) for sidecar_name in self._sidecars(name) if sidecar_name in others
             ]
-            self.exits.retire(sidecars)
+            self.exits.retire(sidecars)  # so that their removal is not recorded as a failure
+            # Container name → mount point → anonymous volume.
             volumes = {container.name: self._remove(container) for container in (*sidecars, old_container)}
             result = self._storage.wipe(old_container, others.values()) if wipe else Replacement()
             wiped = set(volumes[name].values()) if wipe else set()
@@ -305,7 +309,8 @@ class ComposeProject:
     def _remove(self, container: Container) -> Mapping[str, str]:
         """Remove a container, but keep its output; return its anonymous volumes by mount point.
 
-        These outlive a replacement and cannot be labelled, so each gets a labelled marker volume.
+        Anonymous volumes outlive the container, and Docker cannot label existing volumes. To record that this
+        project owns them, create a labelled marker volume for each, named after the project and the volume.
         """
         self.append_log(container)
         declared = {volume["name"] for volume in self._model.get("volumes", {}).values()}
@@ -315,9 +320,8 @@ class ComposeProject:
             if mount.volume and mount.volume not in declared
         }
         for volume in volumes.values():
-            self._engine.run(
-                "volume", "create", "--label", f"{LABEL}={self._name}", self._name + OWNS + volume
-            )
+            marker_name = self._name + OWNS + volume
+            self._engine.run("volume", "create", "--label", f"{LABEL}={self._name}", marker_name)
         self._run_docker_with_retries("rm", "--force", container.id)
         return volumes
 

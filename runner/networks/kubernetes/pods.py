@@ -157,14 +157,15 @@ def containers_of(pod: Mapping[str, Any]) -> list[dict[str, Any]]:
 def exits_of(container: Mapping[str, Any]) -> tuple[int, int | None]:
     """Return the number of a container's exits and its last exit code.
 
-    ``restartCount`` is the number of the latest instance, also while the next one waits to start.
+    ``container`` is a container status of a pod. Its ``restartCount`` covers the exits of all instances but
+    the latest, so one is added if the latest has exited too.
     """
     last = _last_exit(container)
     # Two different container IDs mean that a newer instance exists than the one that exited last.
     identities = {container.get("containerID"), last.get("containerID")} - {None}
-    has_successor = "running" in container.get("state", {}) or len(identities) > 1  # it may not have started
+    has_successor = "running" in container.get("state", {}) or len(identities) > 1
     has_exited = bool(last) and not has_successor
-    return container.get("restartCount", 0) + has_exited, last.get("exitCode")
+    return container.get("restartCount", 0) + int(has_exited), last.get("exitCode")
 
 
 def _last_exit(container: Mapping[str, Any]) -> Mapping[str, Any]:

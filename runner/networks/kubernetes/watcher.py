@@ -54,14 +54,15 @@ class PodWatcher:
         self._done.set()
 
     def _run(self) -> None:
-        """Watch the pods until ``end``. After a failed watch, list them again."""
+        """Handle changes of the pods until the watcher is stopped. After a failed watch, list them again."""
+        all_labels = ""  # an empty label selector matches every pod
         while not self._done.is_set():
             try:
-                for change in self._cluster.watch(PODS, self._namespace, "", self._version, WATCH_S):
+                for change in self._cluster.watch(PODS, self._namespace, all_labels, self._version, WATCH_S):
                     self._version = change["object"]["metadata"]["resourceVersion"]
                     if self._done.is_set():
                         return
-                    if change["type"] != "BOOKMARK":
+                    if change["type"] != "BOOKMARK":  # a bookmark only advances the resource version
                         self._handle_pod(read(change["object"]), is_deleted=change["type"] == "DELETED")
             except NetworkError:
                 self._done.wait(PAUSE_S)
@@ -74,7 +75,7 @@ class PodWatcher:
         except NetworkError:
             return  # the watch will also fail, which triggers another attempt
         current = {pod.uid: pod for pod in map(read, items)}
-        self._spare.clear()
+        self._spare.clear()  # the unassigned pods that still exist are added again below
         for pod in [known for known in self._nodes.values() if known.uid not in current]:
             self._handle_pod(pod, is_deleted=True)
         for pod in current.values():

@@ -50,12 +50,14 @@ def render_run_report(
 ) -> str:
     """Render the report of the run in ``folder``, with its logs. ``journal`` is iterated more than once."""
     index, _ = index_of(journal)
-    prefixes = {name: load.prefix for name, load in index.loads.items()}
-    verdict = upgrade(verdict, partial(subjects, scenario), prefixes)
+    # Bring a verdict that an earlier version wrote into the current format.
+    key_prefixes = {name: load.prefix for name, load in index.loads.items()}
+    verdict = upgrade(verdict, partial(subjects, scenario), key_prefixes)
     logs, facts = NodeLogs(Path(folder) / "logs"), violated_facts(scenario, verdict)
     settings = FaultSettings(scenario)
     # ``logs`` and ``settings`` collect what they need while ``record`` iterates over the events.
     events = settings.observe(logs.observe(journal))
+    # ``data`` is the recording of the run that the page embeds for its interactive charts.
     data = record(scenario, events, index, violated=facts, conflicts=conflict_heights(verdict, facts))
     times, names = data["times"], data["names"]
     # The time axis starts at most ``BEFORE_S`` before the steady state, and covers all samples and faults.
@@ -123,7 +125,11 @@ def _reasons(verdict: Mapping[str, Any], violations: Sequence[Violation]) -> dic
 def _focus(
     verdict: Mapping[str, Any], violations: Sequence[Violation], timeline: Sequence[Mapping[str, Any]]
 ) -> Focus:
-    """Choose where the report opens: at the first violation, else an unknown result, else the first fault."""
+    """Choose where the report opens: at the first violation, else an unknown result, else the first fault.
+
+    The result also has the times of the first fault and of the last heal up to that point, the nodes of the
+    first violation, and the log lines that violated an expectation (``matches``).
+    """
     unknown = [row["at"] for row in timeline if row["tone"] == "unknown"]
     faults = [row["at"] for row in timeline if row["is_fault"]]
     candidate_times = [*(violation.at_s for violation in violations), *unknown, *faults]
@@ -154,6 +160,7 @@ def _tables(verdict: Mapping[str, Any], index: JournalIndex, settings: FaultSett
         "recovery_ticks": ticks,
         "recovery": recovery_by_group(verdict),
         "faults": [_fault_row(fault, settings.describe(fault["name"])) for fault in faults],
+        # The remaining values are functions that the template calls.
         "failed_conditions": failed_conditions,
         "propagation_rows": propagation_rows,
         "propagation_note": propagation_note,

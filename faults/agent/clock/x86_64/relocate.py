@@ -142,7 +142,9 @@ def jump(source: int, target: int) -> bytes:
 def move(image: bytes, entry: int, place: int) -> RelocatedPrologue:
     """Relocate the instructions that overlap the first five bytes at ``entry`` to ``place``.
 
-    Offsets are relative to the image. Raises RelocationError.
+    ``entry`` and ``place`` are offsets in ``image``. Return the relocated code, which ends with a jump back
+    to the rest of the function, and the new offsets of the instructions that begin after ``entry`` within
+    those five bytes. Raises RelocationError.
     """
     old_offset = entry
     code = b""
@@ -152,7 +154,7 @@ def move(image: bytes, entry: int, place: int) -> RelocatedPrologue:
         instruction = decode(image, old_offset)
         new_offsets[old_offset] = new_offset = place + len(code)
         encoded = image[old_offset : old_offset + instruction.length]
-        target = old_offset + instruction.length + instruction.distance
+        target = old_offset + instruction.length + instruction.distance  # of a branch or jump
         # Adjust a RIP-relative operand, whose 32-bit displacement is at the offset ``field``.
         if instruction.kind == "memory":
             displacement = _signed(encoded, instruction.field, 4) + old_offset - new_offset
@@ -177,6 +179,5 @@ def move(image: bytes, entry: int, place: int) -> RelocatedPrologue:
     code += jump(place + len(code), old_offset)
     if len(code) > TRAMPOLINE:
         raise RelocationError("the function's first instructions are too long to relocate")
-    return RelocatedPrologue(
-        code, {old: new for old, new in new_offsets.items() if entry < old < entry + JUMP}
-    )
+    inner_boundaries = {old: new for old, new in new_offsets.items() if entry < old < entry + JUMP}
+    return RelocatedPrologue(code, inner_boundaries)

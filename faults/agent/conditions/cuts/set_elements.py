@@ -26,7 +26,8 @@ _IPV4_PAIR_BYTES = 8
 def wanted_sets(wanted: DesiredPartitions, places: Mapping[str, NodeLocation]) -> dict[int, Sets]:
     """Compute the nftables set elements that enforce the partitions ``wanted``, by network namespace inode.
 
-    ``places`` holds the nodes' locations. Empty sets are omitted. Raises as ``ReceiverPartitions.prepare``.
+    ``places`` holds the nodes' locations. Empty sets are omitted. Raises LookupError for an unknown node, and
+    ValueError if the nodes' addresses and ports cannot express the partitions.
     """
     node_addresses = _addresses_by_node(places)
     sets_by_inode: dict[int, dict[str, set[bytes]]] = {}

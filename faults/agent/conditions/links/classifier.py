@@ -105,8 +105,9 @@ class Rules:
     def commit(self, layout: Layout, per_packet: frozenset[int], now: float) -> None:
         """Replace the classification in one transaction, reinstalling the table if it was modified.
 
-        The engine needs entire packets for the classes in ``per_packet``. ``now`` is monotonic time in
-        seconds. Raises OSError, in which case nothing has changed.
+        ``layout`` maps packets' addresses to traffic classes. For the classes in ``per_packet``, the delay
+        engine needs entire packets and not only headers. ``now`` is monotonic time in seconds. Raises
+        OSError, in which case nothing has changed.
         """
         sets = self._set_elements(layout, per_packet)
         reinstall = self._sets is None or self._find_damage(now) is not None
@@ -195,13 +196,13 @@ class Rules:
 
         The table is read back only if the ruleset's generation number has changed.
         """
-        if self._sets is None:
+        if self._sets is None:  # no table is installed
             return None
         generation = self._nft.generation()
         if generation == self._generation:
             return None
         damage = self._describe_damage(self._sets, now)
-        if not damage:
+        if not damage:  # the change was to another table, so do not check this generation again
             self._generation = generation
         return damage
 
@@ -279,7 +280,10 @@ class Rules:
     ) -> list[bytes]:
         """Build the sets and rules for one IP version.
 
-        A packet's class is looked up by its source (a group's mark, or else an address) and its destination.
+        ``class_map`` gives a packet's traffic class by its source and its destination address. If the hook is
+        ``grouped``, the source is a group of nodes: a first rule looks up the source address in ``group_map``
+        and stores the group in the packet's mark. Otherwise the source is the address itself. The offsets
+        locate the two addresses in the IP header.
         """
         hook, family = self._hook, self._hook.family
         mark_type = (nft.TYPE_MARK, 4)  # a data type and its size in bytes

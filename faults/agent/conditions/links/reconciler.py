@@ -65,6 +65,12 @@ class LinksReconciler:
         note: str = "",
         means: kernel_support.ShapingSupport | None = None,
     ) -> None:
+        """Start probing the kernel's support for traffic shaping.
+
+        ``ground`` provides the nodes' interfaces (default: the local driver's), and ``means`` overrides the
+        probe's result. ``undo`` records each change, and ``note`` is the ownership comment on the nftables
+        tables.
+        """
         self._loop = loop
         self._nodes: Mapping[str, Node] = nodes if isinstance(nodes, Mapping) else nodes.all
         self._peers: Mapping[str, NodeLocation] = {} if isinstance(nodes, Mapping) else nodes.peers
@@ -83,7 +89,9 @@ class LinksReconciler:
         self._lease_expiry = 0.0
         self._current_change: Iterator[None] | None = None
         self._finished: list[tuple[Done, list[str]]] = []
+        """The callbacks and errors of applied changes, which wait until ``_opening`` is empty."""
         self._opening: set[int] = set()
+        """The inodes of the namespaces whose queues the delay engine is still opening."""
         self._bind_errors: dict[int, str] = {}
         """Errors by namespace inode, for namespaces whose queues the engine could not bind."""
         self._update_errors: list[str] = []
@@ -112,6 +120,7 @@ class LinksReconciler:
         The delay engine is started if netem cannot be used. Raises LookupError or ValueError.
         """
         links = read_links(wanted)
+        # ``shaped`` has (sender block, receiver block, impairment) entries. A block is a group of nodes.
         if not links.shaped:
             return links
         for name in links.names:
@@ -143,7 +152,9 @@ class LinksReconciler:
             reject_mixed_duplication(links, by_source=self._interfaces.central)
         for name in self._shaping_nodes(links):
             if shaped := self._shaped_namespace(name):
-                self._require_unowned(links.receivers if self._interfaces.central else [name], shaped)
+                # Check that no foreign nftables table or qdisc is in the way on these nodes' interfaces.
+                affected_nodes = links.receivers if self._interfaces.central else [name]
+                self._require_unowned(affected_nodes, shaped)
         return links
 
     def _require_unowned(self, names: list[str], shaped: ShapedNamespace) -> None:
@@ -177,7 +188,8 @@ class LinksReconciler:
     def hold(self, wanted: Any, prepared: Links, since: float, done: Done) -> None:
         """Start applying the link impairments ``prepared``, and pass any errors to ``done`` when finished.
 
-        If the delay engine is needed but has exited, it is restarted first.
+        If the delay engine is needed but has exited, it is restarted first. The unparsed request (``wanted``)
+        and the scheduled time (``since``) belong to the reconciler interface, and are unused here.
         """
         self._links = prepared
         self._update_errors = []
@@ -224,6 +236,7 @@ class LinksReconciler:
             class_number: impairment for (impairment, _), class_number in self._class_numbers.items()
         }
         if self._engine:
+            # Tell the delay engine only about the new classes.
             self._engine.classes(
                 {
                     class_number: condition
@@ -258,7 +271,7 @@ class LinksReconciler:
                 # The class's impairment bounds how long a packet can stay queued.
                 old_impairment, _owner = key
                 self._draining[number] = now() + old_impairment.longest_s + _SETTLE_S
-        self._release_idle()
+        self._release_idle()  # delete the classes that have drained, and schedule the deletion of the rest
         self._finished.append((done, problems))
         self._run_callbacks()
 
@@ -346,7 +359,11 @@ class LinksReconciler:
         return self._class_numbers[key]
 
     def _allocate_class_number(self, previous_numbers: Mapping[Key, int]) -> int:
-        """Return an unused class number, searching cyclically from the last one allocated."""
+        """Return an unused traffic class number, searching cyclically from the last one allocated.
+
+        A number is in use if it is in ``previous_numbers`` (the classes before the current change), if this
+        change has assigned it, or if its class was replaced but still holds packets (is draining).
+        """
         used = {*previous_numbers.values(), *self._class_numbers.values(), *self._draining}
         if len(used) >= LAST_CLASS:  # out of class numbers: delete the draining classes early
             self._release_idle(float("inf"))
@@ -374,7 +391,7 @@ class LinksReconciler:
             remaining_s = self._lease_expiry - now()
             shaped.rules.renew(remaining_s if remaining_s > 0 else _FIRST_LEASE_S, now())
             self._namespaces[inode] = shaped
-            self._serve(shaped)
+            self._serve(shaped)  # connect the delay engine, if it is used, to the namespace's queues
         return self._namespaces[inode]
 
     def _namespace_fd(self, name: str) -> int:

@@ -56,11 +56,12 @@ def _last_line(paths: Sequence[str]) -> str:
         try:
             with open(file_path, "rb") as file:
                 file.seek(max(0, container_logs.size_of(file_path) - _TAIL_BYTES))
-                line = file.read(_TAIL_BYTES).rstrip().rpartition(b"\n")[2]
+                _, _, line = file.read(_TAIL_BYTES).rstrip().rpartition(b"\n")
         except OSError:
             continue
         if line:
-            return excerpt(container_logs.read(line).text.decode(errors="replace").strip(), _MAX_LINE_CHARS)
+            unframed = container_logs.read(line).text  # without the container runtime's framing
+            return excerpt(unframed.decode(errors="replace").strip(), _MAX_LINE_CHARS)
     return ""
 
 

@@ -40,7 +40,9 @@ class Caller:
         self._lock = threading.Lock()
         self._connection: tuple[Tunnel, grpc.Channel] | None = None
         self._method: Method | None = None
-        self._timeout_s = self._call_started_at = self._link_s = 0.0
+        self._timeout_s = self._call_started_at = 0.0
+        self._link_s = 0.0
+        """The tunnel's total time spent waiting for the agent, as of the start of the current call."""
 
     def call(self, params: Any, timeout_s: float) -> Outcome:
         """Call the gRPC method and return the outcome. Raises InvalidQuery.
@@ -68,7 +70,8 @@ class Caller:
 
     def _open_channel(self) -> tuple[Tunnel, grpc.Channel]:
         """Open a tunnel to the node, and a gRPC channel through that tunnel."""
-        tunnel, entry, self._method = self._connect(), self._entry, None
+        tunnel, entry = self._connect(), self._entry
+        self._method = None  # resolve the method again: the node may now run another version
         host = (entry.get("tls") or {}).get("server_name") or entry.get("host") or "127.0.0.1"
         authority_host = f"[{host}]" if ":" in host else host  # an IPv6 address needs brackets
         options = {

@@ -42,7 +42,9 @@ class ContainerWatch:
     ) -> None:
         self._namespace, self._ledger = namespace, ledger
         self._lock = threading.Lock()
-        self._teardown, self._hooks, self._quiet_until = TeardownClock(), DeleteHooks(), 0.0
+        self._teardown, self._hooks = TeardownClock(), DeleteHooks()
+        self._quiet_until = 0.0
+        """The earliest monotonic time at which the teardown may begin; 0 until ``settle`` sets it."""
         self.failures = ContainerFailures(
             ledger,
             groups,
@@ -83,7 +85,8 @@ class ContainerWatch:
             self._ledger.failed(container, code=None, text=cause, may_retry=backend.is_abandoned())
         for container in running:
             self._ledger.unfinished(container, is_cut_short=backend.is_abandoned())
-        # ``begin_teardown`` waits until then, so that whole-second timestamps show which exits preceded it.
+        # Kubernetes timestamps have whole seconds. ``begin_teardown`` waits until this time, so that an exit
+        # during the run cannot be mistaken for one that the teardown caused.
         self._quiet_until = settle_start + _QUIET_S
 
     def begin_teardown(self) -> None:
@@ -105,16 +108,19 @@ class ContainerWatch:
     def close(self) -> None:
         """Record the last changes, and stop watching."""
         self.stop()
-        # This is set only if ``settle`` ran on a complete deployment.
-        if self._quiet_until:
-            self._catch_up()
+        # ``settle`` sets this time only if the deployment was complete.
+        was_deployed = bool(self._quiet_until)
+        if was_deployed:
+            self._catch_up()  # process the changes of pods and Jobs that the watches have not delivered
 
     def _await_containers(
         self, backend: Backend, settle_start: float
     ) -> tuple[list[tuple[Container, str]], list[Container]]:
         """Wait for pods to start and tasks to finish, up to their time limits.
 
-        Return the containers that have not started, each with the cause, and the tasks that still run.
+        A task is a container that is meant to exit. The limits count from the monotonic time
+        ``settle_start``. Return the containers that have not started, each with the cause, and the tasks that
+        still run.
         """
         deploy = backend.deploy
         has_reported_wait = False

@@ -42,13 +42,13 @@ class Rollout:
     def installing(self, logs: Path) -> Iterator[Meanwhile]:
         """Yield a function to call often while Helm runs, and add the pods' state to Helm's error.
 
-        The function releases held pods, for which a hook may wait, and saves the output of finished pods
-        before a deletion policy removes them.
+        The function starts the pods that Seatrial holds back, because a Helm hook may wait for them. It also
+        saves the output of finished pods in ``logs``, before a hook's deletion policy removes them.
         """
         namespace = self._namespace
         next_poll_at = 0.0
         since = namespace.resource_version(PODS)
-        failures: dict[str, str] = {}
+        failures: dict[str, str] = {}  # pod UID → the explanation, taken while the pod's log still exists
 
         def tick() -> None:
             nonlocal next_poll_at
@@ -118,11 +118,15 @@ class Rollout:
         self._wait(pending)
 
     def pull(self, image: str, template: Json, container: Json) -> str:
-        """Pull an image with a node's settings, in a pod that runs nothing; return the image's digest."""
+        """Pull an image in a temporary pod that runs nothing, and return the image's digest.
+
+        The pod takes its pull settings from a node's pod ``template`` and ``container``.
+        """
         cluster, namespace = self._namespace.cluster, self._namespace.name
         pull_container: Json = {
             key: container[key] for key in ("imagePullPolicy", "securityContext") if key in container
         }
+        # The command does not exist, so the image's program never starts.
         pull_container |= {"name": "pull", "image": image, "command": ["/seatrial-only-pulls-this-image"]}
         spec = {key: template["spec"][key] for key in _PULL_SETTINGS if key in template["spec"]}
         spec |= {"restartPolicy": "Never", "containers": [pull_container]}
@@ -232,7 +236,10 @@ def _phase(item: Json) -> str:
 
 
 def set_images(namespace: Namespace, pod: Json, old: str = "", new: str = "") -> None:
-    """Let a pod start by removing ``pods.HELD`` from its images; replace the image ``old`` by ``new``."""
+    """Release a pod that Seatrial holds back, and replace the image ``old`` by ``new`` if they are given.
+
+    A pod is held back by the suffix ``pods.HELD``, which makes its image names invalid. This removes it.
+    """
     spec: Json = {}
     for key in ("initContainers", "containers"):
         for container in pod["spec"].get(key, ()):
