@@ -467,6 +467,7 @@ def graph_criterion(by: str | None) -> tuple[str, str] | None:
 
 
 def _parse_criterion(value: Any) -> str:
+    """Validate ``by``, which selects targets by ``stake`` or by a graph measure such as ``degree``."""
     if isinstance(value, str) and (value == "stake" or graph_criterion(value)):
         return value
     raise problem(

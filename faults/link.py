@@ -56,6 +56,7 @@ class Link(Shape, LinkSetFault, Targets, kind="link"):
             return super().choose(pool)
         if len(pool.nodes) < 2:
             raise ChoiceError(f"{describe(self)}: a single-node network has no links")
+        # ``pick`` avoids nodes that an overlapping link fault targets. Without it, link faults may overlap.
         return Chosen(select(self, pool, avoid_busy=self.pick is not None))
 
     def units(self, chosen: Chosen) -> Sequence[Unit]:

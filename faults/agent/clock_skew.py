@@ -228,13 +228,15 @@ class Clocks:
         if node.name not in self._formulas or self._worker is None:
             return
 
-        def on_result(result: Any, error: Exception | None) -> None:
+        undo_records = self._undo_records.pop(node.name, {})
+
+        def close_undo_records(result: Any, error: Exception | None) -> None:
             if error is None and result.get("restored"):
                 for record_number in undo_records.values():
                     self._undo.done(record_number)
 
-        undo_records = self._undo_records.pop(node.name, {})
-        self._worker.ask(self._tracer_call(node, None), on_result)
+        restore_clock = self._tracer_call(node, formula=None)
+        self._worker.ask(restore_clock, close_undo_records)
 
     def _record_undo(self, node: Node) -> None:
         """Write the undo record for clock skew, once per node and network namespace. Raises OSError.
@@ -251,10 +253,14 @@ class Clocks:
     def _restore(
         self, tracer: ClockTracer, node: str, inode: int, pids: Sequence[int] | None
     ) -> dict[str, Any]:
-        """Restore a node's clock through the clock tracer, or directly if the tracer has died."""
+        """Restore a node's clock through the clock tracer, or directly if the tracer has died.
+
+        ``inode`` identifies the node's network namespace, and ``pids`` its processes if that is shared.
+        """
         try:
             return tracer.set(node, inode, None, pids)
         except Exception:
+            # Remove the skew as a cleanup would, from an undo record. ``keeper`` is the tracer's pid.
             error = undo({"node": node, "inode": inode, "keeper": tracer.pid})
             return {"restored": error is None, "problems": [error] if error else []}
 

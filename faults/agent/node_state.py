@@ -195,7 +195,7 @@ class Node:
         self.restart_offset: int | None = None
         """The supervisor's restart counter minus ``exit_count``; None without such a counter."""
         self.is_counter_lost = False
-        """Whether ``back`` has reset a restart counter that may have shown a failed start."""
+        """Whether the start command (``back``) reset a restart counter that may have shown a failed start."""
         self.command_queue: list[QueuedCommand] = []
         """The queue of host commands. The first is in progress."""
         self.desired = DesiredState()
@@ -212,10 +212,11 @@ class Node:
         self.settled_at = 0.0
         """The time at which the node last reached its desired state."""
         self.back_off = 0
+        """The number of automatic restarts in quick succession, which lengthens the next restart delay."""
         self.is_exit_expected = False
         """Whether the agent is terminating the current process, so that its exit is expected."""
         self.released_at = 0.0
-        """When its processes were last killed or let go of. Their exits are not crashes."""
+        """When the agent last killed or released the node's processes. Their exits are not crashes."""
         self.failed_before_exec = False
         """Whether the process failed before exec, so that its exit is not reported."""
         self.down_reported = False

@@ -167,7 +167,10 @@ class Server:
             reply.error(f"the monitor process is unavailable: {self._no_monitor_reason}", "missing")
 
     def _dispatch(self, action: str, request: Mapping[str, Any], reply: Reply) -> None:
-        """Call the handler ``_do_ACTION``, and convert any exception to an error reply."""
+        """Call the handler ``_do_ACTION``, and convert any exception to an error reply.
+
+        A handler either returns the result to send, or returns None and replies later through ``reply``.
+        """
         handler: Callable[..., Any] | None = getattr(self, f"_do_{action}", None)
         try:
             if handler is None:
@@ -458,7 +461,10 @@ class Server:
         return self._nodes[node].location.namespace
 
     def _on_nodes_moved(self) -> None:
-        """Update this run's exclusive claims and the monitor process after nodes have changed location."""
+        """Announce the nodes' new locations (namespaces and addresses) to other runs and the monitor process.
+
+        ``_claims`` reserves the nodes for this run, so that no other run injects faults into them.
+        """
         if self._claims:
             self._claims.follow(self._attached.places())
         self._send_nodes_to_monitor()
@@ -474,22 +480,9 @@ class Server:
         """Send the monitor process the current locations and ports of all local and remote nodes."""
         if self._monitor is None:
             return
-        pid = os.getpid()
-        # ``ns`` is the path of the node's network namespace, and ``others`` are its secondary addresses. A
-        # node in a shared namespace is identified by its pids.
-        nodes = [
-            {
-                "name": node.name,
-                "address": node.location.address,
-                "ns": f"/proc/{pid}/fd/{node.location.namespace}",
-            }
-            | {"others": node.location.others}
-            | ({"pids": sorted(node.known)} if node.location.shared else {})
-            | ({"away": True} if node.location.has_no_namespace else {})
-            | dict(node.location.cgroup_and_sandbox)
-            for node in self._nodes.all.values()
-        ]
-        nodes += [{"name": name, "ns": None} for name in self._nodes.peers]  # they may have moved away
+        nodes = [_describe_for_monitor(node) for node in self._nodes.all.values()]
+        # List the nodes of other hosts without a namespace, in case they have moved away from this host.
+        nodes += [{"name": name, "ns": None} for name in self._nodes.peers]
         # The addresses of the nodes on other hosts, which the protocol calls ``far``.
         remote = {
             name: location.addresses for name, location in self._nodes.peers.items() if location.address
@@ -503,3 +496,19 @@ class Server:
         if self._monitor is not None:
             self._monitor, self._no_monitor_reason = None, "it has exited"
             self.emit("problem", text="the monitor process has exited: the nodes are no longer observed")
+
+
+def _describe_for_monitor(node: Node) -> dict[str, Any]:
+    """Describe a node of this host for the monitor process's ``nodes`` request."""
+    location = node.location
+    description: dict[str, Any] = {
+        "name": node.name,
+        "address": location.address,
+        "ns": f"/proc/{os.getpid()}/fd/{location.namespace}",  # the path of its network namespace
+        "others": location.others,  # its secondary addresses
+    }
+    if location.shared:  # a shared namespace does not identify the node, so list its processes
+        description["pids"] = sorted(node.known)
+    if location.has_no_namespace:
+        description["away"] = True
+    return description | dict(location.cgroup_and_sandbox)

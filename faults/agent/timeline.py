@@ -146,7 +146,8 @@ class Timeline:
         """
         self._schedule.clear()
         self._arm_timer()
-        # Only the runner could roll back a replaceable node, and it may be gone.
+        # An empty state returns every node to its initial version. A replaceable node keeps its current one,
+        # because only the runner can replace its container, and the runner may be gone.
         current_versions = {
             node.name: node.version
             for node in self._nodes.all.values()
@@ -224,25 +225,15 @@ class Timeline:
         # The sections ``status`` and ``clocks`` are keyed by node name.
         self.require_nodes(name for part in (status, state.get("clocks") or {}) for name in part)
         self._require_nodes_or_peers(cuts.names())
-        for name, node_status in status.items():
-            check_operations(self._nodes[name], node_status.get("disk", ()))
-            signal_number(node_status.get("signal", "kill"))  # raises ValueError for an unknown signal
-            if node_status["is"] not in (DOWN, PAUSED):
-                raise ValueError(f"a node's status must be {DOWN!r} or {PAUSED!r}, not {node_status['is']!r}")
+        self._check_statuses(status)
+        self._check_versions(state.get("versions") or {})
+        self._check_events(events)
         # Before a node's disk is wiped or damaged, note which files it writes outside its data folder.
         disk_fault_targets = {
             name for name, node_status in status.items() if node_status.get("wipe") or node_status.get("disk")
         }
-        self._check_versions(state.get("versions") or {})
         for event in events:
-            if event["do"] == "reset":
-                read_pairs(event["pairs"], self._nodes.places)  # called only to validate the pairs
-                continue
-            self.require_nodes(event["nodes"])
-            if event["do"] not in ("restart", "start"):
-                raise ValueError(f"unknown event {event['do']!r}")
-            signal_number(event.get("signal", "kill"))
-            if event.get("wipe"):
+            if event["do"] != "reset" and event.get("wipe"):
                 disk_fault_targets.update(event["nodes"])
         self._nodes.disks.record_outside_writes(self._nodes[name] for name in disk_fault_targets)
         prepared = {_CUTS: self._prepare_cuts(cuts) if self._cuts else None}
@@ -256,6 +247,25 @@ class Timeline:
         for reconciler in self._reconcilers:
             prepared[reconciler.part] = reconciler.prepare(state.get(reconciler.part))
         return Change(generation, float(raw["at"]), str(raw.get("key", "")), state, events, prepared)
+
+    def _check_statuses(self, statuses: Mapping[str, Mapping[str, Any]]) -> None:
+        """Raise ValueError unless each node's desired status, signal and disk operations are valid."""
+        for name, node_status in statuses.items():
+            check_operations(self._nodes[name], node_status.get("disk", ()))
+            signal_number(node_status.get("signal", "kill"))  # raises ValueError for an unknown signal
+            if node_status["is"] not in (DOWN, PAUSED):
+                raise ValueError(f"a node's status must be {DOWN!r} or {PAUSED!r}, not {node_status['is']!r}")
+
+    def _check_events(self, events: Iterable[Mapping[str, Any]]) -> None:
+        """Raise LookupError or ValueError unless each event is a valid connection reset, restart or start."""
+        for event in events:
+            if event["do"] == "reset":
+                read_pairs(event["pairs"], self._nodes.places)  # called only to validate the pairs
+                continue
+            self.require_nodes(event["nodes"])
+            if event["do"] not in ("restart", "start"):
+                raise ValueError(f"unknown event {event['do']!r}")
+            signal_number(event.get("signal", "kill"))  # raises ValueError for an unknown signal
 
     def _check_versions(self, versions: Mapping[str, str]) -> None:
         """Raise LookupError for an unknown node, or ValueError for a version that its node lacks."""
@@ -505,7 +515,10 @@ class Timeline:
         return not (member.stopped or member.exiting or is_new)
 
     def _end_lapses(self, desired: Mapping[str, DesiredState]) -> None:
-        """Close the open reports of ineffective faults for conditions that are no longer active."""
+        """End the open lapses (periods in which a fault was not in effect) of the faults that have ended.
+
+        ``desired`` has the nodes' new process states. The lapses of a node that is still faulted stay open.
+        """
         instant = now()
         for kind in (DOWN, PAUSED):
             still_faulted = [name for name, want in desired.items() if want.status == kind]

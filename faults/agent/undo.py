@@ -56,7 +56,11 @@ class UndoLog:
     """
 
     def __init__(self, folder: str | None, kinds: Collection[str] | None = None) -> None:
-        """Open the log in ``folder``, load its open records, and cut off a partially written last line."""
+        """Open the log in ``folder``, load its open records, and cut off a partially written last line.
+
+        A record is open until its change has been undone. Without a ``folder``, nothing is recorded. With
+        ``kinds``, only those kinds of change are.
+        """
         self._path = os.path.join(folder, FILE) if folder is not None else None
         self._kinds = kinds
         self.holder: Mapping[str, Any] | None = None

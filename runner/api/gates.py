@@ -85,7 +85,7 @@ def gate(
         # The folder and the stored state of a resumed gate; both are None for a new gate.
         resumed_gate, stored = load_resumed(source)
         network = resumed_network(stored.gate, session.network) if stored else session.network
-        pins = ChartPins(resumed_gate)
+        pins = ChartPins(resumed_gate)  # keeps the Helm charts the same for all trials
         source = Path(stored.gate.file) if stored else source
         loaded_gate = loading.load_gate(source, network, allow_exec=session.allow_exec, survey=pins.survey)
         assert loaded_gate.gate is not None
@@ -100,6 +100,7 @@ def gate(
         definition = pins.apply(
             replace(definition, image=pods.image) if pods else definition, folder.path, loaded_gate.scenarios
         )
+    # The trials that a resumed gate has already run: as cached in its gate.json, and as found in its folder.
     cached_results = stored.cache.results if stored and stored.cache else ()
     earlier_count = len(stored.history.results) if stored else 0
     session.note(f"{definition.name}: {definition.trials()} trials; {folder.path}")
@@ -120,6 +121,7 @@ def gate(
             prepare=lambda: resume.prepare_gate(definition, folder.path, chosen_baseline, cached_results),
         )
         data = _run(definition, scheduler, folder)
+        # A resumed gate can launch without a new trial, so it may not have tested the current files.
         if stored and data["answer"] == "launch" and len(data["trials"]) == earlier_count:
             output.warn("no trial was left to run; the decision is about the recorded inputs")
         if session.exports:
@@ -131,10 +133,12 @@ def _run(gate: model.Gate, scheduler: CampaignScheduler, folder: GateFolder) -> 
     """Run a gate's trials, store its decision, and return the content of ``gate.json``."""
     try:
         scheduler.run()
-        final = state.load(folder.path)  # the folder decides, also if it changed while the gate ran
-        # ``ended_by`` is why the gate stopped early, and ``invalid`` why it is invalid. A gate that stopped
-        # because it is invalid counts as over, since more trials cannot repair it.
-        ended_by = "" if scheduler.ended_by == scheduler.decision().invalid else scheduler.ended_by
+        # Decide from the trials in the folder, which may have changed while the gate ran.
+        final = state.load(folder.path)
+        # ``ended_by`` is why the gate stopped early; a gate with such a reason can be resumed. Clear it if it
+        # is the reason why the gate is invalid: more trials cannot repair that, so the gate is over.
+        stopped_as_invalid = scheduler.ended_by == scheduler.decision().invalid
+        ended_by = "" if stopped_as_invalid else scheduler.ended_by
         data = to_json(gate, final.decision, final.history.results, is_over=not ended_by, ended_by=ended_by)
         folder.store(data)
         RunDirectory(folder.path).write(folder.path / "summary.md", markdown(data))

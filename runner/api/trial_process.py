@@ -52,11 +52,15 @@ _SAMPLE = {
 
 
 def _run(task: Mapping[str, Any], stop: Stop) -> dict[str, Any]:
-    """Run a request, and return its outcome. ``events`` is a pipe to a parent that exports them."""
+    """Run the trial that ``task`` requests, and return its outcome, or the error that prevented it.
+
+    The optional ``task["events"]`` is a pipe to the parent process, which exports the journal events.
+    """
     request = TrialRequest.from_json({key: value for key, value in task.items() if key != "events"})
     try:
         with open_exports((), task.get("events")) as exports:
             outcome = _run_trial(request, stop, [exports.feed] if exports else [])
+            # ``document`` is the verdict. The placeholder of a trial without one has no ``run`` key.
             if exports and "run" in outcome.get("document", ()):
                 exports.emit_verdict(outcome["document"])
             return outcome
@@ -106,9 +110,10 @@ def _run_trial(request: TrialRequest, stop: Stop, listeners: list[Listener]) -> 
 def _load(request: TrialRequest) -> Scenario:
     """Load and validate the scenario as ``seatrial run`` does. Raises InputError and NetworkError."""
     options, source = request.options, request.scenario
+    # ``source`` is either the path of a scenario file, or the scenario itself as a mapping.
     file = Path(source) if isinstance(source, str) else None
     content = Path(source) if isinstance(source, str) else source
-    if request.network_only:
+    if request.network_only:  # the caller wants only the network, without the scenario's timeline
         keys = top_level_keys(content) if isinstance(content, Path) else content.keys()
         # Without these keys, the content is a bare network: wrap it in a minimal scenario.
         if keys and set(keys).isdisjoint({"seatrial", "network"}):
@@ -131,6 +136,7 @@ def _load(request: TrialRequest) -> Scenario:
             scenario = edits.without_steps(scenario)
         except edits.InvalidStep as error:
             raise InputError(f"{scenario.file}: network() ignores the file's timeline: {error}") from None
+    # ``refuse`` raises InputError if it is given any problem.
     refuse([] if options.allow_exec else exec_problems(scenario))
     planning_errors, _ = plan_problems(Path(scenario.file), scenario, options.seed)
     refuse(planning_errors)
@@ -138,7 +144,7 @@ def _load(request: TrialRequest) -> Scenario:
 
 
 def _warm_up() -> None:
-    """Use the wait for a request to load what a trial would load on demand, until the request arrives."""
+    """Preload modules, validators and templates until the request arrives, to speed up the trial."""
     steps: list[Callable[[], object]] = [
         *(partial(import_module, name) for name in _LATE_IMPORTS),
         claims,

@@ -52,6 +52,7 @@ class Ledger:
     """
 
     def __init__(self, network: str, nodes: int) -> None:
+        """Start a chain of ``nodes`` nodes at its genesis block, whose parent is the ID ``network``."""
         self.nodes = nodes
         genesis = Block(layer=0, height=0, parent=network, proposer=0)
         self.final: list[Block] = [genesis]
@@ -60,8 +61,11 @@ class Ledger:
         self.justified = genesis
         self.head = genesis
         self.state = _next_state("", genesis, ())
+        """A hash of the state after the finalized blocks."""
         self.contents: list[tuple[str, ...]] = [()]
+        """The transactions that each finalized block applied, by height."""
         self.applied: set[str] = set()
+        """All transactions in ``contents``."""
 
     @property
     def finalized(self) -> Block:
@@ -163,11 +167,11 @@ class Ledger:
         return newly_final[::-1]
 
     def apply(self, block: Block) -> None:
-        """Apply a newly finalized block to the state."""
-        applied = self.applicable(block)
-        self.contents.append(applied)
-        self.applied.update(applied)
-        self.state = _next_state(self.state, block, applied)
+        """Apply the new transactions of a block that was just finalized, and update the state hash."""
+        transactions = self.applicable(block)
+        self.contents.append(transactions)  # ``contents`` has the applied transactions by height
+        self.applied.update(transactions)
+        self.state = _next_state(self.state, block, transactions)
 
     def applicable(self, block: Block) -> tuple[str, ...]:
         """Return the block's transactions, without duplicates and those already applied."""

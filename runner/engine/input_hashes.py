@@ -68,6 +68,7 @@ def digest(path: str, *, folder_bytes: float = math.inf) -> str:
     """Return the hash of a file or folder, or an empty string if it cannot be read.
 
     At most ``folder_bytes`` of a folder are read; further files are identified by size and modification time.
+    A folder or a short file may hold a password, so its hash goes through scrypt, which makes guessing slow.
     """
     try:
         if os.path.isdir(path):
@@ -139,9 +140,10 @@ class InputHashes:
     def record_end(self, directory: RunDirectory) -> None:
         """Add to ``inputs.json`` which files changed during the run."""
         current_files = self._read()
+        # Each ``file`` is the earlier record of its path, or the current one if the path is new.
         for path, file in (current_files | self.files).items():
-            # A program that changed is marked as replaced. Other files are marked as written, and also as
-            # rewritten if their content stayed the same.
+            # A program that changed is marked as replaced. Another file is marked as written if its size or
+            # ctime (its stamp) changed, and also as rewritten if its content stayed the same.
             if path in current_files and current_files[path].kind == "program":
                 self.files[path] = replace(file, replaced=current_files[path].digest != file.digest)
             else:

@@ -69,20 +69,7 @@ class LocalDriver:
         self._build_topology()
         log_path = self._run / "logs" / "agent.log"
         self._state = state_directories.lab_folder(run, folder)
-        state_args = [] if self._state is None else ["--state", str(self._state)]
-        agent_stdin, write_fd = os.pipe()
-        read_fd, agent_stdout = os.pipe()
-        with log_path.open("wb") as log:
-            self._agent = subprocess.Popen(
-                [sys.executable, "-E", "-s", str(AGENT), *state_args],
-                stdin=agent_stdin,
-                stdout=agent_stdout,
-                stderr=log,
-                start_new_session=True,
-                cwd="/",
-            )
-        os.close(agent_stdin)
-        os.close(agent_stdout)
+        self._agent, read_fd, write_fd = _start_agent(self._state, log_path)
 
         def connect(event_callback: OnEvent) -> AgentLink:
             link = AgentLink(read_fd, write_fd, event_callback)
@@ -93,6 +80,7 @@ class LocalDriver:
                 raise
             return link
 
+        # A fleet connects the runner to its agents. Here, one agent on this host has all nodes.
         self.link = Fleet(on_event)
         self.link.place({node.name: HOST for node in self.nodes})
         try:
@@ -228,9 +216,11 @@ class LocalDriver:
         return select(targets, Pool(tuple(self.nodes), random.Random(0)))
 
     def _variables(self, *, early: bool = False) -> dict[str, Mapping[str, str]]:
-        """Return the command variables of every node.
+        """Return the variables that commands can use, as node name → variable → value.
 
-        Pass ``early`` during set-up, when ``lists`` may refer to values that have not been saved yet.
+        They are the node's own values (such as ``$name``), its group's ``lists``, and its neighbours in the
+        topology. Pass ``early`` during set-up: lists and neighbours that refer to a value that set-up has not
+        saved yet are then left out, instead of raising UnknownVariable.
         """
         group_by_node = {
             name: node_group for node_group in self.network.groups for name in node_group.members
@@ -258,9 +248,8 @@ class LocalDriver:
         if self.network.topology is not None:
             item_template = self.network.topology.each
             try:
-                for name, text in command_variables.expand_neighbours(
-                    item_template, self._neighbours, all_nodes
-                ).items():
+                neighbours = command_variables.expand_neighbours(item_template, self._neighbours, all_nodes)
+                for name, text in neighbours.items():
                     all_nodes[name][topology.VARIABLE] = text
             except command_variables.UnknownVariable:
                 if not early:
@@ -282,7 +271,11 @@ class LocalDriver:
         return command_variables.substitute_all(group.run, all_nodes[node.name], all_nodes)
 
     def _described(self, node: NodeInfo, argv: Sequence[str]) -> dict[str, Any]:
-        """Describe a node for the agent. ``argv`` is its command, or empty while it is not yet known."""
+        """Describe a node for the agent. ``argv`` is its command, or empty while it is not yet known.
+
+        A node is described first to create its namespace, when it has neither an address nor a command. The
+        fields that need those stay empty until it is described again, after set-up.
+        """
         group = group_of(self.network, node.name)
         # Variables can be expanded only once the agent has assigned the nodes' addresses.
         env: dict[str, str] = {}
@@ -372,7 +365,8 @@ class LocalDriver:
     def _devnet_config(self, node: NodeInfo, group: Group) -> dict[str, Any]:
         """Return the configuration of a node of the built-in network.
 
-        Its peers are its neighbours in the topology, or else the built-in nodes of the first such group.
+        The node's peers are its neighbours in the topology. Otherwise they are the members of the first
+        group that uses the built-in network.
         """
         devnet_nodes = [other for other in self.nodes if group_of(self.network, other.name).use == "devnet"]
         boot_group = group_of(self.network, devnet_nodes[0].name)
@@ -383,7 +377,7 @@ class LocalDriver:
         )
         if node.name in self._neighbours:
             peers = [other for other in devnet_nodes if other.name in self._neighbours[node.name]]
-        layer_duration = group.options.get("layer")
+        layer_duration = group.options.get("layer")  # the block interval
         return {
             "name": node.name,
             "index": node.index,
@@ -392,7 +386,7 @@ class LocalDriver:
             "status_port": DEVNET_PORTS["status"],
             "peers": {other.name: other.address for other in peers if other.name != node.name},
             "nodes": {other.name: {"address": other.address, "stake": other.stake} for other in devnet_nodes},
-            "genesis": self.link.hello["wall_ns"] / 1e9,
+            "genesis": self.link.hello["wall_ns"] / 1e9,  # when the agent greeted the runner, as Unix time
             "layer": layer_duration.seconds() if layer_duration is not None else 1.0,
             "version": group.version,
             "bugs": list(group.bugs),
@@ -430,6 +424,29 @@ class LocalDriver:
             if name in errors:
                 raise NetworkError(f"{name} could not be started: {errors[name]}")
         wait_ready(self, group, self._while_waiting, self._base)
+
+
+def _start_agent(state_folder: Path | None, log_path: Path) -> tuple[subprocess.Popen[bytes], int, int]:
+    """Start the agent; return its process, a descriptor to read from it, and a descriptor to write to it.
+
+    The agent keeps its undo records in ``state_folder``, and its stderr goes to ``log_path``.
+    """
+    state_args = [] if state_folder is None else ["--state", str(state_folder)]
+    agent_stdin, write_fd = os.pipe()
+    read_fd, agent_stdout = os.pipe()
+    with log_path.open("wb") as log:
+        # -E and -s make Python ignore the user's PYTHON* variables and site-packages.
+        agent = subprocess.Popen(
+            [sys.executable, "-E", "-s", str(AGENT), *state_args],
+            stdin=agent_stdin,
+            stdout=agent_stdout,
+            stderr=log,
+            start_new_session=True,
+            cwd="/",
+        )
+    os.close(agent_stdin)
+    os.close(agent_stdout)
+    return agent, read_fd, write_fd
 
 
 def _base_environment() -> dict[str, str]:

@@ -23,24 +23,31 @@ class IntervalIndex(Generic[Item]):
 
     def add(self, first_s: float, last_s: float, item: Item) -> None:
         """Add an item. ``last_s`` may be infinite."""
-        # The cell width is the next power of two above the item's length.
+        # The time axis is divided into cells, with one grid for each cell width. The item goes into the cell
+        # that contains its start, in the grid whose width is the next power of two above its length.
         if last_s == math.inf:
             width = math.inf
         else:
             _, exponent = math.frexp(last_s - first_s)
             width = 2.0**exponent
-        cell = self._cells.setdefault(width, {}).setdefault(first_s // width, [])
-        cell.append((self._count, first_s, last_s, item))
+        grid = self._cells.setdefault(width, {})
+        cell = grid.setdefault(first_s // width, [])
+        cell.append((self._count, first_s, last_s, item))  # ``_count`` records the insertion order
         self._count += 1
 
     def within(self, first_s: float, last_s: float) -> list[Item]:
         """Return the items that overlap ``[first_s, last_s]``, in insertion order."""
         overlapping = []
+        # For each width, the time axis is divided into numbered cells. An item is stored in the cell that
+        # contains its start, and is shorter than that cell.
         for width, cells in self._cells.items():
             # Start one cell earlier, because an item may extend from there into the range.
-            low, high = first_s // width - 1, last_s // width
-            is_narrow = high - low < len(cells)  # for a wide or infinite range, scan the existing cells
-            candidates = (low + i for i in range(int(high - low) + 1)) if is_narrow else cells
+            first_cell, last_cell = first_s // width - 1, last_s // width
+            # Visit the cells in the range, or all existing cells if those are fewer.
+            is_narrow = last_cell - first_cell < len(cells)
+            candidates = (
+                (first_cell + i for i in range(int(last_cell - first_cell) + 1)) if is_narrow else cells
+            )
             for cell in candidates:
                 overlapping += [
                     (position, item)

@@ -37,11 +37,10 @@ class NoCrash(NodePredicate, name="no_crash"):
         index, targets = view.memory.processes, view.targets(self)
         nodes: dict[str, NodeEvidence] = dict.fromkeys(targets, (Observed.MATCH, "did not crash"))
         gaps = {node: gap for node in targets if (gap := _gap(view, node))}
-        # A suspect is an exit that may or may not be a crash. Nodes whose container is ambiguous already have
-        # a gap for that reason.
+        # A suspect is an exit that may or may not be a crash, so it makes the node's result unknown.
         for suspect in index.suspects:
             if suspect.node in index.ambiguous:
-                continue
+                continue  # the node's container is not known, which ``_gap`` has already reported
             if view.since <= suspect.t <= view.until and suspect.node in nodes:
                 gaps[suspect.node] = Gap(
                     f"may have crashed at {view.at(suspect.t)} ({suspect.how})",
@@ -51,7 +50,7 @@ class NoCrash(NodePredicate, name="no_crash"):
         crashes = [
             crash for crash in index.crashes if view.since <= crash.t <= view.until and crash.node in nodes
         ]
-        # In reverse, so that a node's earliest crash is the one that remains.
+        # A crash overrides a gap. Go in reverse, so that a node's earliest crash is the one that remains.
         for crash in reversed(crashes):
             nodes[crash.node] = (
                 Observed.MISMATCH,
@@ -64,6 +63,7 @@ class NoCrash(NodePredicate, name="no_crash"):
             summary="no node crashed",
             coverage=(Coverage("nodes watched for crashes", len(nodes) - len(gaps), len(nodes), minimum=0),),
             remedy=next((gap.remedy for gap in gaps.values()), ""),
+            # An old journal watched only main processes, which matters only if no crash was found.
             caveats=() if index.records_coverage or crashes else (_OLD_JOURNAL,),
             distance=float(len(crashes)),
             unit="crashes",

@@ -40,28 +40,34 @@ _OUTCOMES = {Answer.HELD: Observed.MATCH, Answer.VIOLATED: Observed.MISMATCH, An
 
 @cache
 def uses_judge(cls: type[Predicate]) -> bool:
-    """Return whether a class overrides ``judge`` instead of ``examine``. Custom checks came later."""
+    """Return whether a class overrides ``judge`` instead of ``examine``.
+
+    Subclasses of ``NodeCheck`` and ``NetworkCheck`` never count, because they are newer than that interface.
+    """
     # The attributes of the most derived class that defines either method.
     nearest_definitions = next(vars(base) for base in cls.__mro__ if {"judge", "examine"} & vars(base).keys())
     return "examine" not in nearest_definitions and not issubclass(cls, NodeCheck | NetworkCheck)
 
 
 def decide(predicate: Predicate, view: View) -> Finding:
-    """Call a predicate's ``judge``, and derive the result from what it could have observed."""
+    """Call a legacy predicate's ``judge``, and accept its result only as far as observations support it."""
+    # Such a predicate does not declare its inputs. Wrap the view, so that it records the facts that ``judge``
+    # reads (by node) and the unobserved graphs that it reads.
     facts_read: dict[str, set[str]] = {}
     nodes = {
         name: node_view._replace(facts=_RecordedFacts(node_view.facts, facts_read.setdefault(name, set())))
         for name, node_view in view.now.nodes.items()
     }
     recording_view = replace(view, now=replace(view.now, nodes=nodes))
-    legacy_view = _EarlierView(recording_view, _RecordedSnapshot(recording_view.now, []))
+    legacy_view = _EarlierView(recording_view, _RecordedSnapshot(recording_view.now, missing_graphs=[]))
     try:
         finding = predicate.judge(cast(View, legacy_view))
         if not isinstance(finding.answer, Answer):
             raise TypeError(f"{finding.answer!r} is not an Answer")
         if graphs := legacy_view.now.missing_graphs:
             finding = Finding(Answer.UNKNOWN, f"the graph '{graphs[0]}' was not observed")
-        evidence = _evidence(predicate, finding, view, _gaps(predicate, view, facts_read), facts_read)
+        gaps = _gaps(predicate, view, facts_read)
+        evidence = _evidence(predicate, finding, view, gaps, facts_read)
     except (Exception, SystemExit) as error:
         evidence = Evidence(error=f"'{predicate.name}' raised {type(error).__name__}: {error}")
     return soundness.decide(evidence, view, predicate.needs())
@@ -76,12 +82,14 @@ def _gaps(predicate: Predicate, view: View, facts_read: Mapping[str, set[str]]) 
     gaps = dict(observations.unobserved(view, facts))
     for node in facts_read.keys() - gaps.keys():
         absent = sorted(fact for fact in facts_read[node] if view.fact(node, fact) is None)
-        # An absent fact that no node has ever reported is excused if the predicate also read a fact that the
-        # node has: it was only trying alternative names.
-        all_are_absent = len(absent) == len(facts_read[node])
-        if missing := [fact for fact in absent if all_are_absent or fact in view.memory.known]:
+        # If the node has some of the facts that were read, the predicate may only have tried alternative
+        # names. An absent fact is then a gap only if some node has reported it before (``memory.known``).
+        has_other_facts = len(absent) < len(facts_read[node])
+        missing = [fact for fact in absent if fact in view.memory.known] if has_other_facts else absent
+        if missing:
             gaps[node] = view.lacks(node, missing[0])
-    # A cumulative predicate needs an unbroken history of each fact, and of the node itself (fact "").
+    # A cumulative predicate examines the whole window, so it needs an unbroken history of each reported fact.
+    # The fact "" stands for the history of the node itself.
     if predicate.is_cumulative():
         for node, fact in product(facts_read, ("", *facts)):
             if fact and fact not in view.memory.known:
@@ -100,19 +108,21 @@ def _evidence(
 ) -> Evidence:
     """Convert the result of a legacy ``judge`` to evidence.
 
-    A held result needs observations of every target. A violation becomes a gap if it may rest on a target in
-    ``gaps``. A result that is too early or has no targets is pending at first, or unknown.
+    ``gaps`` has the nodes that were not fully observed, and ``facts_read`` the facts that ``judge`` read, by
+    node. A held result needs observations of every target. A violation becomes a gap if it may rest on a
+    target in ``gaps``.
     """
     evidence = Evidence(
         summary=finding.reason, distance=finding.distance, unit=finding.unit, overall=finding.overall
     )
     targets = view.judged(predicate) if isinstance(predicate, Targets) else view.running()
     unobserved = {node: gaps[node] for node in targets if node in gaps}
-    is_cumulative = predicate.is_cumulative()  # an event in the history needs no current observation
-    # ``early`` means that it is too soon for a result, which is accepted only shortly after the window opens.
-    # ``neutral`` means that there is no target to check, which is accepted only if that is true.
+    is_cumulative = predicate.is_cumulative()  # whether it examines the whole window, not only this sample
+    # ``early`` claims that it is too soon for a result, and ``neutral`` that there is no target to check.
+    # Accept such a claim only if it is plausible. Otherwise the result is unknown.
     if finding.answer is not Answer.VIOLATED and (finding.early or finding.neutral):
-        if finding.early and view.now.t - view.span_start <= EARLY_HOLDS * view.lately_s:
+        default_hold_s = view.lately_s
+        if finding.early and view.now.t - view.span_start <= EARLY_HOLDS * default_hold_s:
             return replace(evidence, pending=Gap(finding.reason, "lengthen the window"))
         if not targets:
             return replace(evidence, nodes={})
@@ -121,7 +131,9 @@ def _evidence(
     # Keep the per-node results if they reproduce the overall result, and overlay the gaps on them.
     if finding.nodes and isinstance(share, str) and _result(finding.nodes, share) is finding.answer:
         nodes = _outcomes(finding.nodes)
-        for node in (nodes.keys() & gaps.keys()) | unobserved.keys():
+        nodes_with_gaps = (nodes.keys() & gaps.keys()) | unobserved.keys()
+        for node in nodes_with_gaps:
+            # A violation that was seen earlier in the window stands despite a gap.
             violated_in_history = is_cumulative and node in nodes and nodes[node][0] is Observed.MISMATCH
             if not violated_in_history:
                 nodes[node] = gaps[node]

@@ -36,9 +36,9 @@ class Share:
         return required.get(self.kind, int(self.value))
 
     def latest(self, times: Mapping[str, float]) -> float | None:
-        """Return the greatest time that the required number of nodes reach or exceed.
+        """Return the latest time that enough nodes have reached to satisfy the share.
 
-        This combines the times up to which each node's progress is confirmed into one time for the share.
+        ``times`` has one time per node. For the times 3, 5 and 9, ``all`` gives 3, ``most`` 5 and ``any`` 9.
         Return None if the share requires no node, or more nodes than there are.
         """
         needed = self.least(len(times))
@@ -98,7 +98,7 @@ def share_text(value: Any) -> str:
 
 
 def percent(value: Any) -> float:
-    """Read ``50%`` as 0.5."""
+    """Read ``50%`` as 0.5, or raise a validation error. A float is taken to be a fraction already."""
     if isinstance(value, float):
         return value
     if isinstance(value, str) and (m := re.fullmatch(rf"({NUMBER})%", value)):

@@ -69,10 +69,13 @@ class Column:
         self._sharers: dict[int, int] = {}
         """The number of nodes that share each series, by its ``id``."""
         self._now: dict[str, float | None] = {}
+        """Each node's current value, or None if it has stopped reporting the fact."""
         self._fresh: list[tuple[float, float, Sequence[str]]] = []
+        """The (time, value, nodes) that were recorded, but are not in the series yet."""
 
     def series(self) -> dict[str, Series[float]]:
         """Return each node's series. Callers must not modify them."""
+        # ``record`` only queues its values in ``_fresh``. Add them to the series now.
         for t, value, nodes in self._fresh:
             self._add(t, value, nodes)
         self._fresh.clear()
@@ -105,6 +108,7 @@ class Column:
 
     def record(self, t: float, value: float, nodes: Sequence[str]) -> list[tuple[str, float]]:
         """Record a value for several nodes. Return (node, previous value) for each decrease."""
+        # ``_now`` has each node's current value, or None for a node that stopped reporting the fact.
         previous_values = set(map(self._now.get, nodes))
         if previous_values == {value}:
             return []
@@ -112,20 +116,19 @@ class Column:
         if any(last is None or last > value for last in previous_values):
             for node in nodes:
                 last = self._now.get(node)
-                # ``_now`` has None for a node that stopped reporting. Compare with its last value before
-                # that.
+                # Compare a node that had stopped reporting with its last value before that.
                 if last is None and node in self._now:
                     last = self.series()[node].last()
                 if last is not None and last > value:
                     decreases.append((node, last))
         self._now.update(dict.fromkeys(nodes, value))
-        self._fresh.append((t, value, nodes))
+        self._fresh.append((t, value, nodes))  # added to the series when they are next read
         return decreases
 
     def gone(self, t: float, node: str) -> None:
         """Record that a node stopped reporting the fact."""
-        if node in self._now:
-            self.series()  # applies the queued values first
+        if node in self._now:  # the node has reported the fact before
+            self.series()  # adds the queued earlier values first, to keep the series in time order
             self._add(t, None, [node])
             self._now[node] = None
 
@@ -133,5 +136,5 @@ class Column:
         """Discard a node's history, so that a lower value does not count as a decrease."""
         series = self.series().pop(node, None)
         if series is not None:
-            self._sharers[id(series)] -= 1
+            self._sharers[id(series)] -= 1  # one node fewer shares this series object
         self._now.pop(node, None)

@@ -13,8 +13,11 @@ _RESPONSE_CHARS = 600
 
 
 def format_probe(exchanges: Sequence[Exchange], paint: Paint, *, full: bool = False) -> str:
-    """Show each exchange. Unless ``full``, one node represents all that have the same result."""
-    # A section has the exchanges of one role with one node.
+    """Format each exchange (a request and its response), followed by a summary line.
+
+    Unless ``full`` is set, nodes with the same result are shown once, and long responses are truncated.
+    """
+    # A section has one node's exchanges of one ``role``, which is the purpose of the requests.
     sections: dict[tuple[str, str], list[Exchange]] = {}
     for exchange in exchanges:
         sections.setdefault((exchange.role, exchange.node), []).append(exchange)
@@ -42,7 +45,11 @@ def format_probe(exchanges: Sequence[Exchange], paint: Paint, *, full: bool = Fa
 
 
 def _differing_facts(shown: Sequence[Exchange], others: Sequence[Sequence[Exchange]]) -> list[str]:
-    """Return the facts for which another node reported a different value than the node that is shown."""
+    """Return the facts for which another node reported a different value than the node that is shown.
+
+    ``shown`` has that node's exchanges (requests with their responses). ``others`` has the corresponding
+    exchanges of each other node, in the same order.
+    """
     return sorted(
         {
             name

@@ -43,11 +43,13 @@ def read_hosts(network: dict[str, Any], loc: Loc, place: dict[str, Any], context
     """
     if network.get("driver") != "ssh":
         return
-    context.hosts = hosts_by_selector(())  # suppress errors about 'host' until the hosts are known
+    # If the lookup below fails, this empty inventory prevents follow-up errors about each group's 'host'.
+    context.hosts = hosts_by_selector(())
     if "ssh_config" in place:
         config = resolve_path(place["ssh_config"], (*loc, "ssh_config"), context)
-        stored = place["ssh_config"] == str(config)  # a stored run may be judged on another machine
-        if not stored and not config.is_file():
+        # A stored run has the resolved path. It may be judged on another machine, which lacks the file.
+        is_resolved = place["ssh_config"] == str(config)
+        if not is_resolved and not config.is_file():
             context.report.add((*loc, "ssh_config"), f"'{place['ssh_config']}' is not a file")
         place["ssh_config"] = network["ssh_config"] = str(config)
     sources = [key for key in SOURCES if key in place]
@@ -201,6 +203,7 @@ def assign_hosts(words: str | list[str] | None, count: int, loc: Loc, context: C
         if words is not None:
             context.report.add(loc, "'host' is for networks on several hosts (driver: ssh)", key=True)
         return ()
+    # ``context.hosts`` maps each selector (a host, an inventory group or ``ALL``) to its hosts.
     selected: list[str] = []
     for selector in ensure_list(words) or [ALL]:
         # An inventory without hosts has been reported already.
@@ -208,8 +211,8 @@ def assign_hosts(words: str | list[str] | None, count: int, loc: Loc, context: C
             text = f"'{selector}' is not a host or group in the inventory"
             context.report.add(loc, text + nearest_or_all(selector, list(context.hosts)))
         selected += [host for host in context.hosts.get(selector, ()) if host not in selected]
-    # A host with unknown connection settings is an error only if it gets a node, or if it is the first host
-    # of a selector.
+    # ``unusable_hosts`` maps each host with unknown connection settings to the reason. Such a host is an
+    # error only if it gets a node, or if it is the first host that one of the given selectors matches.
     first_of_each = [host for selector in ensure_list(words) for host in context.hosts.get(selector, ())[:1]]
     required_hosts = (*selected[:count], *first_of_each)
     if unusable := next((host for host in required_hosts if host in context.unusable_hosts), None):

@@ -73,6 +73,7 @@ def read_observe(
     def item_loc(index: int) -> Loc:
         return (*loc, index) if isinstance(raw, list) else loc
 
+    # Each item gives a tuple of queries (a preset may have several), or None if it is invalid.
     parsed = [
         _read_item(item, item_loc(index), ports, context) for index, item in enumerate(ensure_list(raw))
     ]
@@ -93,7 +94,8 @@ def read_observe(
             "derives them from earlier queries"
         )
         context.report.add(item_loc(0), text)
-    if not context.plugins.is_resolved:  # a run's stored scenario must stay readable
+    # Skip this check for the scenario stored with a run (``is_resolved``), which must stay readable.
+    if not context.plugins.is_resolved:
         _check_one_chain(ensure_list(raw), loc, context)
     return all_queries if parsed and all_are_valid else None
 
@@ -103,7 +105,8 @@ def _with_layer(
 ) -> tuple[Observe, ...]:
     """Return the queries, all in the first ``layer`` that one of the raw ``observe`` items declares.
 
-    An item that declares a different layer is reported.
+    A layer, such as ``execution``, is the set of nodes whose facts are compared with each other. A node has
+    only one, so an item that declares a different layer is reported.
     """
     declared = (item.get("layer") if isinstance(item, dict) else None for item in items)
     layers = [(index, layer) for index, layer in enumerate(declared) if isinstance(layer, str)]
@@ -189,14 +192,18 @@ def _record_program(query: Observe, loc: Loc, context: Context) -> None:
 
 
 def _to_observe(fields: ObserveFields, raw: Mapping[str, Any]) -> Observe:
-    """Convert a query's fields to an ``Observe``. For a preset, this holds only the overrides."""
+    """Convert a query's fields to an ``Observe``. For a preset, this holds only the overrides.
+
+    ``raw`` is the query as written in the document.
+    """
     return replace(
         request_of(fields),
         grpc=fields.grpc,
         descriptors=fields.descriptors,
         messages=fields.messages,
         prometheus=fields.prometheus,
-        log=None if fields.log is None else fields.log.replace("$$", "$"),
+        log=None if fields.log is None else fields.log.replace("$$", "$"),  # "$$" is an escaped "$"
+        # The declared facts, or else the log pattern's named groups; plus the peer lists and the node's ID.
         facts=(observe_fields.facts_of(fields, raw) or _log_facts(fields.log)) | _peer_facts(fields),
         every=fields.every,
         timeout=fields.timeout,
@@ -264,9 +271,14 @@ def _read_preset_item(
             continue
         text = f"'{key}' cannot be added to a preset: make 'observe' a list and add your own query"
         context.report.add((*loc, key), text, key=True)
-    check_headers(fields, lambda text, *keys, key=True: context.report.add((*loc, *keys), text, key=key))
+
+    def report_header(message: str, *path: str, key: bool = True) -> None:
+        """Report a problem at ``path`` within the item: at the key, or else at its value."""
+        context.report.add((*loc, *path), message, key=key)
+
+    check_headers(fields, report_header)
     use = str(fields.use)
-    use_loc = (*loc, "use") if isinstance(raw, dict) else loc
+    use_loc = (*loc, "use") if isinstance(raw, dict) else loc  # the item may be only the preset's name
     queries = _preset_queries(use, use_loc, context)
     if queries is None:
         return None
@@ -327,7 +339,11 @@ def _overridden_ports(
 
 
 def _overridden_interval(interval: Duration | None, override: Duration | None) -> Duration | None:
-    """Return a query's polling interval. If both are in clock time, the override can only lengthen it."""
+    """Return the polling interval of a preset's query, given the scenario's ``override`` of ``every``.
+
+    The longer of the two applies. The override always wins if the two cannot be compared, because one is in a
+    protocol unit such as ``slot``.
+    """
     if not override:
         return interval
     if interval is None or interval.is_protocol or override.is_protocol:

@@ -172,6 +172,7 @@ def _collect_in_value(value: Any, raw_value: Any, loc: Loc, context: Context) ->
         for index, (item, raw_item) in enumerate(zip(value, raw_value, strict=False)):
             _collect_in_value(item, raw_item, (*loc, index), context)
     elif isinstance(value, Mapping) and isinstance(raw_value, list):
+        # The document has a list, which validation turned into a mapping in the same order.
         for index, (item, raw_item) in enumerate(zip(value.values(), raw_value, strict=False)):
             _collect_in_value(item, raw_item, (*loc, index), context)
     elif isinstance(value, Mapping) and isinstance(raw_value, dict):

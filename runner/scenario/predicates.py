@@ -52,7 +52,8 @@ def read_condition(raw: Any, loc: Loc, context: Context) -> That | None:
 
 def _read_string(raw: str, loc: Loc, context: Context) -> That | None:
     """Parse a string condition: the name of a definition, predicate or fact, or a comparison."""
-    if _BARE.match(raw):
+    is_bare_name = _BARE.match(raw) is not None
+    if is_bare_name:
         if raw in context.defined:
             return _read_definition(raw, loc, context)
         # Built-in and file predicates take precedence over a fact of the same name, but plug-ins do not.
@@ -61,10 +62,10 @@ def _read_string(raw: str, loc: Loc, context: Context) -> That | None:
         if not _is_fact(raw, context):
             context.report.add(loc, _unknown_name_message(raw, context))
             return None
-    elif not _COMPARES.match(raw):
+    elif not _COMPARES.match(raw):  # it has no comparison operator either
         context.report.add(loc, _unknown_name_message(raw, context))
         return None
-    return _read_bound(raw, loc, context)
+    return _read_bound(raw, loc, context)  # a comparison, or the name of a boolean fact
 
 
 def _read_bound(raw: Any, loc: Loc, context: Context) -> That | None:
@@ -135,8 +136,10 @@ def _bounded_definition(name: str, inner: That | None, context: Context) -> That
     """Wrap a parsed definition under its name; report it and return None if it expands too far."""
     if inner is None:
         return None
-    # A plain list becomes the definition itself. Anything else becomes its only part.
-    definition = All(inner.parts if isinstance(inner, All) and not inner.name else (inner,), name)
+    # A definition is a named ``All``. An unnamed ``All``, which is a list of conditions, needs no second one.
+    parts = inner.parts if isinstance(inner, All) and not inner.name else (inner,)
+    definition = All(parts, name)
+    # With nested definitions written out, ``leaves`` is the number of predicates and ``levels`` the depth.
     leaves, levels = _expanded_size(definition, {})
     if leaves > MAX_LEAVES or levels > MAX_LEVELS:
         excess = (
@@ -234,12 +237,16 @@ def _report_key_count(raw: dict[str, Any], loc: Loc, context: Context) -> None:
 
 
 def _placeholder_predicate(name: str, context: Context) -> Predicate:
-    """Return the placeholder for a predicate whose file was not executed or whose package is missing."""
+    """Return the placeholder for a predicate whose file was not executed or whose package is missing.
+
+    The placeholder's result is always unknown. ``context.unavailable`` has the reason, by predicate name.
+    """
     from runner.predicates.custom import placeholder
 
     if name not in context.unavailable:
         remedy = "install a working version of the package, then judge the run again"
         context.unavailable[name] = Gap(context.plugins.problem(catalogue(), name), remedy)
+        # Keep the stored scenario's record of the plug-in, although the plug-in cannot be loaded.
         context.plugins.add(context.plugins.stored("predicate", name))
     return placeholder(name, context.unavailable[name])
 
@@ -253,8 +260,8 @@ def _read_predicate(name: str, raw: Any, loc: Loc, context: Context, *, text: st
         return Named(_placeholder_predicate(name, context), text)
     cls = context.predicates[name]
     if name not in context.file_predicates:
-        context.plugins.add(catalogue().plugin(name))
-    # A bare value is allowed only if the predicate has a short form.
+        context.plugins.add(catalogue().plugin(name))  # record the plug-in that provides it, if any
+    # A value other than a mapping is allowed only if ``short`` names the field that it stands for.
     if raw is None or not (isinstance(raw, dict) or cls.short):
         required = [
             field.alias or field_name for field_name, field in cls.model_fields.items() if field.is_required()
@@ -273,6 +280,7 @@ def _read_predicate(name: str, raw: Any, loc: Loc, context: Context, *, text: st
         text = f"probe: {probe['name']}"
     if validated.uses_workload:
         position = (*loc, "load") if isinstance(raw, dict) and "load" in raw else loc
+        # Remember the predicate, to check its workload (``load``) once all workloads are known.
         context.of_loads.append((cast("WorkloadPredicate", validated), position))
     if validated.watched_patterns():
         # Report a log pattern that YAML cut short at a " #".

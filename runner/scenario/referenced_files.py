@@ -41,12 +41,12 @@ class Reference:
 def references(scenario: Scenario) -> list[Reference]:
     """Return the referenced files that exist now. Credentials (``{file: PATH}``) are not inputs.
 
-    A file belongs to the release if the nodes use it, and otherwise to the test. A mention is (keys that lead
-    to a value, its strings). ``program.beside`` has the possible paths of an external program.
+    A file belongs to the release under test if the nodes use it, and otherwise to the test itself.
     """
     is_release_by_path: dict[str, bool] = {}
     node_names = [name for group in scenario.network.groups for name in group.members]
-    folders: set[str] = set()
+    folders: set[str] = set()  # those that the nodes' commands name
+    # A mention is a scenario value that may name files, as (the keys that lead to the value, its strings).
     mentions = list(_mentions(scenario.resolved, ()))
     if deploy := scenario.network.deploy:
         mentions += _deployment_mentions(deploy, scenario.folder)
@@ -64,24 +64,14 @@ def references(scenario: Scenario) -> list[Reference]:
             [scenario.folder] if is_release else list(dict.fromkeys((scenario.folder, scenario.home)))
         )
         for folder in base_folders:
-            if keys[-1] in _PATHS:  # plain paths, as opposed to a command line
-                paths = [resolved for word in words if os.path.exists(resolved := _absolute(word, folder))]
-            else:
-                is_node_command = is_release and keys[-1] == "run"
-                command_files = CommandFiles(words, folder, search=is_node_command, python_path=python_path)
-                paths = sorted(command_files.files)
-                # Variables such as PATH also name system folders.
-                if is_release and {"setup", "deploy"}.isdisjoint(keys):
-                    folders.update(
-                        used_folder
-                        for used_folder in command_files.folders
-                        if is_node_command or used_folder.startswith(f"{folder}/")
-                    )
+            paths, release_folders = _mentioned_paths(keys, words, folder, python_path, is_release=is_release)
+            folders.update(release_folders)
             for path in paths:
                 if is_release:
                     is_release_by_path[path] = True
                 elif _is_test_input(path, keys):
                     is_release_by_path.setdefault(path, False)
+    # ``beside`` has the paths at which an external program may lie, relative to the scenario.
     for name in (name for program in scenario.programs for name in program.beside):
         if os.path.exists(path := _absolute(name, scenario.home)):
             is_release_by_path.setdefault(path, False)
@@ -93,11 +83,32 @@ def references(scenario: Scenario) -> list[Reference]:
     return direct + [reference for reference in in_folders if reference.path not in is_release_by_path]
 
 
+def _mentioned_paths(
+    keys: tuple[str, ...], words: list[str], folder: str, python_path: list[str], *, is_release: bool
+) -> tuple[list[str], list[str]]:
+    """Return the existing files that one scenario value names, and the folders that it passes to the nodes.
+
+    ``keys`` lead to the value, and ``words`` are its strings, with paths relative to ``folder``.
+    ``is_release`` is whether the value configures the nodes rather than the test.
+    """
+    if keys[-1] in _PATHS:  # plain paths, as opposed to a command line
+        paths = [_absolute(word, folder) for word in words]
+        return [path for path in paths if os.path.exists(path)], []
+    is_node_command = is_release and keys[-1] == "run"
+    command_files = CommandFiles(words, folder, search=is_node_command, python_path=python_path)
+    files = sorted(command_files.files)
+    if not is_release or "setup" in keys or "deploy" in keys:
+        return files, []
+    # Variables such as PATH also name system folders, so only a node's command may point outside ``folder``.
+    return files, [path for path in command_files.folders if is_node_command or path.startswith(f"{folder}/")]
+
+
 def _is_test_input(path: str, keys: tuple[str, ...]) -> bool:
     """Return whether a file that the value at ``keys`` names is an input of the test."""
     if path.startswith(SYSTEM):
         return False
-    # Besides programs and descriptors, an observer's arguments name what it observes, which is output.
+    # Under ``observe``, only programs and gRPC descriptors are inputs. Any other file there is one that the
+    # observer reads from a node, and so an output of the run.
     return "observe" not in keys or keys[-1] == "descriptors" or is_program(path)
 
 
@@ -137,13 +148,17 @@ def _resolved_inputs(scenario: Scenario) -> list[str]:
 
 
 def _folder_references(folders: Iterable[str], scenario: Scenario) -> Iterator[Reference]:
-    """Yield the folders that a command names as arguments, and their first small files.
+    """Yield the folders that a command names as arguments, and some of their files.
 
-    Top-level folders and those that contain the scenario are skipped: they also hold unrelated output.
+    Of the ``MAX_MEMBERS`` least deeply nested files, the small ones are yielded too, to be tracked
+    even if the nodes write beside them. Top-level folders such as ``/tmp``, and folders that contain the
+    scenario, are skipped: they also hold unrelated output.
     """
     scenario_folders = [_absolute(".", folder) + "/" for folder in (scenario.folder, scenario.home)]
     for folder in sorted(folders):
-        if folder.count("/") > 1 and not any(path.startswith(f"{folder}/") for path in scenario_folders):
+        is_top_level = folder.count("/") <= 1
+        contains_scenario = any(path.startswith(f"{folder}/") for path in scenario_folders)
+        if not is_top_level and not contains_scenario:
             yield Reference(folder, release=True, kind="folder")
             shallowest_first = sorted(members(folder), key=lambda path: path.count("/"))
             for file in shallowest_first[:MAX_MEMBERS]:

@@ -169,6 +169,8 @@ def _with_file(topology: Topology, graph: GraphFile, names: Sequence[str]) -> To
     """Return the topology with the file's edges between nodes, and the vertex that each node stands for."""
     node_of = _assign_nodes(graph, names)
     edges = {node_of[vertex]: [node_of[peer] for peer in peers] for vertex, peers in graph.edges.items()}
+    # ``graph.labels`` maps each vertex attribute to its values. Show the first attribute that distinguishes
+    # all vertices, or else the vertex IDs.
     display_labels = next(
         (labels for labels in graph.labels.values() if _is_unique_per_vertex(labels, graph)), {}
     )

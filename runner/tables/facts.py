@@ -60,11 +60,14 @@ class _States:
         A state's code is its index in ``facts`` and ``responds``. ``current`` maps each node to its code.
         """
         current, is_keyframe = self.current, bool(sample.get("key"))
-        codes_by_transition: dict[tuple[int, int], int] = {}  # identical entries are decoded as one object
+        # A transition is (previous code, ``id`` of the node's entry in the sample). The ``id`` is enough,
+        # because identical entries are decoded as one object.
+        codes_by_transition: dict[tuple[int, int], int] = {}
         for node, entry in (sample.get("nodes") or {}).items():
             if (previous_code := current.get(node)) is None:
-                continue
-            code = codes_by_transition.get(transition := (previous_code, id(entry)))
+                continue  # the node is not selected
+            transition = (previous_code, id(entry))
+            code = codes_by_transition.get(transition)
             if code is None:
                 code = codes_by_transition[transition] = len(self.facts)
                 self.facts.append(facts_after(self.facts[previous_code], entry, key=is_keyframe))
@@ -79,7 +82,11 @@ def fact_table(
 
     A node that did not respond has no values, rather than its previous ones.
     """
-    table, states, timeline_origin = FactTable(), _States(()), 0.0
+    # Rows share states (a node's facts, and whether it responds). ``states`` collects them, and each row
+    # stores only the index of its state, called its code.
+    table = FactTable()
+    states = _States(nodes=())  # replaced when the ``run`` event lists the nodes
+    timeline_origin = 0.0
     for event in events:
         if event["event"] == "sample":
             states.apply(event)
@@ -93,11 +100,11 @@ def fact_table(
             states = _States(nodes or names)
     table.nodes = list(states.current)
     table.times_s = [round(t - timeline_origin, 3) for t in table.times_s]
-    reported = [
+    facts_per_state = [
         state if responds else {} for state, responds in zip(states.facts, states.responds, strict=True)
     ]
     owner = "the selection of nodes" if nodes else "the run"
-    table.states = {RESPONDS: states.responds, **_columns(reported, facts, owner)}
+    table.states = {RESPONDS: states.responds, **_columns(facts_per_state, selected=facts, owner=owner)}
     return table
 
 
@@ -112,7 +119,8 @@ def _columns(states: list[Mapping[str, Any]], selected: Collection[str], owner: 
         for fact in set[str]().union(*states)
         if not is_peer_fact(fact) and not fact.startswith(ERROR_PREFIX)
     )
-    derived = {"height": "head"} if "head" in names and "height" not in names else {}  # as in predicates
+    # Derived fact → its source. As in predicates, a missing ``height`` is taken from the ``head`` block.
+    derived = {"height": "head"} if "head" in names and "height" not in names else {}
     require_known("fact", selected, [*names, *derived], owner)
     columns: dict[str, list[Any]] = {}
     for name in selected or [*names, *derived]:
@@ -121,10 +129,12 @@ def _columns(states: list[Mapping[str, Any]], selected: Collection[str], owner: 
         # Prefix a fact whose name collides with a fixed column.
         column = f"fact:{name}" if name in (*KEY_COLUMNS, RESPONDS) else name
         columns[column] = values
-        # Every value is a block, which is (height, hash), or missing.
-        if any(values) and all(value is None or is_point(value) for value in values):
+        # A block is a (height, hash) pair, which ``is_point`` recognises.
+        holds_blocks = any(values) and all(value is None or is_point(value) for value in values)
+        if holds_blocks:
             columns[column] = [None if value is None else value[0] for value in values]
             if name not in derived:
+                # Use a colon if another fact already has the name ``NAME_hash``.
                 hash_column = f"{name}:hash" if f"{name}_hash" in names else f"{name}_hash"
                 columns[hash_column] = [None if value is None else value[1] for value in values]
     return columns

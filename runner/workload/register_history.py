@@ -58,6 +58,9 @@ class RegisterHistory:
     def record(self, node: str, stream: int, rows: Sequence[Sequence[Any]], clock: Mapping[str, Any]) -> None:
         """Add a node's operations from a ``load`` event. Raises KeyError or ValueError if one is invalid.
 
+        ``rows`` has one row per request. Requests are numbered within their ``stream``, and a written value
+        is derived from those two numbers.
+
         ``clock`` names the recording host, with its clock's offset to the run clock and that offset's error.
         """
         recorded = self._recorded.setdefault(stream, set())
@@ -65,14 +68,15 @@ class RegisterHistory:
         for number, kind, register_index, start_us, end_us, outcome, text in rows:
             if end_us < start_us:
                 raise ValueError(f"operation {number} of {node} ends before it starts")
-            self.has_repeats |= number in recorded
+            self.has_repeats |= number in recorded  # a repeated request may write its value twice
             recorded.add(number)
             key = self._keys.get(register_index)
             if not key:
                 key = self._keys[register_index] = register_key(self.prefix, register_index)
             # ``text`` is the value that a read returned, or the value that a compare-and-set expected.
             value, expected = (text, None) if kind == READ else (written_value(stream, number), text)
-            # This is the self-test of compare-and-set. It passes only if every such request is rejected.
+            # As a self-test, some compare-and-set requests expect a value that is never written. The test
+            # passes (``rejects_unwritten``) only if every such request is rejected with a conflict.
             if expected == NEVER_WRITTEN and outcome in (OK, CONFLICT):
                 has_failed_before = self.rejects_unwritten is False  # None until the first result
                 self.rejects_unwritten = outcome == CONFLICT and not has_failed_before
@@ -177,13 +181,18 @@ class RegisterHistory:
         return anomalies([*operations, *self._unrecorded_writes()])
 
     def _unrecorded_writes(self) -> Iterator[Operation]:
-        """Yield an indefinite write for each observed value whose request is missing in the journal."""
+        """Yield a write for each observed value whose request is missing in the journal.
+
+        The write has an unknown outcome and may have happened at any time, so it explains the value without
+        implying any order.
+        """
+        # The values that reads returned, and those that compare-and-set requests expected.
         observed = {
             (operation.key, operation.value if operation.kind == READ else operation.expected)
             for operation in self.operations
         }
         for key, value in sorted((key, value) for key, value in observed if value):
-            request = origin(str(value))
+            request = origin(str(value))  # a written value encodes its request's stream and number
             if not request:  # the workload writes no such value
                 continue
             stream, number = request

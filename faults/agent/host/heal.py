@@ -70,14 +70,16 @@ def heal(path: str, within: str | None = None) -> dict[str, Any]:
 
 
 def was_used_within(folder: StateFolder, within: str) -> bool:
-    """Return whether the folder's daemon, or else its latest undo record, is of a run in this directory."""
+    """Return whether the run that last used the state folder belongs to the directory ``within``.
+
+    That run is the one whose agent holds the folder's lock, or else the one that wrote the last undo record.
+    """
     records = [*folder.rows(UNDONE), *read_open(folder.path)]
-    holder = folder.holder() or {}
-    # A record's ``of`` describes its run. Among lock holders, only an agent has ``since``.
-    holders = [record["of"] for record in records if record.get("of")]
-    if holder.get("since"):
-        holders.append(holder)
-    return bool(holders) and is_owned_within(holders[-1].get("owner"), within)
+    lock_holder = folder.holder() or {}
+    runs = [record["of"] for record in records if record.get("of")]  # ``of`` describes the record's run
+    if lock_holder.get("since"):  # only an agent records ``since``; ``seatrial heal`` also takes the lock
+        runs.append(lock_holder)
+    return bool(runs) and is_owned_within(runs[-1].get("owner"), within)
 
 
 def _acquire_lock(folder: StateFolder, open_records: list[Record]) -> Lock | dict[str, Any]:

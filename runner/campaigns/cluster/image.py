@@ -49,29 +49,40 @@ def distributions() -> dict[str, metadata.Distribution]:
 
 
 def contents(programs: Sequence[str] = ()) -> dict[str, Path]:
-    """Map each path in the container image to the local file that provides it."""
-    source_root = Path(runner.__file__).resolve().parents[1]
-    source_files = [
-        p
-        for part in ("runner", "faults", "seatrial")
-        for p in sorted((source_root / part).rglob("*"))
-        if p.is_file()
-    ]
-    files = {str(p.relative_to(source_root)): p for p in source_files if p.suffix != ".pyc"}
-    for distribution in distributions().values():
-        for file in distribution.files or ():
-            if ".." not in file.parts and file.suffix != ".pyc":
-                files[str(file)] = Path(str(file.locate()))
-    entries = {f"{image.CODE}/{archive_path}": path for archive_path, path in files.items() if path.is_file()}
+    """Map each path in the container image to the local file that provides it.
+
+    The image has Seatrial's Python code with its dependencies, a shell, and the extra ``programs``.
+    """
+    code = {
+        f"{image.CODE}/{import_path}": path for import_path, path in _python_files().items() if path.is_file()
+    }
     tools = {f"/usr/local/bin/{Path(name).name}": Path(shutil.which(name) or name) for name in programs}
     tools["/bin/sh"] = Path("/bin/sh")
     # Add the shared libraries that the programs and the extension modules link to.
-    libraries = image.linked([*tools.values(), *(p for p in entries.values() if ".so" in p.suffixes)])
-    return entries | tools | {str(p): p for p in libraries}
+    extension_modules = [path for path in code.values() if ".so" in path.suffixes]
+    libraries = image.linked([*tools.values(), *extension_modules])
+    return code | tools | {str(library): library for library in libraries}
+
+
+def _python_files() -> dict[str, Path]:
+    """Return the files of Seatrial and its dependencies, keyed by their path below the import root."""
+    source_root = Path(runner.__file__).resolve().parents[1]
+    files: dict[str, Path] = {}
+    for package in ("runner", "faults", "seatrial"):
+        for path in sorted((source_root / package).rglob("*")):
+            if path.is_file() and path.suffix != ".pyc":
+                files[str(path.relative_to(source_root))] = path
+    for distribution in distributions().values():
+        for file in distribution.files or ():
+            # A path with ".." lies outside the import root, as a console script does.
+            if ".." not in file.parts and file.suffix != ".pyc":
+                files[str(file)] = Path(str(file.locate()))
+    return files
 
 
 def write_layer(file: IO[bytes], programs: Sequence[str] = ()) -> None:
-    """Write the root file system as a tar archive."""
+    """Write the root file system as a tar archive, including Seatrial and the extra ``programs``."""
+    # Start with the devnet's image, which has the Python interpreter, and append the files that it lacks.
     image.write_layer(file)
     file.seek(0)
     with tarfile.open(fileobj=file, mode="a", format=tarfile.GNU_FORMAT) as tar:

@@ -51,6 +51,7 @@ def load_space(
             files.append("disk_faults.yaml")
         templates = [step for file in files for step in _read_steps(Path(__file__).parent / file)]
         templates += [*upgrades(network), *operation_steps(scenario, allow_exec=allow_exec), *outages]
+    # The search space marks the default steps and the long outages by their indexes in ``templates``.
     default_indexes = frozenset(() if faults else range(len(templates)))
     return SearchSpace(
         templates,
@@ -63,12 +64,17 @@ def load_space(
 
 
 def _outages(scenario: Scenario) -> list[dict[str, Any]]:
-    """Return the long outages, which outlast the availability limit; none if there is no such limit."""
+    """Return step templates for faults that last longer than the network may be unavailable.
+
+    The list is empty if the scenario sets no such limit, and none can be derived from it.
+    """
     availability = availability_of(scenario)
     if availability is None:
         return []
     steps = _read_steps(Path(__file__).parent / "outages.yaml")
-    usable = (step for step in steps if not ("fsync" in step and why_no_disk_faults(scenario.network)))
+    # An ``fsync`` step is a disk fault, which not every network supports.
+    usable = (step for step in steps if "fsync" not in step or not why_no_disk_faults(scenario.network))
+    # ``{ANY: options}`` lets the search choose one of the options.
     return [{"for": {ANY: availability.outage_durations()}, **step} for step in usable]
 
 
@@ -82,7 +88,11 @@ def why_no_disk_faults(network: Network) -> str:
 
 
 def _election_s(scenario: Scenario) -> float | None:
-    """Return how long a step may wait for a leader, if the expectations refer to one."""
+    """Return how long a step may wait for a leader, or None if no expectation reads the ``leader`` fact.
+
+    That is the longest time that an ``after`` expectation allows for recovering (``within``) and then staying
+    true (``hold``), plus a margin.
+    """
     if "leader" not in required_facts(scenario):
         return None
     windows = (within_and_hold(e, scenario.network.units) for e in scenario.expect if e.phase == "after")
@@ -94,23 +104,27 @@ def _step_problem(
 ) -> str:
     """Return why a step, or one of its options, can never be planned; "" if all can.
 
-    The step may refer to the ``named_steps``.
+    ``template`` is a step that may contain choices (``{any: [OPTION, …]}``), and may refer to the
+    ``named_steps``. Below, ``picks`` has the index of the selected option for each choice.
     """
 
     def concrete_step(step: Mapping[str, Any], picks: Sequence[int]) -> dict[str, Any]:
+        """Replace each choice in a step with its picked option. The step starts at 0 s by default."""
         return {
             "at": "0s",
             **SearchSpace([step]).written(GeneratedStep(template=0, picks=tuple(picks), at_s=0)),
         }
 
     def planning_problem(picks: Sequence[int]) -> str:
+        """Return why the template cannot be planned with these options, or "" if it can."""
         step = concrete_step(template, picks)
+        # The steps whose name occurs in this step, each with the first option of every choice.
         referenced_steps = [
             concrete_step(other, [0] * len(list(choices_in(other))))
             for other in named_steps
             if str(other["name"]) in str(step)
         ]
-        if step.get("for") == "rest":  # 'after: faults' needs a fault that ends
+        if step.get("for") == "rest":  # it would never end, but 'after: faults' needs a fault that does
             step["for"] = "1h"
         # Plan the step alone and after the steps that it names, with three seeds. One success is enough.
         attempts = (
@@ -120,22 +134,26 @@ def _step_problem(
         )
         return _first_if_all_fail(reason for _, reason in attempts)
 
-    option_ranges = [range(len(options)) for options in choices_in(template)]
-    # For each option of each choice: fix that option, and let the other choices vary.
-    ranges_per_option = [
-        [*option_ranges[:n], [option], *option_ranges[n + 1 :]]
-        for n, indices in enumerate(option_ranges)
+    all_options = [range(len(options)) for options in choices_in(template)]
+    # Test each option of each choice: fix that option, and let the other choices vary. Each test lists the
+    # allowed options of every choice.
+    tests = [
+        [*all_options[:choice], [option], *all_options[choice + 1 :]]
+        for choice, indices in enumerate(all_options)
         for option in indices
     ]
-    for variants in ranges_per_option or [[]]:  # a step without choices has one variant
-        problems = map(planning_problem, islice(product(*variants), MAX_VARIANTS))
+    for allowed_options in tests or [[]]:  # a step without choices is tested once
+        problems = map(planning_problem, islice(product(*allowed_options), MAX_VARIANTS))
         if problem := _first_if_all_fail(problems):
             return problem
     return ""
 
 
 def _first_if_all_fail(problems: Iterator[str]) -> str:
-    """Return the first problem if every attempt has one, or else "" after the first success."""
+    """Return the first problem if every attempt fails, or "" as soon as one succeeds.
+
+    ``problems`` makes the attempts lazily. It yields each attempt's problem, or "" for a success.
+    """
     first_problem = next(problems)
     if not first_problem:
         return ""

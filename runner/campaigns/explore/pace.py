@@ -78,10 +78,14 @@ class Pace:
         return min(MAX_SCALE, 1 << doublings)
 
     def scaled(self, steps: Schedule, space: SearchSpace) -> Schedule:
-        """Stretch a round's times to the network's pace, unless it has a fault that the user requested."""
+        """Return a schedule's steps with the factor (``scale``) that stretches them to the network's pace.
+
+        Only a schedule that consists of default steps is stretched; the user's own steps keep their times.
+        """
         if any(step.template not in space.defaults for step in steps):
             return steps
-        # A long outage already suits a slower network, so its round is stretched less.
+        # ``suited_s`` is the slowest recovery or election that the unscaled schedule suits. A long outage
+        # raises it, because an outage needs to last only ``OUTAGE_REACTIONS`` recoveries or elections.
         outages_s = (space.duration_s(step) for step in steps if step.template in space.outages)
         suited_s = max([NOMINAL_S, *(seconds / OUTAGE_REACTIONS for seconds in outages_s)])
         scale = self.scale(suited_s)
@@ -94,26 +98,31 @@ class Pace:
         self.elections = [*self.elections, *timings.elections][:MEASUREMENTS]
 
     def to_json(self) -> dict[str, Any]:
-        """Serialize the medians and the factor of the short faults."""
+        """Serialize the median recovery and election times, and the factor that stretches fault durations."""
         times = {"recovery_s": self.recovery_s, "election_s": self.election_s}
         rounded = {name: None if seconds is None else round(seconds, 1) for name, seconds in times.items()}
         return {**rounded, "scale": self.scale()}
 
 
 def measure(scenario: Scenario, events: Iterable[Event], rounds: Sequence[Sequence[FaultVerdict]]) -> Timings:
-    """Time the recoveries and elections in a journal. ``rounds`` has the faults of each of its schedules."""
+    """Time the recoveries and the leader elections in a trial's journal.
+
+    A trial runs several fault schedules in turn, called rounds; ``rounds`` has the faults of each. A recovery
+    lasts from the end of a round's faults until all ``after`` expectations are met.
+    """
     recovery_expectations = [e for e in scenario.expect if e.phase == "after"]
-    judge = LiveJudge(replace(scenario, expect=()))
+    judge = LiveJudge(replace(scenario, expect=()))  # it judges only what ``follow_recovery`` adds below
     timings = Timings(recoveries=[], elections=[])
     spans = [span for faults in rounds if (span := fault_span(faults))]
     elections = _Elections([fault for faults in rounds for fault in faults])
+    # The end of each round that has not recovered yet → one window per ``after`` expectation.
     waiting: dict[float, list[LiveRecovery]] = {}
     for event in events:
         judge.feed(event)
         timeline_start, snapshot = judge.history.zero, judge.history.snapshot
         if event["event"] != "sample" or timeline_start is None or snapshot is None:
             continue
-        # Once a round's faults have ended, follow its recovery. ``waiting`` is keyed by that end.
+        # Once a round's faults have ended, follow its recovery.
         while spans and timeline_start + spans[0].end <= snapshot.t:
             start, end = spans.pop(0)
             waiting[end] = [
@@ -126,7 +135,8 @@ def measure(scenario: Scenario, events: Iterable[Event], rounds: Sequence[Sequen
         for end in recovered_rounds:
             # An expectation recovered when it began to hold, or else when its window opened.
             recovered_at = max(window.hold.start or window.opens for window in waiting.pop(end))
-            timings.recoveries.append((end, max(end, recovered_at - timeline_start)))
+            recovery_end = max(end, recovered_at - timeline_start)  # from the run clock to timeline seconds
+            timings.recoveries.append((end, recovery_end))
         timings.elections.extend(
             elections.feed(snapshot.t - timeline_start, _leaders(snapshot, judge.history.roster))
         )
@@ -162,7 +172,8 @@ class _Elections:
         latest, targets = max(started_faults, default=(_FaultSpan(0.0, 0.0), ()))
         # An overlapping fault may have delayed the election.
         is_only_fault = sum(span.end > latest.start for span, _ in started_faults) == 1
-        if is_only_fault and t <= latest.end and old_leader in targets and new_leader not in targets:
+        hit_old_leader = old_leader in targets and new_leader not in targets
+        if is_only_fault and t <= latest.end and hit_old_leader:
             self._leader = new_leader
             return [t - latest.start]
         # While the leader still claims to lead, the other claimant may be a deposed leader, not a new one.

@@ -24,8 +24,12 @@ def locate(named: str, gate: Gate, out: Path, own: Path | None = None) -> Path |
     ``last`` is looked up in ``out``. ``own`` is this gate's folder, which cannot be its own baseline.
     """
     path = Path(named)
-    if not named or (named.lower() in (LAST, NONE) and not path.exists()):
-        return last_launched(out, gate.name, own) if named.lower() == LAST else None
+    if not named:
+        return None
+    # An existing file or folder takes precedence over the keyword of the same name.
+    if named.lower() in (LAST, NONE) and not path.exists():
+        return last_launched(out, gate.name, but=own) if named.lower() == LAST else None
+    # The path may be a gate's folder, or the gate.json in it.
     if own is not None and own.resolve() in (path.resolve(), path.resolve().parent):
         raise GateFolderError(f"{path}: a gate cannot be its own baseline; name an earlier gate")
     return path
@@ -34,7 +38,8 @@ def locate(named: str, gate: Gate, out: Path, own: Path | None = None) -> Path |
 def last_launched(out: Path, name: str, but: Path | None = None) -> Path | None:
     """Return the folder of the latest gate of this name that launched, other than ``but``.
 
-    Raises GateFolderError if a later one is unreadable: skipping it could leave ``slower`` unapplied.
+    A gate has launched if its decision was to release. Raises GateFolderError if a more recent gate of this
+    name is unreadable: skipping it could disable the check for slower recoveries (``slower``).
     """
     # Folders are named DATE-TIME-NAME, with a number if that is taken. This identifies an unreadable gate.
     _date, _time, safe_name = folder_name(name).split("-", 2)
@@ -48,7 +53,8 @@ def last_launched(out: Path, name: str, but: Path | None = None) -> Path | None:
             if folder_pattern.fullmatch(path.name):
                 raise GateFolderError(f"{error}; remove that gate, or name the baseline") from None
             continue
-        cache = stored.cache  # its gate.json, whereas ``decision`` is recomputed from the trials
+        # ``cache`` is the gate.json that the gate wrote, whereas ``decision`` is recomputed from its trials.
+        cache = stored.cache
         has_finished = cache is None or cache.is_over
         # A launch whose trials have been deleted is still the last launch; ``read`` decides if it is usable.
         is_damaged_launch = cache and cache.answer == "launch" and stored.history.problems
@@ -66,7 +72,9 @@ def _natural_sort_key(path: Path) -> str:
 def read(path: Path) -> Baseline:
     """Read a gate's folder, or a ``gate.json`` kept without its trials. Raises GateFolderError."""
     path = path.parent if path.name == folder.FILE and path.exists() else path
-    if any((path / folder.TRIALS).glob("*/")):
+    has_trials = any((path / folder.TRIALS).glob("*/"))
+    if has_trials:
+        # A tally sums up the trials of one series. Its ``identity`` describes what those trials tested.
         gate_state = state.load(path)
         tallies = {tally.series.name: tally for tally in gate_state.decision.tallies}
         invalid = gate_state.decision.invalid  # why its trials cannot be pooled, or ""
@@ -76,6 +84,7 @@ def read(path: Path) -> Baseline:
             identities={name: tally.identity for name, tally in tallies.items()},
             problem=f"the baseline is unusable: {invalid}" if invalid else "",
         )
+    # Without trials, use the results that gate.json records.
     stored = folder.read(path)
     names = [series.name for series in stored.gate.series]
     problem = f"the baseline is unusable: {stored.invalid}" if stored.invalid else ""

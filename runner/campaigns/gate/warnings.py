@@ -60,9 +60,14 @@ def warnings(gate: Gate, scenarios: Mapping[str, Scenario], *, has_network: bool
 
 
 def _brief_warnings(gate: Gate) -> Iterator[str]:
-    """Yield the warnings about ``brief``, which applies only to series that check no ``never`` predicate."""
+    """Yield the warnings about ``brief``, the option that ends a trial once its ``after`` expectations hold.
+
+    A series that checks a predicate of the ``never`` rule runs at full length despite that option.
+    """
+    # ``ignores`` lists the ``never`` predicates that a series does not check.
     full_length = [series.name for series in gate.series if set(gate.rules.never) - set(series.ignores)]
-    if len(full_length) < len(gate.series):
+    has_brief_series = len(full_length) < len(gate.series)
+    if has_brief_series:
         yield f"with 'brief', {BRIEF}"
     if full_length:
         yield f"'brief' is not used for {short_list(full_length)}: the 'never' rule needs full-length trials"

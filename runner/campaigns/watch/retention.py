@@ -59,7 +59,8 @@ class Retention:
     def to_drop(self, stored: Iterable[StoredRun], now: datetime) -> list[str]:
         """Return the runs to prune: all expired ones, then enough to meet the size limit.
 
-        For the size limit, idle runs go first, then the oldest.
+        ``most_s`` is the age limit and ``most_bytes`` the size limit. For the size limit, runs that injected
+        no faults (``is_idle``) go first, then the oldest. A run's name (``run``) starts with its timestamp.
         """
         cutoff = None if self.most_s is None else now - timedelta(seconds=self.most_s)
         prunable = [stored_run for stored_run in stored if stored_run.size]
@@ -89,26 +90,36 @@ def is_full(trials: Path, past: Collection[HistoryEntry]) -> bool:
 
 
 def stored(trials: Path, past: Collection[HistoryEntry]) -> list[StoredRun]:
-    """List the run folders, including those of interrupted trials."""
-    entries_by_run = {p.result.run: p for p in past if p.result.run}
+    """Describe each run folder in ``trials``, using its entry in the history ``past``.
+
+    An interrupted trial has no entry, so its folder's modification time serves as its end.
+    """
+    entries_by_run = {item.result.run: item for item in past if item.result.run}
     runs = []
     for folder in sorted(p for p in trials.iterdir() if p.is_dir()):
         entry = entries_by_run.get(folder.name)
         ended = entry.ended if entry else datetime.fromtimestamp(folder.stat().st_mtime, UTC)
+        # A trial that found the network unhealthy injected no faults.
         is_idle = entry is not None and entry.result.unhealthy
-        size, is_packed = _droppable_size(folder), not RunDirectory(folder).journal.is_file()
+        size = _droppable_size(folder)
+        is_packed = not RunDirectory(folder).journal.is_file()  # no uncompressed journal is left
         runs.append(StoredRun(folder.name, size, ended, is_idle, is_packed))
     return runs
 
 
 def apply_retention(trials: Path, past: Collection[HistoryEntry], kept: Retention, now: datetime) -> None:
-    """Compress journals, then prune the runs that still exceed the limits in ``kept``. Raises OSError."""
-    stored_runs = {s.run: s for s in stored(trials, past)}
+    """Compress journals, then prune the runs that still exceed the limits in ``kept``. Raises OSError.
+
+    ``trials`` contains the run folders, and ``past`` is their history. A pruned run keeps only its verdict,
+    or nothing if it injected no faults (``is_idle``).
+    """
+    stored_runs = {stored_run.run: stored_run for stored_run in stored(trials, past)}
     try:
+        # While space is short, ``to_pack`` names the next run to compress.
         while run := kept.to_pack(stored_runs.values(), shutil.disk_usage(trials).free):
             compress(RunDirectory(trials / run).journal)
             stored_runs[run] = replace(stored_runs[run], size=_droppable_size(trials / run), is_packed=True)
-    finally:  # compression itself fails on a full disk
+    finally:  # prune even if compression fails, as it does on a full disk
         for run in kept.to_drop(stored_runs.values(), now):
             drop(trials / run, with_verdict=stored_runs[run].is_idle)
 

@@ -84,11 +84,16 @@ class ActivityServer:
         self._shut_down()
 
     def _shut_down(self) -> None:
-        """End the guards and fork servers, and kill all descendants except those kept by rollbacks."""
+        """End the guards and fork servers, and kill all descendants except those kept by rollbacks.
+
+        A guard is the process that supervises one activity. A fork server is a copy of this server with
+        preloaded modules.
+        """
         # Closing this pipe makes every guard kill its activity.
         os.close(self._liveness_write_fd)
         for fork_server in self._fork_servers.values():
             os.close(fork_server.request_fd)
+            # A fork server exits on EOF, but one that is still importing its modules would not see that.
             if not fork_server.ready:
                 with suppress(ProcessLookupError):
                     os.kill(fork_server.pid, signal.SIGKILL)
@@ -105,9 +110,10 @@ class ActivityServer:
         kill_and_reap(GONE_WITHIN_S, rollback_pids)
 
     def _wait(self) -> set[int]:
-        """Wait for readable descriptors and return them. Also resume any supervisor that was stopped.
+        """Poll the request pipe and the response pipes of tasks and fork servers; return the readable ones.
 
-        These are the request pipe, the response pipes of running tasks, and those of fork servers.
+        An activity may have stopped the process that supervises it. So while tasks or fork servers exist,
+        wait at most ``WAKE_S``, and then send SIGCONT to those processes.
         """
         poll = select.poll()
         for descriptor in (
@@ -139,7 +145,7 @@ class ActivityServer:
         """Cancel all running activities, including those in fork servers."""
         for pending in self._pending.values():
             with suppress(OSError):  # already finished; its response is pending
-                os.write(pending.stop_fd, b"\n")
+                os.write(pending.stop_fd, b"\n")  # any byte cancels the task
         for fork_server in self._fork_servers.values():
             fork_server.ask(message)
 
@@ -147,6 +153,7 @@ class ActivityServer:
         """Load the configuration and secrets, then any values from probes. Other requests wait meanwhile."""
 
         def finish(result: Mapping[str, Any]) -> None:
+            """Respond with any error (``why``) and its subject (``about``); then run the queued requests."""
             queued = self._queued or []
             self._queued = None
             self._respond(message, problem=result.get("why", ""), about=result.get("about", ""))
@@ -154,6 +161,7 @@ class ActivityServer:
                 self._dispatch(queued_message)
 
         def on_static_loaded(result: dict[str, Any]) -> None:
+            """Store the configuration and secrets, then run the probes that provide further values."""
             if result["status"] != "succeeded":
                 finish(result)
                 return
@@ -176,6 +184,7 @@ class ActivityServer:
                 finish(result)
 
         def on_dynamic_loaded(result: dict[str, Any]) -> None:
+            """Store the configuration with the values that the probes returned."""
             if result["status"] == "succeeded":
                 self._context = replace(self._context, configuration=result["configuration"])
             finish(result)
@@ -185,7 +194,7 @@ class ActivityServer:
         except ActivityError as error:
             finish({"why": str(error), "about": ALL})
         else:
-            self._queued = []
+            self._queued = []  # from now on, ``_dispatch`` queues requests
             self._start(
                 Task(CONFIGURATION, lambda: chaoslib_adapter.load(message), OPEN_WITHIN_S), on_static_loaded
             )

@@ -187,7 +187,10 @@ def _add_probe_notes(state: _Import, hypothesis: Hypothesis, method: Method) -> 
 
 
 def _import_timeline(state: _Import, reserved_names: set[str]) -> None:
-    """Convert the method and hypothesis to ``timeline`` and ``expect``."""
+    """Convert the experiment's method to ``timeline``, and its steady-state hypothesis to ``expect``.
+
+    No step gets a name from ``reserved_names``.
+    """
     raw_hypothesis = state.experiment.get("steady-state-hypothesis") or {}
     hypothesis_fields = raw_hypothesis if isinstance(raw_hypothesis, Mapping) else {"probes": raw_hypothesis}
     probes = hypothesis_fields.get("probes")
@@ -195,6 +198,7 @@ def _import_timeline(state: _Import, reserved_names: set[str]) -> None:
     _index_activities(state, probes)
     arguments = seatrial_activities.Arguments.of(state.experiment)
     names = third_party.Names(reserved_names | seatrial_activities.names(state.experiment["method"]))
+    # These two builders convert each activity that is passed to ``take``, and record what they leave out.
     method = Method(names, state.activities, state.left_out, arguments)
     hypothesis = Hypothesis(state.activities, state.left_out, arguments)
     for number, raw in enumerate(probes, 1):
@@ -216,7 +220,10 @@ def _import_timeline(state: _Import, reserved_names: set[str]) -> None:
             state.omit(f"'{key}' of the hypothesis", "controls run only around activities and probes")
     if hypothesis.predicates:
         state.data["define"] = {**state.data.get("define", {}), STEADY: hypothesis.predicates}
-    state.data |= {k: v for k, v in (("timeline", method.steps), ("expect", hypothesis.expect)) if v}
+    if method.steps:
+        state.data["timeline"] = method.steps
+    if hypothesis.expect:
+        state.data["expect"] = hypothesis.expect
 
 
 def _strategy(state: _Import, section: str) -> str:

@@ -58,7 +58,8 @@ def problems(raw: Any, cls: Any) -> str:
     """Validate ``raw`` against a scenario model; return the errors or an empty string."""
 
     def locate(loc: Loc, key: bool) -> Position:
-        # There is no file, so a position's file name carries the path of the key.
+        # There is no file, so the file name carries the dotted path of the problem. The column only tells a
+        # problem with a key (1) from a problem with its value (0).
         return Position(file=".".join(map(str, loc)), line=1, column=int(key))
 
     report = Report(locate)

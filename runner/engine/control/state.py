@@ -22,9 +22,11 @@ class RunControl:
     def __init__(self, *, externally_controlled: bool) -> None:
         self.is_externally_controlled = externally_controlled
         self._begins_at = None if externally_controlled else 0.0
+        """When the run was allowed to begin. None until an external client sends ``begin``."""
         self.was_steady = not externally_controlled
         """Whether the steady state was reached while waiting for ``begin``."""
         self._waiting: list[Callable[[], bool]] = []
+        """The deferred replies. Each function returns whether it has sent its reply."""
         self.steps_by_session: dict[str, set[str]] = {}
         """Client session on a kept network → the names of its steps."""
 

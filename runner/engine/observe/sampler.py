@@ -101,14 +101,23 @@ class Sampler:
     def add_log_line(
         self, node: str, pattern: str, line: str, t: float, wall_of: WallOf, *, skipped: bool = False
     ) -> None:
-        """Pass a log line to the node's queries that use this pattern. ``skipped``: lines were dropped."""
+        """Extract facts from a log line that matched ``pattern``, and keep them for the node's next sample.
+
+        ``t`` is the line's time on the run clock, and ``wall_of`` gives the wall-clock time on a node's host.
+        ``skipped`` means that the agent dropped earlier lines.
+        """
         record = self.records[node]
         for query in record.queries:
             if query.definition.spec.log == pattern and record.logged:
-                record.logged.add(query, query.add_log_line(line, t, wall_of), skipped=skipped)
+                facts = query.add_log_line(line, t, wall_of)
+                record.logged.add(query, facts, skipped=skipped)
 
     def _add_logged_values(self, sample: SampleEvent) -> None:
-        """Add to the sample the values of log facts that later lines replaced, and the skipped facts."""
+        """Add the values that nodes logged since the previous sample, if the sample does not show them all.
+
+        A sample has only each fact's latest value, so ``logged`` lists the facts of every log line.
+        ``skipped`` names the facts for which the agent dropped lines.
+        """
         for name, record in self.records.items():
             if record.logged:
                 lines, skipped = record.logged.take(record.facts)
@@ -179,7 +188,11 @@ class Sampler:
         heartbeat_reach: Mapping[str, Any] | None,
         is_key_frame: bool,
     ) -> None:
-        """Add the reachability and the connection graphs to the event, if they changed or in a key frame."""
+        """Add the reachability and the connection graphs to the event, if they changed or in a key frame.
+
+        A key frame is a sample that repeats the full state. ``heartbeat_reach`` is the reachability according
+        to heartbeats; if given, it overrides the sample's own.
+        """
         needs_rebuild = is_key_frame or self._graph is None
         if sample.get("sockets") is not None:
             self._raw_sockets, needs_rebuild = sample["sockets"], True
@@ -189,9 +202,9 @@ class Sampler:
             self._reach, needs_rebuild = reach, True
         needs_rebuild |= self._update_udp(event, sample, t, is_key_frame)
         sockets_are_unread = "unread_s" in sample
-        if sockets_are_unread or "problem" in (self._udp.status or ()):
-            # The sockets or UDP counters are uncertain, so the graph is unknown: earlier connections are no
-            # evidence. The judge excuses short gaps.
+        udp_is_uncertain = "problem" in (self._udp.status or ())
+        if sockets_are_unread or udp_is_uncertain:
+            # Record the graph as unknown (None), because the earlier connections may no longer exist.
             if is_key_frame or self._graph is not None:
                 event["graph"] = self._graph = None
         elif self._raw_sockets is not None and needs_rebuild:

@@ -42,16 +42,16 @@ class UnchainedHashes:
         self._previous: Sequence[Sequence[Any]] = ()
 
     def check(self, points: Sequence[Sequence[Any]]) -> list[list[int]]:
-        """Compare one response's blocks, lowest first, with the lists that were reported before.
+        """Compare one response's list of blocks with the lists that were reported before.
 
-        Return [height, list length] for each new height at which two lists differ although they share a
-        higher block. A difference is returned again when the lists grow, as they do on a young chain.
+        ``points`` has the blocks as [height, hash], lowest first. If two lists share a block but differ at a
+        lower height, their hashes cannot form a chain. Return [height, list length] for each such height. A
+        height is returned again only for a longer list, as lists grow on a young chain.
         """
         if points == self._previous:
             return []
         self._previous = points
         differences = []
-        # Each point is [height, hash].
         lowest_height, highest_height = points[0][0], points[-1][0]
         block_list = _BlockList(highest_height, {point[0]: canonical(str(point[1])) for point in points})
         span = highest_height - lowest_height + 1
@@ -62,7 +62,9 @@ class UnchainedHashes:
             # For each hash at this height, keep the list that reaches highest.
             if at_height.lists.get(digest, block_list).top <= block_list.top:
                 at_height.lists[digest] = block_list
-            if len(at_height.lists) > 1 and span > at_height.span:
+            # ``at_height.span`` is the list length with which this height was last returned, or 0.
+            has_rival_hashes = len(at_height.lists) > 1
+            if has_rival_hashes and span > at_height.span:
                 rivals = (other for other_digest, other in at_height.lists.items() if other_digest != digest)
                 if any(block_list.shares_block_above(other, height) for other in rivals):
                     at_height.span = span

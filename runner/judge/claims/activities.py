@@ -21,19 +21,30 @@ def activity_claim(index: JournalIndex, occurrence: Occurrence, interval: Interv
     event = index.activities.get(occurrence.name)
     if event is None:
         reason = "the activity's result was not reported"
-        return ClaimResult(None, None, why=reason, why_left=reason)
+        return ClaimResult(effective=None, healed=None, why=reason, why_left=reason)
     status, end = str(event["status"]), float(event["t"])
     start = interval.start if (reported_start := event.get("from")) is None else float(reported_start)
     summary = describe_activity(event)
     succeeded = status == "succeeded"
     if _interrupted(index, event, start):
         succeeded, summary = True, f"a crash point interrupted the request ({event['why']})"
-    evidence = (Evidence("activity", "ends without an error", summary, end, True if succeeded else None),)
+    effective = True if succeeded else None  # None means unknown
+    evidence = (
+        Evidence(what="activity", expected="ends without an error", seen=summary, at_s=end, agrees=effective),
+    )
     if status == "unfinished":
-        # One reason explains both the unknown effect and the unknown heal.
-        return ClaimResult(None, None, start, None, evidence, why=summary, why_left=summary)
-    # Rollback is up to the activity's author, so Seatrial has nothing to heal.
-    return ClaimResult(True if succeeded else None, True, start, end, evidence, "" if succeeded else summary)
+        # One reason explains both the unknown effect (``why``) and the unknown heal (``why_left``).
+        return ClaimResult(
+            effective=None, healed=None, effective_at=start, evidence=evidence, why=summary, why_left=summary
+        )
+    return ClaimResult(
+        effective=effective,
+        healed=True,  # rollback is up to the activity's author, so Seatrial has nothing to heal
+        effective_at=start,
+        healed_at=end,
+        evidence=evidence,
+        why="" if succeeded else summary,
+    )
 
 
 def _interrupted(index: JournalIndex, event: ActivityEvent, start: float) -> bool:

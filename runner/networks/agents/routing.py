@@ -27,9 +27,8 @@ BY_QUERY_KEY = ("heights", "amend")
 def request_for_host(do: str, fields: Mapping[str, Any], host: str, host_of: HostOf) -> dict[str, Any] | None:
     """Return one host's part of a request, or None if the request does not involve that host.
 
-    For ``BY_QUERY_KEY``, ``host_of`` maps query keys to hosts instead of node names.
-
     ``do`` is the request type. Each list or mapping in ``fields`` is reduced to the host's own nodes.
+    ``host_of`` maps a node's name to its host or, for the request types in ``BY_QUERY_KEY``, a query's key.
     """
     host_fields = dict(fields)
     if fields.get("node") is not None:
@@ -37,6 +36,8 @@ def request_for_host(do: str, fields: Mapping[str, Any], host: str, host_of: Hos
     if do == "reconcile":
         host_fields["changes"] = [_change_for_host(change, host, host_of) for change in fields["changes"]]
         return host_fields
+    # Each block below reduces the fields of some request types. A block that sets ``involves_host`` overrides
+    # the earlier ones.
     involves_host = True
     # A reachability scan (``sweep``) keeps all its nodes.
     if fields.get("nodes") is not None and do != "sweep":
@@ -57,6 +58,7 @@ def request_for_host(do: str, fields: Mapping[str, Any], host: str, host_of: Hos
     if "files" in fields:
         host_fields["files"] = {node: path for node, path in fields["files"].items() if host_of(node) == host}
     if do in BY_QUERY_KEY:
+        # ``of`` has one value for each query's key.
         host_fields["of"] = {key: height for key, height in fields["of"].items() if host_of(key) == host}
         involves_host = bool(host_fields["of"])
     # For heartbeats (``watch``) and reachability scans (``sweep``), keep the pairs with an end on this host.
@@ -66,7 +68,8 @@ def request_for_host(do: str, fields: Mapping[str, Any], host: str, host_of: Hos
                 pair for pair in fields[field] if host in (host_of(pair[0]), host_of(pair[1]))
             ]
     if "pairs" in fields:
-        # A ``measure`` request goes only to the host of each pair's second node.
+        # Keep the pairs with either node on this host. For a link measurement (``measure``), only the second
+        # node counts, and a host without such a pair gets no request.
         ends = (1,) if do == "measure" else (0, 1)
         host_fields["pairs"] = [
             pair for pair in fields["pairs"] if any(host_of(pair[end]) == host for end in ends)
@@ -147,7 +150,8 @@ def _change_for_host(change: Mapping[str, Any], host: str, host_of: HostOf) -> d
 def merge(do: str, replies: Mapping[str, Any], order: Sequence[str], host_of: HostOf) -> Any:
     """Merge the hosts' results (host → result) of a request of type ``do``.
 
-    Mappings are united and lists are concatenated. ``order`` lists all nodes in network order.
+    Mappings are united and lists are concatenated. For most other values, the last host's value wins.
+    ``order`` lists all nodes in network order.
     """
     results = list(replies.values())
     if len(results) == 1:
@@ -162,7 +166,7 @@ def merge(do: str, replies: Mapping[str, Any], order: Sequence[str], host_of: Ho
                 merged[key] = {**(previous or {}), **value}
             elif isinstance(value, list):
                 merged[key] = [*(previous or []), *value]
-            # Of the hosts' timestamps, keep the earliest.
+            # Of the hosts' timestamps, keep the earliest, except for a link measurement (``measure``).
             elif previous is not None and key in ("at", "until") and do != "measure":
                 merged[key] = min(previous, value)
             else:
@@ -182,7 +186,8 @@ def merge_graphs(parts: Sequence[Reply], order: Sequence[str]) -> dict[str, Any]
     from the remote node's host; without a match, the connection is half-open. ``order`` lists all nodes.
     """
     position = {node: i for i, node in enumerate(order)}
-    # Match by port numbers alone: behind NAT, the two hosts see different addresses of the same node.
+    # Match by port numbers alone: behind NAT, the two hosts see different addresses of the same node. So
+    # remove each ".N" in ``ports``, which identifies one of a node's addresses.
     remote_streams = {
         (local, remote, re.sub(r"\.\d+", "", ports)): (ack_ms, acked)
         for table in parts
@@ -190,8 +195,9 @@ def merge_graphs(parts: Sequence[Reply], order: Sequence[str]) -> dict[str, Any]
     }
     listening = {node: ports for table in parts for node, ports in table.get("listening", {}).items()}
     remote_streams = _with_inner_ports(remote_streams, listening)
+    # Node pair, in network order → (ms since the last ACK, bytes acknowledged) over all its connections.
     connections: dict[tuple[str, str], tuple[int, int]] = {}
-    half_open: dict[tuple[str, str], None] = {}
+    half_open: dict[tuple[str, str], None] = {}  # an ordered set
     for (local, remote, ports), (ack_ms, acked) in remote_streams.items():
         local_port, _, remote_port = ports.partition(">")
         peer_end = remote_streams.get((remote, local, f"{remote_port}>{local_port}"))
@@ -199,8 +205,7 @@ def merge_graphs(parts: Sequence[Reply], order: Sequence[str]) -> dict[str, Any]
         if peer_end is None:
             half_open[pair] = None
         elif pair[0] == local:  # both ends list the connection; count it once
-            # A connection takes the larger ack_ms of its two ends; a pair takes the smallest of its
-            # connections, and the sum of acked.
+            # A connection is as stale as its staler end, and a pair as fresh as its freshest connection.
             peer_ack_ms, peer_acked = peer_end
             connection_ack_ms = max(ack_ms, peer_ack_ms)
             pair_ack_ms, pair_acked = connections.get(pair, (connection_ack_ms, 0))
@@ -221,14 +226,16 @@ def merge_graphs(parts: Sequence[Reply], order: Sequence[str]) -> dict[str, Any]
 def _with_inner_ports(
     remote_streams: Mapping[tuple[str, str, str], Any], listening: Mapping[str, Collection[int]]
 ) -> dict[tuple[str, str, str], Any]:
-    """Rekey the connections to a port that is published under another number, so that both ends match.
+    """Undo port forwarding in the keys of ``remote_streams``, so that both ends of a connection match.
 
-    The keys of ``remote_streams`` are (node, peer, "PORT>PEER_PORT"). With port forwarding, the two ends
-    agree only on the client's port, so the client's key gets the port that the server sees.
+    Each key is (node, peer, "PORT>PEER_PORT"), and ``listening`` has each node's listening ports. If port 80
+    is published as 8080, the client reports "5000>8080" but the server "80>5000". The client's key then
+    becomes "5000>80". The values are unchanged.
     """
     endpoints = {
         (node, peer, *ports.split(">")): counters for (node, peer, ports), counters in remote_streams.items()
     }
+    # The endpoints whose mirror image the peer does not report.
     unmatched = {
         (node, peer, port, peer_port)
         for node, peer, port, peer_port in endpoints

@@ -31,7 +31,8 @@ def read(file: Path) -> Json:
         raise ValueError(f"{file}: invalid YAML: {' '.join(str(error).split())}") from None
     if isinstance(data, dict) and data.get("kind") == "PodTemplate":
         data = data.get("template")
-    for problem in _problems(data):
+    problem = next(_problems(data), None)  # only the first problem is reported
+    if problem is not None:
         raise ValueError(f"{file}: {problem}")
     metadata = {
         key: value for key, value in data.get("metadata", {}).items() if key in ("labels", "annotations")

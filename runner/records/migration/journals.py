@@ -91,10 +91,10 @@ def _entry(entry: _Record) -> _Record:
 
 
 def _outcomes(outcomes: _Record) -> _Record:
-    """Add the ``causes`` of the failed requests to one node.
+    """Return one node's workload outcomes with ``causes``, which lists the failed requests by cause.
 
-    ``causes`` is inferred from the wording of each failure's reason. An entry that already has it is
-    unchanged.
+    The cause, ``client_failed`` or ``error_response``, is inferred from the wording of each failure's reason.
+    Outcomes that already have ``causes`` are returned unchanged.
     """
     if "causes" in outcomes:
         return outcomes

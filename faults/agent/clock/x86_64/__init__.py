@@ -53,7 +53,9 @@ class UserRegisters(Registers):
 def _build_hook(image: bytes, layout: HookLayout) -> FunctionHook:
     """Build the patch and trampoline that redirect a vDSO function to its stub.
 
-    If the function's prologue cannot be relocated, the trampoline makes the system call instead.
+    The patch overwrites the function's first instructions (its prologue) with a jump to the stub, the
+    injected replacement. The trampoline lets the stub call the original function: it is a copy of the
+    prologue or, if that cannot be relocated, the equivalent system call. ``image`` is the vDSO's content.
     """
     patch = build_patch(image, layout.entry, jump(layout.entry, layout.stub))
     try:
@@ -64,14 +66,19 @@ def _build_hook(image: bytes, layout: HookLayout) -> FunctionHook:
         relocated_offsets: dict[int, int | None] = {layout.entry + i: None for i in range(1, JUMP)}
     else:
         code, relocated_offsets = prologue.code, dict(prologue.relocated_boundaries)
+    # Pad the trampoline to its fixed size with int3 (0xCC) instructions.
     return FunctionHook(patch, code.ljust(TRAMPOLINE, b"\xcc"), relocated_boundaries=relocated_offsets)
 
 
 def _frames(stack: bytes) -> list[ThreadPosition]:
-    """Return the thread positions saved in the signal frames on a stack."""
+    """Return the thread positions saved in the signal frames on a stack.
+
+    The kernel pushes such a frame when it calls a signal handler. A frame is recognised by its saved segment
+    registers, whose values are the same in every 64-bit process.
+    """
     frames, marker_offset = [], stack.find(_SEGMENT_REGISTERS)
     while marker_offset >= 0:
-        # rsp and rip start 24 bytes before the segment registers.
+        # Three 8-byte registers precede them: rsp (stack pointer), rip (instruction pointer) and eflags.
         if marker_offset >= 24:
             rsp, rip = struct.unpack_from("<QQ", stack, marker_offset - 24)
             frames.append(ThreadPosition(rip, rsp))
@@ -80,7 +87,11 @@ def _frames(stack: bytes) -> list[ThreadPosition]:
 
 
 def _may_return_to_blob(position: ThreadPosition, stack_top: bytes, blob_range: tuple[int, int]) -> bool:
-    """Return whether any 8-byte word on the stack may be a return address into the injected code."""
+    """Return whether any 8-byte word on the stack may be a return address into the injected code.
+
+    ``blob_range`` is the (start, end) address of that code. ``position`` is unused on x86-64, but is part of
+    the interface that all architectures implement.
+    """
     blob_start, blob_end = blob_range
     # ``& ~7`` rounds the length down to whole 8-byte words.
     stack_words = (word for (word,) in struct.iter_unpack("<Q", stack_top[: len(stack_top) & ~7]))

@@ -144,12 +144,19 @@ def dump(
     *,
     connections_only: bool = False,
 ) -> None:
-    """Read one namespace's table into ``ends`` and, unless ``connections_only``, ``listening``.
+    """Read the TCP sockets of one node's namespace through ``sock``. Raises Refused if the dump fails.
 
-    ``own`` is the index of the namespace's node, and ``index`` maps raw addresses to IDs. Each endpoint maps
-    to (milliseconds since the last ACK, bytes acknowledged). Only connections from the node's addresses to
-    another node are kept. ``strange`` lists peers that their address does not identify (see
-    ``socket_owners``). Connections to unknown addresses go to ``strays``. Raises Refused if the dump fails.
+    Inputs:
+
+    - ``own`` is the index of the node.
+    - ``index`` maps raw IP addresses to address IDs, which identify a node and one of its addresses.
+    - ``strange`` maps (address, port) to an address ID, for peers that the address alone does not identify.
+
+    Outputs, which are filled in place:
+
+    - ``ends`` gets each connection to another node, with (ms since the last ACK, bytes acknowledged).
+    - ``listening`` gets the listening ports, unless ``connections_only`` is set.
+    - ``strays`` gets the connections to unknown addresses.
     """
     request = _CONNECTIONS_REQUEST if connections_only else _DUMP_REQUEST
     _request_dump(
@@ -170,9 +177,9 @@ def rows(sock: socket.socket, buffer: bytearray, listening: set[int]) -> list[Ro
 def closed_rows(sock: socket.socket, buffer: bytearray) -> list[Row]:
     """Return the connections that a namespace closed in the last minute. Raises Refused."""
     result: list[Row] = []
-    _request_dump(
-        sock, buffer, lambda length: _parse_rows(buffer, length, result, set()), _dump_request(TIME_WAIT)
-    )
+    # A closed connection stays in the TIME_WAIT state for a minute. This dump has no listening sockets.
+    request = _dump_request(TIME_WAIT)
+    _request_dump(sock, buffer, lambda length: _parse_rows(buffer, length, result, listening=set()), request)
     return result
 
 
@@ -239,6 +246,7 @@ def _parse_endpoints(
                     else (0, 0)
                 )
             elif peer_id is None and target[0] != _LOOPBACK_FIRST_BYTE and target != _LOOPBACK6:
+                # The peer is neither a known node nor a loopback address. NAT may hide a node behind it.
                 info_offset = _find_tcp_info(buffer, offset, size, info_offset)
                 if info_offset:
                     last_ms, acked, received = _IDLE_ACKED_AND_RECEIVED.unpack_from(
@@ -295,16 +303,18 @@ def _find_tcp_info(buffer: bytearray, offset: int, size: int, guess: int) -> int
     with a 4-byte header (length, type), and is padded to a multiple of 4 bytes.
     """
     unpack = _ATTRIBUTE.unpack_from
-    if guess and guess + _MIN_INFO_BYTES <= size + 4:
-        length, kind = unpack(buffer, offset + guess - 4)
+    header_bytes = 4
+    # ``guess`` points past an attribute's header. ``_MIN_INFO_BYTES`` and ``length`` include the header.
+    if guess and guess - header_bytes + _MIN_INFO_BYTES <= size:
+        length, kind = unpack(buffer, offset + guess - header_bytes)
         if kind == _INFO and length >= _MIN_INFO_BYTES:
             return guess
     position = 16 + 72  # the attributes follow nlmsghdr and inet_diag_msg
-    while position + 4 <= size:
+    while position + header_bytes <= size:
         length, kind = unpack(buffer, offset + position)
         if kind == _INFO and length >= _MIN_INFO_BYTES:
-            return position + 4
-        if length < 4:
+            return position + header_bytes
+        if length < header_bytes:  # a malformed attribute
             break
-        position += (length + 3) & ~3
+        position += (length + 3) & ~3  # round up to a multiple of 4
     return 0

@@ -44,7 +44,8 @@ class Pair:
     ) -> None:
         """Create the state of heartbeats from node ``a`` to node ``b``; ``way`` is an optional port probe.
 
-        ``patience`` is (extra delay allowed in seconds, consecutive losses that mean unreachable).
+        ``mark`` is a seed that all hosts share. ``patience`` is (extra delay allowed in seconds, consecutive
+        losses that mean unreachable). "Own time" is the monitor process's clock, excluding its stalls.
         """
         self.a, self.b, self.port_probe = a, b, way
         suffix = "" if way is None else f" {way.port} {way.name}"
@@ -61,8 +62,8 @@ class Pair:
         self.since: float | None = None  # sending time of the first of them
         self.sequence = 0  # of the next heartbeat
         self.first = 0  # sequence number of the oldest pending heartbeat
-        self.waiting: deque[Heartbeat] = deque()
-        self.through: bool | None = None
+        self.waiting: deque[Heartbeat] = deque()  # the pending heartbeats, in send order
+        self.through: bool | None = None  # the last reported reachability
         self.latest: float | None = None  # sending time of the last remote heartbeat that arrived
         self.due = 0.0  # when a remote sender's next heartbeat is due, in own time
         self.next_sent: float | None = None  # the same, on the sender's clock
@@ -88,9 +89,9 @@ class Pair:
 
     def sent(self, at: float, own: float) -> Heartbeat:
         """Record a heartbeat sent from this host at ``at``; ``own`` is that time excluding stalls."""
-        beat = Heartbeat(at, own, self.cut)
+        beat = Heartbeat(at, own, self.cut)  # ``cut``: whether a fault is dropping the pair's heartbeats
         self.waiting.append(beat)
-        self.sequence = (self.sequence + 1) & 0xFFFFFFFF
+        self.sequence = (self.sequence + 1) & 0xFFFFFFFF  # sequence numbers wrap around at 32 bits
         return beat
 
     def expect(self, own: float, period: float) -> None:
@@ -118,7 +119,8 @@ class Pair:
     def arrive_remote(self, number: int, sent: float, own: float, period: float) -> None:
         """Record the arrival of a remote heartbeat and resynchronise the expected schedule.
 
-        ``sent`` is its send time on the sender's clock, and ``own`` the local time, excluding stalls.
+        ``number`` is its sequence number, and ``sent`` its send time on the sender's clock. ``own`` is the
+        local time, excluding the monitor process's stalls. The sender sends every ``period`` seconds.
         """
         if sent == self.latest:
             return  # a copy that took another path
@@ -126,6 +128,8 @@ class Pair:
         # ``waiting`` holds the pending heartbeats, starting at sequence number ``first``. ``next_sent`` is
         # the expected send time of the next one, and ``slack`` the extra delay allowed.
         offset = number - self.first
+        # A negative offset means that this number was already evaluated: either the heartbeat was delayed, or
+        # the sender stalled and has sent it only now.
         if self.next_sent is not None and offset < 0 and sent < self.next_sent - LOST_AFTER_S - self.slack:
             return  # too late: it was already counted as lost
         if self.next_sent is None or offset < 0:  # the first arrival, or the sender stalled

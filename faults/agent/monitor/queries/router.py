@@ -40,11 +40,11 @@ class QueryRouter:
         """
         if isinstance(query, NodeCommand):
             return self._commands.ask(query, timeout, done)
-        if isinstance(query, RunnerCall):
+        if isinstance(query, RunnerCall):  # a gRPC call that the runner makes on the agent's behalf
             if self._calls is None:
                 raise Refused("only observers can use gRPC")
             return self._calls.ask(query, timeout, done)
-        if isinstance(query, PendingQuery):
+        if isinstance(query, PendingQuery):  # the runner has yet to complete the query, so it fails at once
             exchange = Exchange(query, done)
             exchange.settle(QueryResult(monotonic(), why=query.why))
             return exchange
