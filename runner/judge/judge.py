@@ -282,13 +282,14 @@ def view_of(
     missing: float = 0.0,
     reopened: float | None = None,
     occurrence: str = "",
+    deadline: float = inf,
 ) -> View:
     """Build a predicate's view of the history at the snapshot ``now``. Times are on the run clock.
 
     The window opened at ``since``, and its fault (``occurrence``) began at ``begun``. In a ``during`` window,
     ``counted`` and ``onset`` are when the fault first and last took effect, and ``reopened`` is when the
     current flap's span opened. Log lines and crashes count up to ``until``. ``missing`` is the fraction of
-    the window in which gaps are excused.
+    the window in which gaps are excused. In an ``after`` window, a recovery must begin by ``deadline``.
     """
     return View(
         now=now,
@@ -305,6 +306,7 @@ def view_of(
         until=until,
         missing=missing,
         reopened=reopened,
+        deadline=deadline,
     )
 
 
@@ -336,6 +338,7 @@ def _replay(
             missing=window.expectation.missing,
             reopened=frame.reopened(now.t),
             occurrence=frame.occurrence,
+            deadline=frame.limit,
         )
 
     def close(window: Window, t: float) -> None:

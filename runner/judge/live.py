@@ -284,12 +284,13 @@ class LiveJudge:
         *,
         onset: float | None = None,
         occurrence: str = "",
+        deadline: float = inf,
     ) -> Finding:
         """Evaluate an expression on the latest sample; the result is unknown before the first sample.
 
         ``phase`` is that of the expectation, or "trigger" for a condition that the engine waits for. The
         times are on the run clock: ``since`` is when the window opened, and ``onset`` is when its fault
-        (``occurrence``) took effect (only in a ``during`` window).
+        (``occurrence``) took effect (only in a ``during`` window). A recovery must begin by ``deadline``.
         """
         snapshot = self.history.snapshot
         if snapshot is None:
@@ -304,6 +305,7 @@ class LiveJudge:
             counted=onset,  # the fault's first effect
             onset=onset,  # its latest effect, which a live evaluation does not distinguish from the first
             occurrence=occurrence,
+            deadline=deadline,
         )
         return evaluate(expression, view)
 
@@ -373,7 +375,12 @@ class LiveJudge:
         """
         expression = recovery.expectation.that
         finding = self._evaluate(
-            expression, "after", recovery.opens, recovery.fault_began_at, occurrence=occurrence
+            expression,
+            "after",
+            recovery.opens,
+            recovery.fault_began_at,
+            occurrence=occurrence,
+            deadline=recovery.hold.limit,
         )
         recovery.feed(t, finding, self.history.memory.sample_s, excused_from)
 

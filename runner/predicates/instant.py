@@ -43,6 +43,8 @@ class Instant:
     negated: bool = False
     selected: frozenset[tuple[Bound, str]] = frozenset()
     """The nodes that meet each ``where`` of the predicate."""
+    deadline: float = float("inf")
+    """In ``after``, the latest time at which a recovery may begin."""
 
     @property
     def sample_s(self) -> float:

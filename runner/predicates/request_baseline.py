@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 
 from runner.predicates.workload import MIN_REQUESTS, recent_s
@@ -30,12 +30,12 @@ def measure_baseline(load: WorkloadHistory, recipients: list[str], start: float,
     on_time_by_node = {
         node: tally(load.streams[node].on_time(start, end, BASELINE_LATE_S)) for node in recipients
     }
-    on_time = _total([(requests, 1) for requests in on_time_by_node.values()])
+    on_time = total(on_time_by_node.values())
     if on_time.due >= MIN_REQUESTS and on_time.acknowledged:
         return Baseline(on_time, by_node=on_time_by_node)
 
     by_node = {node: tally([(load.streams[node], start, end)]) for node in recipients}
-    all_requests = _total([(requests, 1) for requests in by_node.values()])
+    all_requests = total(by_node.values())
     late_s = load.late_s(recipients, start, end)
     return Baseline(all_requests, busy=all_requests.due > on_time.due, late_s=late_s, by_node=by_node)
 
@@ -94,7 +94,7 @@ def _paired_total(
     nodes = sorted(nodes, key=lambda node: rank(node[0]))
     baselines = [baseline for baseline, _ in nodes]
     recents = sorted((recent for _, recent in nodes), key=rank)  # a tie keeps a node with its own baseline
-    return _total(
+    return _weighted_total(
         [
             (baseline, _WEIGHT_SCALE * size(recent) // size(baseline))
             for baseline, recent in zip(baselines, recents, strict=True)
@@ -102,7 +102,12 @@ def _paired_total(
     )
 
 
-def _total(weighted: list[tuple[Tally, int]]) -> Tally:
+def total(tallies: Iterable[Tally]) -> Tally:
+    """Add up tallies."""
+    return _weighted_total([(requests, 1) for requests in tallies])
+
+
+def _weighted_total(weighted: list[tuple[Tally, int]]) -> Tally:
     """Add up tallies, each multiplied by its weight."""
     codes = Counter[int]()
     for requests, weight in weighted:

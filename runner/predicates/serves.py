@@ -21,13 +21,14 @@ from faults.fields import (
     problem,
 )
 from runner.predicates.evidence import Coverage, Evidence, Gap
-from runner.predicates.request_baseline import ExpectedService, expected_service, measure_baseline
+from runner.predicates.request_baseline import ExpectedService, expected_service, measure_baseline, total
+from runner.predicates.service_start import service_start
 from runner.predicates.share import PercentField, names
 from runner.predicates.targets import refuse_pick
 from runner.predicates.view import View
 from runner.predicates.workload import MIN_REQUESTS, RECENT_S, WorkloadPredicate, in_percent, recent_s
 from runner.predicates.workload_coverage import CHECK_AGENT, CHECK_SEND, sending_remedy
-from runner.workload.history import Baseline, Tally, WorkloadHistory, tally
+from runner.workload.history import Baseline, Stream, Tally, WorkloadHistory, tally
 
 LATE_S = 0.25
 """If the load generator was later than this, failures are not blamed on the network."""
@@ -46,6 +47,7 @@ _ROUNDING_TOLERANCE = 1e-9
 SILENT_S = 3.0
 """The longest time without a report from a running workload."""
 CHECK_FAILOVER = "only other nodes accepted requests; to check that a replica takes over, expect 'available'"
+MORE_REQUESTS = "increase the workload's 'rate', or lengthen 'hold'"
 MORE_CPU = "use a host with more free CPU, lower the 'rate', or set 'latency' to a duration"
 
 
@@ -124,14 +126,14 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
         )
         start = max(since, now - recent_s(load, len(recipients)))
         spans = {node: (load.streams[node], max(start, _resumed_at(view, node)), now) for node in recipients}
-        recent = tally(spans.values())
+        recent_by_node = {node: tally([span]) for node, span in spans.items()}
+        recent = total(recent_by_node.values())
         if recent.due < MIN_REQUESTS:
             text = f"only {recent.due} requests were due yet, {MIN_REQUESTS} are needed"
             return Evidence(pending=Gap(text, sending_remedy(load)))
         baseline = self._baseline(load, recipients, view)
         if isinstance(baseline, Gap):
             return Evidence(gaps=(baseline,))
-        recent_by_node = {node: tally([span]) for node, span in spans.items()}
         expected = expected_service(baseline, recent_by_node)
         if expected is None:
             text = "only some nodes accept requests, and a request was not yet due at every node"
@@ -154,11 +156,39 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
         ):
             text = f"but the load generator's host was short of CPU (CPU pressure {in_percent(cpu_pressure)})"
             return _gap(f"{evidence.counterexample}; {text}", MORE_CPU)
+        if view.phase == "after":
+            resumed = service_start(spans.values(), self._limit_ms(expected.latencies.median_ms, view))
+            if evidence.summary:
+                evidence = replace(evidence, measured_from=resumed)
+            elif start < resumed <= view.deadline and self._passes_since(
+                resumed, spans, load, baseline, view
+            ):
+                # Only the requests from before the recovery fail. Wait until they have left the average.
+                text = f"service resumed at {view.at(resumed)}, but too few requests were due since then"
+                return Evidence(pending=Gap(text, MORE_REQUESTS))
         if evidence.counterexample:
             note = _failing_nodes_note(recent_by_node)
             evidence = replace(evidence, counterexample=evidence.counterexample + note)
         requests = Coverage("requests per sample", recent.due - recent.missed)
         return replace(evidence, coverage=(requests,))
+
+    def _passes_since(
+        self,
+        since: float,
+        spans: Mapping[str, tuple[Stream, float, float]],
+        load: WorkloadHistory,
+        baseline: Baseline,
+        view: View,
+    ) -> bool:
+        """Return whether the requests that were due from ``since`` on show no failure, however few they are.
+
+        ``spans`` has each node's requests, with the start and end of the evaluated period.
+        """
+        by_node = {node: tally([(stream, since, end)]) for node, (stream, _, end) in spans.items()}
+        requests, expected = total(by_node.values()), expected_service(baseline, by_node)
+        if expected is None or not requests.due:  # these requests cannot be compared yet
+            return True
+        return bool(self._compare_with_baseline(load, requests, expected, late_s=0.0, view=view).summary)
 
     def _baseline(self, load: WorkloadHistory, recipients: list[str], view: View) -> Baseline | Gap:
         """Return the outcomes of the requests to ``recipients`` before the first fault, to compare with.

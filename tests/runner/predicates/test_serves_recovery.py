@@ -1,0 +1,90 @@
+"""The recovery time of ``serves`` is when service resumed, not when its average had caught up."""
+
+import pytest
+
+from runner.judge.judge import judge
+from tests.builders.journals import Journal, World, expect, names, scenario
+from tests.builders.workload_events import Load
+
+NODES = names(3)
+HEALED_AT = 35.0
+SAMPLE_S = 0.5
+OK = "ok", 4.0
+FAILURES = {"refused": ("refused", "no leader"), "timeout": ("unknown", "timeout"), "slow": ("ok", 900.0)}
+RATES = [1.5, 6.0, 50.0]
+
+
+def recovery(answer, *, rate, that="serves", within="8s", hold="12s"):
+    """Judge a recovery. ``answer(node, t)`` is the outcome of a request that is due ``t`` after the heal."""
+    journal = Journal(World(list(NODES)), until=70.0).split(25, HEALED_AT, [NODES[:1], NODES[1:]])
+    load = Load(list(NODES), until=68.0, rate=rate)
+    load.answer = lambda node, due: OK if due < 25 else answer(node, due - HEALED_AT)
+    load.write(journal)
+    expectation = expect("after", that, of="split", within=within, hold=hold)
+    [result] = judge(scenario(expectation), journal.events()).expectations
+    return result
+
+
+def outage_until(end_s, failure=FAILURES["refused"]):
+    return lambda node, t: failure if t < end_s else OK
+
+
+@pytest.mark.parametrize("rate", RATES)
+def test_recovery_is_immediate_if_service_never_stopped(rate):
+    result = recovery(lambda node, t: OK, rate=rate, within="1s")
+    assert result.verdict == "held", result.reason
+    assert result.recovery_s <= SAMPLE_S
+
+
+@pytest.mark.parametrize("rate", RATES)
+@pytest.mark.parametrize("share", ["40%", "90%", "100%"])
+@pytest.mark.parametrize("failure", FAILURES)
+@pytest.mark.parametrize("outage_s", [2.2, 5.4])
+def test_recovery_time_is_the_end_of_the_outage(outage_s, failure, share, rate):
+    result = recovery(outage_until(outage_s, FAILURES[failure]), rate=rate, that={"serves": {"share": share}})
+    assert result.verdict == "held", result.reason
+    request_interval_s = len(NODES) / rate
+    assert outage_s <= result.recovery_s <= outage_s + request_interval_s + SAMPLE_S
+    assert {node.recovery_s for node in result.nodes.values()} == {result.recovery_s}
+
+
+@pytest.mark.parametrize("rate", RATES)
+@pytest.mark.parametrize("failure", FAILURES)
+@pytest.mark.parametrize("outage_s", [9.1, 14.0, 99.0])
+def test_outage_that_outlasts_the_deadline_is_violated(outage_s, failure, rate):
+    assert recovery(outage_until(outage_s, FAILURES[failure]), rate=rate).verdict == "violated"
+
+
+@pytest.mark.parametrize("rate", RATES)
+@pytest.mark.parametrize(
+    "fails",
+    [
+        lambda node, t: t < 3 or node == "n2",
+        lambda node, t: t < 3 or t > 7,
+        lambda node, t: t % 1 < 0.5,
+        lambda node, t: t % 7 < 4,
+    ],
+    ids=["one node stays down", "relapse", "fails every half second", "fails every few seconds"],
+)
+def test_partial_or_temporary_return_of_service_is_violated(fails, rate):
+    result = recovery(lambda node, t: FAILURES["refused"] if fails(node, t) else OK, rate=rate)
+    assert result.verdict == "violated", result.reason
+
+
+@pytest.mark.parametrize("rate", RATES)
+def test_recovery_time_is_when_a_new_primary_first_accepts_a_write(rate):
+    journal = Journal(World(list(NODES)), until=70.0).split(25, HEALED_AT, [NODES[:1], NODES[1:]])
+
+    def answer(node, due):
+        primary = "n1" if due < 25 else "n3" if due >= HEALED_AT + 4 else None
+        return OK if node == primary else FAILURES["refused"]
+
+    Load(list(NODES), until=68.0, rate=rate, answer=answer).write(journal)
+    expectation = expect("after", "serves", of="split", within="8s", hold="12s")
+    [result] = judge(scenario(expectation), journal.events()).expectations
+    assert result.verdict == "held", result.reason
+    assert 4 <= result.recovery_s <= 4 + len(NODES) / rate + SAMPLE_S
+
+
+def test_recovery_is_unknown_if_the_window_closes_before_enough_requests_succeed():
+    assert recovery(outage_until(6.0), rate=1.5, hold="2s").verdict == "unknown"
