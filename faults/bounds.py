@@ -56,6 +56,7 @@ def compare(bound: Bound, value: Any, units: Mapping[str, float]) -> Comparison:
             expected = expected.seconds(units)
         except KeyError as unit:
             raise Incomparable(f"the length of {unit} is not known") from None
+    # Reduce the value to the part that is compared. A point is a block's (height, hash).
     if is_point(value):
         height, block_hash = value
         value = block_hash if isinstance(expected, str) else height

@@ -38,7 +38,8 @@ class AttachDriver(FoundDriver):
         self.state = state_directories.folder_for(
             selector for node in self.nodes for selector in self._find(node).items()
         )
-        return {HOST: local_transport(self.state, self._run, self._complaints)}
+        agent_log = self._complaints
+        return {HOST: local_transport(self.state, self._run, agent_log)}
 
     def _programs(self, reply: Mapping[str, Any]) -> Iterator[fingerprints.NodeProgram]:
         """Yield the fingerprints of the nodes' executables, given the agent's ``attach`` reply."""

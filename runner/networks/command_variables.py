@@ -56,33 +56,35 @@ def substitute(text: str, values: Mapping[str, str], others: Mapping[str, Mappin
     """
 
     def expand_reference(match: re.Match[str]) -> str:
+        """Return the text for one ``$name``, ``$name.attribute``, ``$(…)`` or ``$$``."""
         name, attribute = match[1], match[2]
         if match["arithmetic"] is not None:
             return _compute(match["arithmetic"], values, others)
         if name is None:  # ``$$``
             return "$"
-        # ``$GROUP.attribute`` refers to the node's partner in that group.
+        # ``$GROUP.attribute`` refers to the node's partner in that group, whose name has the key ``GROUP.``.
         if attribute is not None and values.get(f"{name}.") in others:
             partner = others[values[f"{name}."]]
             if attribute in partner:
                 return partner[attribute]
-            if name not in values:
-                raise UnknownVariable(
-                    f"unknown variable '${name}.{attribute}'{_suggestion(attribute, partner)}"
-                )
+            if name not in values:  # otherwise the group's name is also a variable, which is tried below
+                raise _unknown_attribute(name, attribute, partner)
         # ``$NODE.attribute`` refers to another node.
         if attribute is not None and name in others:
             if attribute in others[name]:
                 return others[name][attribute]
-            raise UnknownVariable(
-                f"unknown variable '${name}.{attribute}'{_suggestion(attribute, others[name])}"
-            )
+            raise _unknown_attribute(name, attribute, others[name])
         # Otherwise, ``.attribute`` is ordinary text after the variable, as in ``$name.log``.
         if name in values:
             return values[name] + (f".{attribute}" if attribute is not None else "")
         raise UnknownVariable(f"unknown variable '${name}'{_suggestion(name, [*values, *others])}")
 
     return _REFERENCE.sub(expand_reference, text)
+
+
+def _unknown_attribute(name: str, attribute: str, variables: Mapping[str, str]) -> UnknownVariable:
+    """Build the error for ``$name.attribute``, where ``variables`` are those of the node referred to."""
+    return UnknownVariable(f"unknown variable '${name}.{attribute}'{_suggestion(attribute, variables)}")
 
 
 def _compute(text: str, values: Mapping[str, str], others: Mapping[str, Mapping[str, str]]) -> str:

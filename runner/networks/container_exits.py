@@ -118,12 +118,14 @@ class ExitAudit:
             report = self._pop_agent_report(node)
         if report == "fault":
             self._fault_codes[node] = ended.code  # remember how this program exits on a fault's signal
-        elif report != "crash":
+        elif report == "crash":
+            # The agent has already reported the crash, but without an exit code. If the node's stop command
+            # has failed, the judge would ascribe the exit to that command, so report an abnormal exit again.
+            is_abnormal = ended.is_oom or ended.code not in (None, 0, *SIGNALLED)
+            if node in self._failed_stops and is_abnormal:
+                self._emit_crash(node, ended.code, certain=True)
+        else:
             self._check_unexplained_exit(node, ended, is_repeat=report == "repeat", is_reachable=is_reachable)
-        # The agent has already reported the crash, but without an exit code. If the node's stop command has
-        # failed, the judge would ascribe such an exit to that command, so report an abnormal exit again.
-        elif node in self._failed_stops and (ended.is_oom or ended.code not in (None, 0, *SIGNALLED)):
-            self._emit_crash(node, ended.code, certain=True)
 
     def _check_unexplained_exit(
         self, node: str, ended: ContainerExit, *, is_repeat: bool, is_reachable: bool

@@ -61,11 +61,17 @@ def describe_fault(fault: Fault) -> str:
             parts.append(f"{type(fault).model_fields[name].alias or name}: {value}")
     # A fault that selects nodes inherits the fields of ``Targets``, which are described together.
     if isinstance(fault, Targets) and not fault.selects_link_sets():
-        selector_fields = {field_name: getattr(fault, field_name) for field_name in Targets.model_fields}
-        targets = describe(Targets(**selector_fields))
-        targets = "all nodes" if targets == "nodes" else targets
-        parts.append(targets if targets.startswith("{") else f"on {targets}")
+        parts.append(_describe_selector(fault))
     return f"{fault.kind} " + ", ".join(parts)
+
+
+def _describe_selector(fault: Targets) -> str:
+    """Describe the fields with which a fault selects its nodes: ``on all nodes``, or a mapping in braces."""
+    selector_fields = {name: getattr(fault, name) for name in Targets.model_fields}
+    targets = describe(Targets(**selector_fields))
+    if targets == "nodes":
+        return "on all nodes"
+    return targets if targets.startswith("{") else f"on {targets}"
 
 
 def _explicit_fields(fault: Fault) -> list[str]:
@@ -134,24 +140,27 @@ def describe_targets(occurrence: PlannedOccurrence, plan: Plan) -> list[str]:
     """
     if occurrence.fault.toolkit_activity():
         return []
+    lines = _describe_sides(occurrence.chosen, plan)
+    if twins := occurrence.fault.twin_pairs(plan.nodes):
+        return lines + _describe_twins(twins, plan)
+    if occurrence.fault.timed:
+        return lines + describe_churn(occurrence)
+    return lines + describe_random_values(occurrence.chosen)
+
+
+def _describe_sides(chosen: Chosen, plan: Plan) -> list[str]:
+    """Return a line for a fault's targets, for each side of its partition, or both.
+
+    The counts are of participants, each of which may consist of several nodes.
+    """
     count = plan.participants.count
     member_count = count(node.name for node in plan.nodes if not node.helper)
     total = f"{member_count} participants" if plan.participants.declared else len(plan.nodes)
-    lines = [
-        f"{side} ({count(names)}): {format_names(names)}" for side, names in occurrence.chosen.sides.items()
-    ]
+    lines = [f"{side} ({count(names)}): {format_names(names)}" for side, names in chosen.sides.items()]
     # List the targets if the fault has no sides, or if it only separates them from the rest.
-    if not lines or "rest" in occurrence.chosen.sides:
-        lines.insert(
-            0,
-            f"targets {count(occurrence.chosen.targets)} of {total}: "
-            f"{format_names(occurrence.chosen.targets)}",
-        )
-    if twins := occurrence.fault.twin_pairs(plan.nodes):
-        return lines + _describe_twins(twins, plan)
-    return lines + (
-        describe_churn(occurrence) if occurrence.fault.timed else describe_random_values(occurrence.chosen)
-    )
+    if not lines or "rest" in chosen.sides:
+        lines.insert(0, f"targets {count(chosen.targets)} of {total}: {format_names(chosen.targets)}")
+    return lines
 
 
 def _describe_twins(twins: Mapping[str, str], plan: Plan) -> list[str]:

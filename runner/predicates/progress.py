@@ -117,15 +117,17 @@ class IntervalPredicate(NodePredicate):
         regular = Timing(interval_s, max(MIN_STALL_S, INTERVALS * interval_s))
         if self.random is False:
             return regular
+        stall_s = max(regular.stall_s, self._longest_natural_gap_s(view, interval_s))
+        # Gaps that were seen only under faults may be natural too, but do not extend the stall time.
+        return Timing(interval_s, stall_s, possible_gap_s=view.memory.possible_gaps_s.get(self.fact, 0.0))
+
+    def _longest_natural_gap_s(self, view: View, interval_s: float) -> float:
+        """Return the longest time between two rises that is normal for the fact; 0 without an estimate."""
         if self.random or self.fact in view.memory.random_facts:
-            # Assume a Poisson process, whose standard deviation equals its mean.
-            longest_s = (1 + SPREADS) * interval_s
-        else:
-            estimator = view.memory.interval_estimators.get(self.fact)
-            longest_s = estimator.longest_gap_s(view.sample_s) if estimator else 0.0
-        return Timing(
-            interval_s, max(regular.stall_s, longest_s), view.memory.possible_gaps_s.get(self.fact, 0.0)
-        )
+            # Allow the mean plus ``SPREADS`` standard deviations. In a Poisson process, the two are equal.
+            return (1 + SPREADS) * interval_s
+        estimator = view.memory.interval_estimators.get(self.fact)
+        return estimator.longest_gap_s(view.sample_s) if estimator else 0.0
 
     def rise_interval_s(self, memory: FactHistory, units: Mapping[str, float]) -> float:
         """Return the usual seconds between two rises: as declared, else as learned; 0 if unknown.
@@ -227,10 +229,12 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
             node: outcomes[node_rise] if node_rise else self.lacks(view, node)
             for node, node_rise in rises.items()
         }
+        # A node that may have reached ``gain`` while it was unobserved is a gap, not a failure.
         if self.gain is not None:
             nodes |= self._undated_gains(view, nodes)
         # In a recovery: for each node, the latest start of the recovery that its rises confirm.
         confirmations = self._confirmations(view, rises, timing)
+        # The evidence's ``distance`` is the largest increase that a failing node lacks.
         failed = (node_rise for node_rise, (outcome, _) in outcomes.items() if outcome is Observed.MISMATCH)
         shortfalls = (self._shortfall(node_rise, required_speed) for node_rise in failed)
         # With ``rate``, report the start of the shortest period over which a node's speed was measured.
@@ -296,10 +300,13 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         now, series = view.now.t, view.memory.series(self.fact)
         max_pause_s = self._max_pause_s(view, timing, required_speed)
         earliest, lookback_s = self._measured_period(view, timing, required_speed, max_pause_s)
+        exempts_stopped_nodes = not view.has_deadline
+        recent_since = max(earliest, now - max_pause_s)
+        measures_recovered_speed = required_speed and view.phase == "after"
         rises: dict[str, Rise | None] = {}
         cache: dict[tuple[int, float], Rise | None] = {}  # many nodes share one series
         for node in self.judged(view):
-            if not view.has_deadline and view.memory.was_down(node, max(earliest, now - max_pause_s)):
+            if exempts_stopped_nodes and view.memory.was_down(node, recent_since):
                 # A recently stopped node is exempt, unless it has stalled across several stops.
                 if self.gain is None and (stall := self._stall_across_stops(view, node, max_pause_s)):
                     rises[node] = stall
@@ -309,14 +316,8 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
             # value. A value that is left over from an earlier poll would make an old rise look new.
             if view.phase == "during" or (self.gain and not view.memory.was_down(node, start)):
                 start = view.memory.visibility.first_current(node, self.fact, start)
-            # Measure the speed after a recovery from the node's next change on, which leaves out the stall
-            # and the catch-up jump that ends it.
-            measures_recovered_speed = required_speed and view.phase == "after"
-            if measures_recovered_speed and node in series and not _only_fell(series[node], start):
-                change_times = series[node].times
-                next_change = bisect_right(change_times, start)
-                if next_change < len(change_times):
-                    start = change_times[next_change]
+            if measures_recovered_speed and node in series:
+                start = _recovered_speed_start(series[node], start)
             cache_key = id(series.get(node)), start
             if cache_key not in cache:
                 baseline_time = max(start, now - lookback_s)
@@ -434,6 +435,25 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
             if view.now.t - node_rise.changed < timing.possible_gap_s:
                 return Observed.GAP, f"{text}, but its intervals are irregular"
             return Observed.MISMATCH, text
+        if undecided := self._undecided_outcome(view, node_rise, paused_s, timing, required_speed):
+            return undecided
+        if not required_speed:
+            return Observed.MATCH, text
+        required_gain = required_speed * node_rise.measured_s
+        # One block more or less depends on where the samples fall.
+        return observed(
+            node_rise.increase >= required_gain - 1,
+            f"{text}, {self.rate:.0%} of the usual speed is {required_gain:.1f}",
+        )
+
+    def _undecided_outcome(
+        self, view: View, node_rise: Rise, paused_s: float, timing: Timing, required_speed: float
+    ) -> NodeEvidence | None:
+        """Return why a node that has not stalled cannot be judged yet, or None if it can.
+
+        ``paused_s`` is the time since its last rise. ``required_speed`` is in units per second, or 0 if no
+        ``rate`` is required or the usual speed is unknown.
+        """
         # When the window has closed, a single rise followed by a long pause does not prove progress.
         rose_only_once = view.window_has_closed and node_rise.increase > 0 and not node_rise.repeated
         required_interval_s = 1 / required_speed if required_speed else 0.0
@@ -452,15 +472,8 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
             )
         is_too_short_for_speed = required_speed and node_rise.measured_s < timing.stall_s - view.sample_s
         if node_rise.increase <= 0 or is_too_short_for_speed:
-            return Observed.PENDING, f"{text}, too short a time to judge progress"
-        if not required_speed:
-            return Observed.MATCH, text
-        required_gain = required_speed * node_rise.measured_s
-        # One block more or less depends on where the samples fall.
-        return observed(
-            node_rise.increase >= required_gain - 1,
-            f"{text}, {self.rate:.0%} of the usual speed is {required_gain:.1f}",
-        )
+            return Observed.PENDING, f"{node_rise.describe(self.fact)}, too short a time to judge progress"
+        return None
 
     def _has_stalled(
         self, view: View, node_rise: Rise, paused_s: float, timing: Timing, required_speed: float
@@ -555,12 +568,25 @@ def _remedy(timing: Timing) -> str:
     return "declare whether the intervals are 'random'" if timing.possible_gap_s else ""
 
 
+def _recovered_speed_start(series: Series[float], since: float) -> float:
+    """Return the time from which to measure a node's speed in a recovery that began at ``since``.
+
+    That is the fact's next change, which leaves out the stall and the catch-up jump that ends it. If the fact
+    has not changed, or has only decreased once, it is ``since`` itself.
+    """
+    if _only_fell(series, since):
+        return since
+    next_change = bisect_right(series.times, since)
+    return series.times[next_change] if next_change < len(series.times) else since
+
+
 def _only_fell(series: Series[float], since: float) -> bool:
     """Return whether the only change after ``since`` was a decrease."""
     earlier_value, latest_value = series.at(since), series.values[-1]
     has_fallen = earlier_value is not None and latest_value is not None and latest_value < earlier_value
     if not has_fallen:
         return False
+    # The decrease is the only change if the one before it is not after ``since``.
     previous_change_at = series.times[-2]
     return previous_change_at <= since
 
@@ -609,7 +635,6 @@ class Stalled(IntervalPredicate, name="stalled", short="fact"):
         """Compare the fact's increase at each target with the increase that still counts as stalled."""
         timing, series = self.timing(view), view.memory.series(self.fact)
         spans_window = view.phase in ("during", "always")
-        nodes: dict[str, NodeEvidence] = {}
         # Under ``not``, or if ``share`` limits the number of stalled nodes, a stall fails the expectation.
         stall_is_failure = view.negated or parse_share(self.share).is_capped
         # An epoch count rises at fixed times, so fewer intervals prove that it has stalled.
@@ -618,17 +643,20 @@ class Stalled(IntervalPredicate, name="stalled", short="fact"):
         # A required stall must span the whole window. A forbidden one is sought in the last stall time only,
         # so that one early rise does not rule it out for the rest of the window.
         lookback_s = inf if spans_window and not stall_is_failure else timing.stall_s
+        window_start = view.span_start if spans_window else -inf
+        measure_from = max(window_start, view.now.t - lookback_s)
+
+        nodes: dict[str, NodeEvidence] = {}
         excess = 0.0  # the most by which a node's increase exceeds the allowed ``gain``
         for node in self.judged(view):
-            # Measure from the start of the window or of the last stall time, but not from a value that is
-            # left over from an earlier poll.
-            baseline_time = max(view.span_start if spans_window else -inf, view.now.t - lookback_s)
-            baseline_time = view.memory.visibility.first_current(node, self.fact, baseline_time)
+            # Skip a value that is left over from an earlier poll.
+            baseline_time = view.memory.visibility.first_current(node, self.fact, measure_from)
             node_rise = rise(series.get(node), view.now.t, baseline_time)
-            nodes[node] = (
-                self._outcome(view, series[node], node_rise, timing) if node_rise else self.lacks(view, node)
-            )
-            excess = max(excess, node_rise.increase - self.gain if node_rise else 0.0)
+            if node_rise:
+                nodes[node] = self._outcome(view, series[node], node_rise, timing)
+                excess = max(excess, node_rise.increase - self.gain)
+            else:
+                nodes[node] = self.lacks(view, node)
         return Evidence(
             summary=f"{self.fact} is stalled",
             nodes=nodes,
@@ -648,19 +676,26 @@ class Stalled(IntervalPredicate, name="stalled", short="fact"):
         # claims that the fact never rises.
         if timing.interval_s is None and view.phase != "always":
             return Observed.GAP, f"{node_rise.describe(self.fact)}, {UNKNOWN_INTERVAL}"
-        # The earliest time from which the pause counts. ``effect()`` is when the fault became visible.
-        if view.phase == "during":
-            earliest = min(measured_from, view.effect())
-        elif view.phase == "always" or self.gain:
-            earliest = measured_from
-        else:
-            earliest = 0.0  # the start of the run
-        # Small rises that ``gain`` allows do not end the pause, which then begins with the first report.
-        pause_start = series.times[0] if self.gain else series.unchanged_since()
-        paused_s = view.now.t - max(earliest, pause_start)
+        paused_s = view.now.t - self._pause_start(view, series, measured_from)
         if paused_s >= timing.stall_s - view.sample_s:
             return Observed.MATCH, text
         return (
             Observed.PENDING,
             f"{self.fact} has not risen for {paused_s:.1f} s, which is too short to prove a stall",
         )
+
+    def _pause_start(self, view: View, series: Series[float], measured_from: float) -> float:
+        """Return the time from which a node's fact counts as paused.
+
+        ``series`` holds the node's values, and their increase was measured from the time ``measured_from``.
+        """
+        if view.phase == "during":
+            fault_visible_from = view.effect()
+            earliest = min(measured_from, fault_visible_from)
+        elif view.phase == "always" or self.gain:
+            earliest = measured_from
+        else:
+            earliest = 0.0  # the start of the run
+        # Small rises that ``gain`` allows do not end the pause, which then begins with the first report.
+        unchanged_since = series.times[0] if self.gain else series.unchanged_since()
+        return max(earliest, unchanged_since)

@@ -148,27 +148,27 @@ class ExpectationStatus:
         """
         if pending.phase != "during":
             return True
-        history = self._judge.history
         # The expectation applies only ``within`` after the fault, plus a margin at the window's edge.
         within_s, _ = within_and_hold(self._parts[pending.name], self._units)
         delay_s = within_s + EDGE_S
-        spans = [
-            (interval.start, interval.end or inf)
-            for interval in history.occurrences[pending.occurrence].intervals
-        ]
-        if spans:
-            last_start = max(span_start for span_start, _ in spans)
-            first_end = min(span_end for _, span_end in spans)
-            # If all spans overlap, the fault is gradual. It counts once it has reached all its targets.
-            if last_start < first_end:
-                spans = [(last_start, first_end)]
-        for start, end in spans:
+        for start, end in self._fault_spans(pending.occurrence):
             if start <= now <= end - EDGE_S:
                 # Find the agents' change that started the span; ``done`` is when it was complete.
-                change = history.model_timeline.near(start)
+                change = self._judge.history.model_timeline.near(start)
                 if change and change.done + delay_s <= now:
                     return True
         return False
+
+    def _fault_spans(self, occurrence: str) -> list[tuple[float, float]]:
+        """Return the (start, end) of each period in which a fault occurrence counts as active."""
+        intervals = self._judge.history.occurrences[occurrence].intervals
+        spans = [(interval.start, interval.end or inf) for interval in intervals]
+        if not spans:
+            return []
+        last_start = max(start for start, _ in spans)
+        first_end = min(end for _, end in spans)
+        # If all spans overlap, the fault is gradual. It counts once it has reached all its targets.
+        return [(last_start, first_end)] if last_start < first_end else spans
 
     def _recovery_notices(self, name: str, pending: Pending, now: float) -> Iterator[Notice]:
         """Yield a notice when an ``after`` expectation is met, relapses, is awaited or misses its window.

@@ -42,37 +42,52 @@ def gate_junit(gate: Mapping[str, Any]) -> str:
     """
     root = ET.Element("testsuites", name=_xml_text(gate["gate"]))
     for series in gate["series"]:
-        name = _xml_text(series["name"])
-        suite = ET.SubElement(root, "testsuite", name=name)
-        for trial in (trial for trial in gate["trials"] if trial["series"] == series["name"]):
-            outcome_tag = {"held": "", "violated": "failure"}.get(str(trial["verdict"]), "error")
-            if trial["left_unwell"]:  # the trial left the network unhealthy
-                outcome_tag = "failure"
-            if gate["answer"] == "launch":  # the gate passed
-                outcome_tag = ""
-            label = f"{name} {'undisturbed ' if trial['undisturbed'] else ''}{trial['number']}"
-            reasons = [str(reason) for reason in trial["reasons"]]
-            case = _case(name, label, outcome_tag, reasons[0] if reasons else "", reasons[1:])
-            case.set("time", f"{trial['took_s']:.3f}")
-            # A tolerated trial passes, and its real verdict is only attached as output.
-            if not outcome_tag and trial["verdict"] != "held":
-                ET.SubElement(case, "system-out").text = _xml_text(
-                    "\n".join([str(trial["verdict"]), *reasons])
-                )
-            suite.append(case)
-        suite.set("tests", str(len(suite)))
-        suite.set("failures", str(sum(element.find("failure") is not None for element in suite)))
-        suite.set("errors", str(sum(element.find("error") is not None for element in suite)))
-    # A last suite has a single case for the gate's decision.
-    answer = ET.SubElement(root, "testsuite", name="answer", tests="1", failures="0", errors="0")
-    decision_tag = {"launch": "", "do not launch": "failure"}.get(str(gate["answer"]), "error")
-    decision_case = _case("answer", str(gate["answer"]), decision_tag, "; ".join(map(str, gate["reasons"])))
-    answer.append(decision_case)
-    ET.SubElement(decision_case, "system-out").text = _xml_text("\n".join(map(": ".join, rules(gate))))
-    if decision_tag:
-        answer.set("failures" if decision_tag == "failure" else "errors", "1")
+        root.append(_series_suite(gate, series["name"]))
+    root.append(_decision_suite(gate))
     ET.indent(root)
     return '<?xml version="1.0" encoding="UTF-8"?>\n' + ET.tostring(root, encoding="unicode") + "\n"
+
+
+def _series_suite(gate: Mapping[str, Any], series_name: str) -> ET.Element:
+    """Build the suite of one series of ``gate.json``, with a case for each of its trials."""
+    name = _xml_text(series_name)
+    suite = ET.Element("testsuite", name=name)
+    for trial in gate["trials"]:
+        if trial["series"] == series_name:
+            suite.append(_trial_case(name, trial, gate_passed=gate["answer"] == "launch"))
+    suite.set("tests", str(len(suite)))
+    suite.set("failures", str(sum(case.find("failure") is not None for case in suite)))
+    suite.set("errors", str(sum(case.find("error") is not None for case in suite)))
+    return suite
+
+
+def _trial_case(suite: str, trial: Mapping[str, Any], *, gate_passed: bool) -> ET.Element:
+    """Build the case of one trial of a gate. If the gate passed, the case passes whatever its verdict."""
+    outcome_tag = {"held": "", "violated": "failure"}.get(str(trial["verdict"]), "error")
+    if trial["left_unwell"]:  # the trial left the network unhealthy
+        outcome_tag = "failure"
+    if gate_passed:
+        outcome_tag = ""
+    label = f"{suite} {'undisturbed ' if trial['undisturbed'] else ''}{trial['number']}"
+    reasons = [str(reason) for reason in trial["reasons"]]
+    case = _case(suite, label, outcome_tag, message=reasons[0] if reasons else "", details=reasons[1:])
+    case.set("time", f"{trial['took_s']:.3f}")
+    # A tolerated trial passes, and its real verdict is only attached as output.
+    if not outcome_tag and trial["verdict"] != "held":
+        ET.SubElement(case, "system-out").text = _xml_text("\n".join([str(trial["verdict"]), *reasons]))
+    return case
+
+
+def _decision_suite(gate: Mapping[str, Any]) -> ET.Element:
+    """Build a suite with a single case for the gate's decision (``answer``), whose output lists its rules."""
+    suite = ET.Element("testsuite", name="answer", tests="1", failures="0", errors="0")
+    outcome_tag = {"launch": "", "do not launch": "failure"}.get(str(gate["answer"]), "error")
+    case = _case("answer", str(gate["answer"]), outcome_tag, message="; ".join(map(str, gate["reasons"])))
+    suite.append(case)
+    ET.SubElement(case, "system-out").text = _xml_text("\n".join(map(": ".join, rules(gate))))
+    if outcome_tag:
+        suite.set("failures" if outcome_tag == "failure" else "errors", "1")
+    return suite
 
 
 def _suite(name: str, verdict: Mapping[str, Any], took_s: float | None) -> ET.Element:

@@ -52,6 +52,7 @@ def frame(
     status_lines += _pending_expectations(scene, width, paint)
     max_lines = max(height - len(status_lines) - 1, 0)
     shown_events = list(recent_lines)[-max_lines:] if max_lines else []
+    # Each line is rendered without colour, so that it can be truncated, and then coloured as a whole.
     event_lines = [
         paint(" " + truncate(line.show(Paint()), width - 2), *_tone(line)) for line in shown_events
     ]
@@ -83,40 +84,75 @@ def _timeline(scene: RunState, now: float, width: int, paint: Paint) -> list[str
     if scene.zero is None or not steps:
         return []
     zero = scene.zero  # the start of the timeline, on the run's clock
-    # The axis covers the present, all faults (5 s of an open-ended one) and the last window (``until``).
-    last_end = max(
-        [now, *(event["end"] if event.get("end") is not None else event["start"] + 5 for event in steps)]
-    )
-    until = max(last_end + 1, scene.until or 0.0)
+    until = _axis_end(scene, steps, now)
     # A lane is labelled with the name of its fault occurrence (``trial``). The margins take 4 columns.
     label_width = min(max(len(str(event["trial"])) for event in steps), 16)
     columns = width - label_width - 4
     columns_per_s = columns / max(until - zero, 1e-9)
     now_column = min(int((now - zero) * columns_per_s), columns - 1)
-    # If there are too many faults for the lanes, those that have ended are dropped first.
-    shown = sorted(
-        steps, key=lambda event: (event.get("end") is not None and event["end"] < now, event["start"])
-    )[:MAX_LANES]
+    shown = _shown_steps(steps, now)
     lines = []
-    for step in sorted(shown, key=lambda event: event["start"]):
+    for step in shown:
         start = int((step["start"] - zero) * columns_per_s)
         end = columns if step.get("end") is None else int((step["end"] - zero) * columns_per_s)
-        # The fault's bar is at least one column wide.
-        cells = ["━" if start <= i < max(end, start + 1) else "·" for i in range(columns)]
-        if 0 <= now_column < columns:
-            cells[now_column] = "▼" if start <= now_column < end else "│"
+        lane = _lane(columns, start, end, now_column)
         is_active = step["start"] <= now and (step.get("end") is None or now < step["end"])
         style = ("yellow",) if is_active else ("dim",)
-        lines.append(
-            f" {truncate(clean(step['trial']), label_width):<{label_width}}  {paint(''.join(cells), *style)}"
-        )
+        lines.append(f" {truncate(clean(step['trial']), label_width):<{label_width}}  {paint(lane, *style)}")
     if len(steps) > len(shown):
         lines.append(paint(f" … and {count(len(steps) - len(shown), 'more fault')}", "dim"))
     return lines
 
 
+def _axis_end(scene: RunState, steps: Sequence[Event], now: float) -> float:
+    """Return the time at which the timeline's axis ends.
+
+    The axis covers the present and all faults with a second to spare, and the last window (``scene.until``).
+    A fault without an end is given 5 s.
+    """
+    ends = (step["end"] if step.get("end") is not None else step["start"] + 5 for step in steps)
+    return max(max([now, *ends]) + 1, scene.until or 0.0)
+
+
+def _shown_steps(steps: Sequence[Event], now: float) -> list[Event]:
+    """Return up to ``MAX_LANES`` faults in order of their start. Those that have ended are dropped first."""
+
+    def has_ended(step: Event) -> bool:
+        return step.get("end") is not None and step["end"] < now
+
+    by_priority = sorted(steps, key=lambda step: (has_ended(step), step["start"]))
+    return sorted(by_priority[:MAX_LANES], key=lambda step: step["start"])
+
+
+def _lane(columns: int, start: int, end: int, now_column: int) -> str:
+    """Draw a fault's bar from the column ``start`` to ``end``, at least one wide, and mark the present."""
+    cells = ["━" if start <= i < max(end, start + 1) else "·" for i in range(columns)]
+    if 0 <= now_column < columns:
+        cells[now_column] = "▼" if start <= now_column < end else "│"
+    return "".join(cells)
+
+
 def _nodes(scene: RunState, width: int, paint: Paint) -> list[str]:
     """Render node counts by state, the unhealthy nodes, the components and the height range."""
+    lines = [_node_states(scene, width, paint)]
+    components = scene.components()
+    if components is not None:
+        sizes = " + ".join(str(scene.participants.count(component)) for component in components[:8])
+        sizes += " + …" if len(components) > 8 else ""
+        sizes += " participants" if scene.participants.declared else ""
+        detail = f" ({sizes})" if len(components) > 1 else ""
+        lines.append(f" components  {len(components)}{detail}")
+    heights = [
+        facts["height"] for facts in scene.facts.values() if isinstance(facts.get("height"), int | float)
+    ]
+    if heights:
+        lines.append(f" height      {min(heights):g} to {max(heights):g}")
+    # Coloured lines are not truncated, because that could cut an escape sequence.
+    return [line if paint.on else truncate(line, width) for line in lines]
+
+
+def _node_states(scene: RunState, width: int, paint: Paint) -> str:
+    """Render the number of running nodes, then as many groups of unhealthy nodes as fit in the line."""
     status = {node: scene.status(node) for node in scene.names}
     groups = [
         ("paused", [node for node in scene.names if status[node] == "paused"], "yellow"),
@@ -137,21 +173,7 @@ def _nodes(scene: RunState, width: int, paint: Paint) -> list[str]:
             text = truncate(f"{len(nodes)} {label} ({scene.format_nodes(nodes, 3)})", free_width)
             free_width -= len(text) + 3
             parts.append(paint(text, tone))
-    lines = [" nodes       " + "   ".join(parts)]
-    components = scene.components()
-    if components is not None:
-        sizes = " + ".join(str(scene.participants.count(component)) for component in components[:8])
-        sizes += " + …" if len(components) > 8 else ""
-        sizes += " participants" if scene.participants.declared else ""
-        detail = f" ({sizes})" if len(components) > 1 else ""
-        lines.append(f" components  {len(components)}{detail}")
-    heights = [
-        facts["height"] for facts in scene.facts.values() if isinstance(facts.get("height"), int | float)
-    ]
-    if heights:
-        lines.append(f" height      {min(heights):g} to {max(heights):g}")
-    # Coloured lines are not truncated, because that could cut an escape sequence.
-    return [line if paint.on else truncate(line, width) for line in lines]
+    return " nodes       " + "   ".join(parts)
 
 
 def _pending_expectations(scene: RunState, width: int, paint: Paint) -> list[str]:

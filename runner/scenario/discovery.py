@@ -47,30 +47,21 @@ def read_discovered(
 ) -> ParsedGroup | None:
     """Parse the ``raw`` YAML of a group of discovered nodes; return None if it cannot be parsed.
 
-    ``kind`` is the driver's pydantic model of a group, and ``kind.refused`` has further keys that the driver
-    rejects. Problems are added to ``context.report`` at the group's location ``loc``. Before discovery, the
-    group has no members unless it lists ``names``.
+    ``kind`` is the driver's pydantic model of a group. Problems are added to ``context.report`` at the
+    group's location ``loc``. Before discovery, the group has no members unless it lists ``names``.
     """
     driver = network["driver"]
     if not isinstance(raw, dict):
         example = "{group: validators, find: {labels: {app: validator}}}"
         context.report.add(loc, f"a group of driver {driver} must be a mapping, such as {example}")
         return None
-    unsupported = {**UNSUPPORTED_KEYS, **kind.refused}
-    # A deployed network can name its nodes in advance. Some back ends can also upgrade or delay them.
-    if "deploy" in network:
-        del unsupported["names"]
-        if replaces_nodes(network):
-            for key in _REPLACEMENT_KEYS:
-                del unsupported[key]
+    unsupported = _unsupported_keys(kind, network)
     for key in (key for key in raw if key in unsupported):
         text = f"'{key}' is not supported for existing nodes (driver: {driver}): {unsupported[key]}"
         context.report.add((*loc, key), text, key=True)
+    # ``observe`` is parsed separately, by ``with_observe`` below.
     accepted = {key: value for key, value in raw.items() if key not in {*unsupported, "observe"}}
-    # Take these values as they were written, not as the numbers or booleans that YAML may make of them.
-    verbatim = restore_source_text(accepted, loc, ("find", "data", "log"), context)
-    if isinstance(verbatim.get("ready"), dict):
-        verbatim["ready"] = restore_source_text(verbatim["ready"], (*loc, "ready"), ("http", "log"), context)
+    verbatim = _with_source_text(accepted, loc, context)
     if "find" not in raw and not misspelt("find", raw, keys_of(kind)):
         context.report.add(loc, f"a group needs 'find' to select its nodes, such as find: {kind.example}")
         return None
@@ -96,11 +87,33 @@ def read_discovered(
     )
 
 
-def _check_fields(fields: DiscoveredGroup, find: Any, loc: Loc, context: Context) -> None:
-    """Check the ``find``, ``zone`` and ``stake`` fields of the group at ``loc``.
+def _unsupported_keys(kind: type[DiscoveredGroup], network: Mapping[str, Any]) -> dict[str, str]:
+    """Return the keys that a group of this network may not have, each with the reason.
 
-    ``fields.starred`` is the key of ``find`` that may end in ``*``, ``fields.found`` has the discovered
-    nodes, and ``fields.one`` is the driver's noun for a node.
+    ``kind`` is the driver's model of a group, and ``kind.refused`` has further keys that it rejects.
+    """
+    unsupported = {**UNSUPPORTED_KEYS, **kind.refused}
+    # A deployed network can name its nodes in advance. Some back ends can also upgrade or delay them.
+    if "deploy" in network:
+        del unsupported["names"]
+        if replaces_nodes(network):
+            for key in _REPLACEMENT_KEYS:
+                del unsupported[key]
+    return unsupported
+
+
+def _with_source_text(group: dict[str, Any], loc: Loc, context: Context) -> dict[str, Any]:
+    """Return a group with its text values as written, not as the numbers or booleans that YAML reads."""
+    verbatim = restore_source_text(group, loc, ("find", "data", "log"), context)
+    if isinstance(verbatim.get("ready"), dict):
+        verbatim["ready"] = restore_source_text(verbatim["ready"], (*loc, "ready"), ("http", "log"), context)
+    return verbatim
+
+
+def _check_find(find: Any, wildcard_key: str, loc: Loc, context: Context) -> None:
+    """Report per-node variables and misplaced wildcards in the ``find`` selector of the group at ``loc``.
+
+    A ``*`` is allowed only as the last character of a value, and only under ``wildcard_key``.
     """
     for keys, text in _strings_in(find):
         text_loc = (*loc, "find", *keys)
@@ -108,10 +121,15 @@ def _check_fields(fields: DiscoveredGroup, find: Any, loc: Loc, context: Context
         if "$" in expand(text, ""):
             problem = f"'{text}': 'find' selects the whole group, so it cannot use per-node '$' variables"
             context.report.add(text_loc, problem)
-        # A ``*`` is allowed only as the last character, and only under the key ``fields.starred``.
-        elif "*" in text[:-1] or ("*" in text and keys[-1] != fields.starred):
+        elif "*" in text[:-1] or ("*" in text and keys[-1] != wildcard_key):
             problem = f"'{text}': only names of containers and pods may end in a '*'"
             context.report.add(text_loc, problem)
+
+
+def _check_fields(fields: DiscoveredGroup, find: Any, loc: Loc, context: Context) -> None:
+    """Check the ``find``, ``zone``, ``stake`` and ``versions`` fields of the group at ``loc``."""
+    _check_find(find, wildcard_key=fields.starred, loc=loc, context=context)
+    # ``found`` is None before discovery. ``one`` is the driver's noun for a node, such as "container".
     if fields.found is not None and not fields.found:
         context.report.add(
             (*loc, "find"), f"no nodes were discovered: no running {fields.one} matches 'find'"

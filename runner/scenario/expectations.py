@@ -89,11 +89,10 @@ def read_expectation(raw: Any, loc: Loc, context: Context, line: int) -> ParsedE
         return None
     phase = _read_phase(raw, loc, context)
     condition_key = "always" if phase == "always" else "that"
-    expression = (
-        None
-        if raw.get(condition_key) is None
-        else read_condition(raw[condition_key], (*loc, condition_key), context)
-    )
+    expression = None
+    if raw.get(condition_key) is not None:
+        expression = read_condition(raw[condition_key], (*loc, condition_key), context)
+    # Validate the fields with the parsed condition in place of the raw one.
     with_condition = {**raw, condition_key: expression} if condition_key in raw else raw
     fields = validate_model(ExpectationFields, with_condition, loc, context.report, what="an expectation")
     if phase is None:
@@ -105,11 +104,9 @@ def read_expectation(raw: Any, loc: Loc, context: Context, line: int) -> ParsedE
         return ParsedExpectation(loc, phase, raw, None)
     collect(fields, raw, loc, context)
     _check_fields_for_phase(phase, raw, loc, context)
+    # The value of the phase's key: a step's name, or "faults".
     step_reference = "" if phase == "always" else str(getattr(fields, phase) or "")
-    if phase in ("during", "after") and step_reference:
-        context.mention("step", step_reference, (*loc, phase))
-    for index, name in enumerate(fields.despite or ()):
-        context.mention("step", name, (*loc, "despite", index))
+    _mention_steps(phase, step_reference, fields, loc, context)
     if expression is None or (not step_reference and phase != "always"):
         return ParsedExpectation(loc, phase, raw, None)
     expectation = Expectation(
@@ -125,6 +122,16 @@ def read_expectation(raw: Any, loc: Loc, context: Context, line: int) -> ParsedE
         tolerate=fields.tolerate,
     )
     return ParsedExpectation(loc, phase, raw, expectation)
+
+
+def _mention_steps(
+    phase: Phase, step_reference: str, fields: ExpectationFields, loc: Loc, context: Context
+) -> None:
+    """Record the steps that an expectation's phase and ``despite`` name, to check later that they exist."""
+    if phase in ("during", "after") and step_reference:
+        context.mention("step", step_reference, (*loc, phase))
+    for index, name in enumerate(fields.despite or ()):
+        context.mention("step", name, (*loc, "despite", index))
 
 
 def _read_phase(raw: Mapping[str, Any], loc: Loc, context: Context) -> Phase | None:

@@ -48,6 +48,9 @@ class _Chain(NamedTuple):
     root: Value
 
 
+_NO_READS = (inf, -inf)
+"""The earliest end and the latest start of the reads of a value that was never read."""
+
 _Candidate = tuple[float, Callable[[], Anomaly]]
 """The approximate time of an anomaly, and a function that collects its operations in linear time."""
 
@@ -79,20 +82,22 @@ def needless_rejection(operations: Sequence[Operation]) -> Operation | None:
     # it certainly still had it.
     first_known_at: dict[tuple[str, Value], float] = {}
     last_held_at: dict[tuple[str, Value], float] = {}
-    for operation in (operation for operation in operations if operation.outcome == OK):
+    successes = (operation for operation in operations if operation.outcome == OK)
+    for operation in successes:
         register_value = operation.key, operation.value
         first_known_at[register_value] = min(operation.end, first_known_at.get(register_value, inf))
+        # A read saw its own value, and a compare-and-set the value that it expected.
         if operation.kind != WRITE:
             observed = (operation.key, operation.expected) if operation.kind == CAS else register_value
             last_held_at[observed] = max(operation.start, last_held_at.get(observed, -inf))
-    for operation in (operation for operation in operations if operation.outcome == CONFLICT):
-        register_value = operation.key, operation.expected
-        held_from, held_until = (
-            first_known_at.get(register_value, inf),
-            last_held_at.get(register_value, -inf),
-        )
-        if held_from < operation.start and operation.end < held_until:
-            return operation
+
+    rejections = (operation for operation in operations if operation.outcome == CONFLICT)
+    for rejection in rejections:
+        expected = rejection.key, rejection.expected
+        held_from = first_known_at.get(expected, inf)
+        held_until = last_held_at.get(expected, -inf)
+        if held_from < rejection.start and rejection.end < held_until:
+            return rejection
     return None
 
 
@@ -113,6 +118,7 @@ class _Register:
         self._replaced_by: dict[Value, Operation] = {}
         """Value → the compare-and-set that replaced it."""
         self._roots: list[Value] = [None]
+        """The values at which a chain of compare-and-sets can start: None (empty), and plain writes."""
         writers, reads = self._writers, self._read_spans
         for operation in operations:
             start, end, kind, _, value, _, outcome, _ = operation
@@ -149,6 +155,7 @@ class _Register:
         be left out, because nothing depends on them.
         """
         writers = self._writers
+        # The values that were certainly in the register: those that were acknowledged or read.
         needed = [value for value, writer in writers.items() if writer.outcome == OK]
         needed += self._read_spans
         seen: set[Value] = {None}
@@ -165,7 +172,7 @@ class _Register:
             elif (rival := self._replaced_by.setdefault(writer.expected, writer)) is writer:
                 # No other compare-and-set has replaced the expected value, whose write took effect too.
                 needed.append(writer.expected)
-            else:
+            else:  # two compare-and-sets replaced the same value
                 yield max(rival.start, writer.start), partial(self._lost_update, rival, writer)
 
     def _follow_chain(self, value: Value, chains: list[_Chain]) -> _Candidate | None:
@@ -176,27 +183,27 @@ class _Register:
         """
         root = value
         writer = self._writers.get(value)
-        # The initial, empty value has no writer: it exists before all operations.
+        # The earliest end and the latest start of the chain's operations so far. The initial, empty value has
+        # no writer: it exists before all operations.
         first_end = inf if writer else -inf
         last_start = -inf
         while True:
-            # ``end`` becomes the time by which this value was certainly in the register.
-            end = inf
-            if writer is not None:
-                if writer.start > last_start:
-                    last_start = writer.start
-                if writer.outcome == OK:
-                    end = writer.end
-            # The earliest end and the latest start of this value's reads.
-            span = self._read_spans.get(value)
-            if span is not None and span[0] < end:
-                end = span[0]
-            if end < last_start:
-                return end, partial(self._reversal, root, value, end)
-            if end < first_end:
-                first_end = end
-            if span is not None and span[1] > last_start:
-                last_start = span[1]
+            first_read_end, last_read_start = self._read_spans.get(value, _NO_READS)
+            # The value was certainly in the register once its write was acknowledged or a read returned it.
+            present_by = writer.end if writer and writer.outcome == OK else inf
+            if first_read_end < present_by:
+                present_by = first_read_end
+            # That cannot be before its own write began, or before an operation on an earlier value began.
+            if writer and writer.start > last_start:
+                last_start = writer.start
+            if present_by < last_start:
+                return present_by, partial(self._reversal, root, value, present_by)
+
+            if present_by < first_end:
+                first_end = present_by
+            if last_read_start > last_start:
+                last_start = last_read_start
+            # Continue with the compare-and-set that replaced the value, if there is one.
             if (writer := self._replaced_by.get(value)) is None:
                 chains.append(_Chain(first_end, last_start, root))
                 return None
@@ -222,19 +229,21 @@ class _Register:
     def _cycles(self) -> Iterator[_Candidate]:
         """Yield an anomaly candidate for each cycle of compare-and-sets that replaced each other's values."""
         remaining = dict(self._replaced_by)
-        # Discard those that descend from a plain write or from the empty register.
+        # ``remaining`` maps a value to the compare-and-set that replaced it. Those that descend from a plain
+        # write or from the empty register (a root) are in no cycle, so discard them.
         for value in self._roots:
             while (writer := remaining.pop(value, None)) is not None:
                 value = writer.value
+        # Follow the successors of any other compare-and-set. They form a cycle if the last one wrote the
+        # value that the first one expected.
         while remaining:
             _, first = remaining.popitem()
             path = [first]
             while (writer := remaining.pop(path[-1].value, None)) is not None:
                 path.append(writer)
             if path[-1].value == first.expected:
-                yield max(operation.start for operation in path), partial(self._anomaly, "order", *path)
-
-    # -- the operations that show an anomaly
+                last_start = max(operation.start for operation in path)
+                yield last_start, partial(self._anomaly, "order", *path)
 
     def _anomaly(self, kind: Kind, *operations: Operation | None) -> Anomaly:
         """Build an anomaly from these operations, ignoring any that is None.
@@ -243,6 +252,7 @@ class _Register:
         that observed its value is added as proof, unless one is already present.
         """
         evidence = list(dict.fromkeys(filter(None, operations)))
+        # A successful read observes the value that it returned, and a compare-and-set the one it expected.
         observed = {
             operation.value if operation.kind == READ else operation.expected
             for operation in evidence
@@ -251,7 +261,8 @@ class _Register:
         for operation in evidence:  # grows while it is traversed
             if operation.outcome == UNKNOWN and operation.value not in observed:
                 observed.add(operation.value)
-                evidence += filter(None, [self._observing_operation(operation.value)])
+                if proof := self._observing_operation(operation.value):
+                    evidence.append(proof)
         distinct = dict.fromkeys(evidence)
         return Anomaly(kind, tuple(sorted(distinct, key=attrgetter("start", "end", "kind"))))
 
@@ -333,14 +344,10 @@ class _Register:
     def _straddle(
         self, root: Value, ends_before: float, starts_after: float
     ) -> tuple[float, float, list[Operation | None]]:
-        """Pick two operations of a chain: one ends before ``ends_before``, one starts after ``starts_after``.
+        """Pick an early and a late operation of a chain: the value ``root`` and those that replaced it.
 
-        The chain is the value ``root`` and its successors by compare-and-set. To keep the evidence small, the
-        two are as close in the chain as possible. Returns that end, that start, and both operations with the
-        writes between them.
-
-        ``late`` is the operation that starts after ``starts_after``, and ``early`` the one that ends before
-        ``ends_before``.
+        The early one ends before ``ends_before``, and the late one starts after ``starts_after``. Returns
+        (the early one's end, the late one's start, both operations with the writes between them).
         """
         members, positions = self._chain_members(root)
         late = min(
@@ -349,6 +356,7 @@ class _Register:
         )
         if late.value is None:  # the register was empty before any operation
             return -inf, late.start, [late]
+        # To keep the evidence small, take the operation nearest to ``late`` in the chain, preferably a write.
         early = min(
             (operation for operation in members if _deadline(operation) < ends_before),
             key=lambda operation: (

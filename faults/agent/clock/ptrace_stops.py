@@ -133,9 +133,9 @@ def signal_frames(target: Target, sp: int) -> list[ThreadPosition]:
 def in_blob(target: Target, extent: tuple[int, int], size: int, place: ThreadPosition) -> bool:
     """Return whether a thread is executing the injected code or will return to it.
 
-    It may return from a signal handler or from a function in the vDSO, which is ``size`` bytes long.
-
-    ``extent`` is the address range of the injected code, and ``place`` the thread's position.
+    ``place`` is the thread's position, and ``extent`` the address range of the injected code (the "blob").
+    The thread may return there from a signal handler, or from a function in the vDSO, which starts at
+    ``target.base`` and is ``size`` bytes long.
     """
 
     def needs_blob(position: ThreadPosition) -> bool:
@@ -146,7 +146,8 @@ def in_blob(target: Target, extent: tuple[int, int], size: int, place: ThreadPos
         is_in_vdso = target.base <= position.ip < target.base + size
         if not is_in_vdso:
             return False
-        return current_architecture().returns(position, target.peek(position.sp, _VDSO_STACK_BYTES), extent)
+        stack = target.peek(position.sp, _VDSO_STACK_BYTES)
+        return current_architecture().returns(position, stack, extent)
 
     return needs_blob(place) or any(needs_blob(frame) for frame in signal_frames(target, place.sp))
 
@@ -186,18 +187,12 @@ class StoppedThreads:
                 for thread in tasks(self.pid)
                 if thread not in self._held_stops and thread not in self._finished
             ]
-            blocked = {thread: position for thread in not_held if (position := blocked_position(thread))}
-            running = [thread for thread in not_held if thread not in blocked]
-            positions = blocked
+            # A thread that is blocked in a system call is not stopped: /proc has its position.
+            positions = {thread: position for thread in not_held if (position := blocked_position(thread))}
+            running = [thread for thread in not_held if thread not in positions]
             if not running:
                 break
-            interrupted = []
-            for tid in running:
-                if not blocked_position(tid):  # check again, to avoid EINTR in a call that just blocked
-                    self._interrupt(tid)
-                    interrupted.append(tid)
-            for tid in interrupted:
-                self._wait_for_stop(tid)
+            self._stop_threads(running)
         for tid in self._held_stops:
             positions[tid] = registers(tid).position
         return positions
@@ -217,6 +212,16 @@ class StoppedThreads:
         thread_registers = registers(tid)
         thread_registers.set_ip(ip)
         set_register_set(tid, _NT_PRSTATUS, thread_registers)
+
+    def _stop_threads(self, tids: list[int]) -> None:
+        """Interrupt those of the threads that are still running, and then wait until they have stopped."""
+        interrupted = []
+        for tid in tids:
+            if not blocked_position(tid):  # check again, to avoid EINTR in a call that just blocked
+                self._interrupt(tid)
+                interrupted.append(tid)
+        for tid in interrupted:
+            self._wait_for_stop(tid)
 
     def _interrupt(self, tid: int) -> None:
         """Request a ptrace stop of the thread. If it is gone, collect its wait status or mark it finished."""

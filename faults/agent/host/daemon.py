@@ -76,10 +76,10 @@ def start(folder: StateFolder, run: str, owner: str) -> str:
         return status or f"the agent exited; see {folder.name}/{LOG}"
 
 
-def _run_daemon(folder: StateFolder, run: str, owner: str, report_fd: int) -> None:
-    """Detach from the caller's session and descriptors, lock the folder, and serve until shutdown.
+def _detach(folder: StateFolder, report_fd: int) -> None:
+    """Detach this process from its caller's session, directory, descriptors and terminal signals.
 
-    ``report_fd`` receives the start-up status.
+    Its output goes to the folder's log. The folder's descriptor and ``report_fd`` stay open.
     """
     leave_session()
     os.chdir("/")
@@ -96,8 +96,17 @@ def _run_daemon(folder: StateFolder, run: str, owner: str, report_fd: int) -> No
     for signum in (signal.SIGINT, signal.SIGHUP):
         signal.signal(signum, signal.SIG_IGN)
     signal.signal(signal.SIGPIPE, signal.SIG_IGN)
+    # Set the process name that ``ps`` shows.
     with contextlib.suppress(OSError), open("/proc/self/comm", "w") as comm:
         comm.write("seatrial-agent")
+
+
+def _run_daemon(folder: StateFolder, run: str, owner: str, report_fd: int) -> None:
+    """Detach from the caller's session and descriptors, lock the folder, and serve until shutdown.
+
+    ``report_fd`` receives the start-up status.
+    """
+    _detach(folder, report_fd)
     try:
         lock = folder.lock({"run": run, "owner": owner, "since": utc_timestamp()})
     except FolderLocked:
@@ -324,13 +333,19 @@ class Daemon:
         watchdog_pid, watchdog_pidfd = self._watchdog
         if watchdog_pid:
             watchdog.end(watchdog_pid, watchdog_pidfd)
-        # The file ``UNDONE`` lists the undo records that were undone. Every client receives it on connecting.
+        self._update_undone_file()
+        self._undo.close()
+        self._folder.remove(FILE)  # the undo log, which has no open records
+        self._lock.release()
+
+    def _update_undone_file(self) -> None:
+        """Leave in the file ``UNDONE`` the reverted undo records that the next client must be told of.
+
+        Every client receives that file's records on connecting, so they are dropped if there was a client.
+        """
         has_had_client = self._channel.left
         if has_had_client:
             self._folder.remove(UNDONE)
         if self._yielded_records:  # they were undone to make way for another run, which reports them
             with contextlib.suppress(OSError):
                 self._folder.append(UNDONE, self._yielded_records)
-        self._undo.close()
-        self._folder.remove(FILE)  # the undo log, which has no open records
-        self._lock.release()

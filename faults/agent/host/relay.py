@@ -13,6 +13,7 @@ import time
 
 from faults.agent.host.state_folder import LOG, SOCKET, StateFolder
 
+_STDIN = 0
 _TIMEOUT_S = 20.0
 _RETRY_DELAY_S = 0.05
 _CHUNK_BYTES = 1 << 16
@@ -46,8 +47,7 @@ def _connect_or_start(folder: StateFolder, run: str, owner: str, deadline: float
     started, locked_by_other = daemon.UP.decode().strip(), daemon.HELD.decode().strip()
     start_status = ""
     while True:
-        sock = connect(folder)
-        if sock:
+        if sock := connect(folder):
             return sock
         # Try at least once, even if a slow host used up the time.
         if start_status and time.monotonic() > deadline:
@@ -55,11 +55,10 @@ def _connect_or_start(folder: StateFolder, run: str, owner: str, deadline: float
         if folder.removed:  # by a daemon that just ended
             folder = StateFolder(folder.name)
         start_status = daemon.start(folder, run, owner)
-        if start_status == started:
-            continue
-        if start_status != locked_by_other:
+        if start_status == locked_by_other:  # wait until the holder listens or releases the lock
+            time.sleep(_RETRY_DELAY_S)
+        elif start_status != started:  # an error message
             break
-        time.sleep(_RETRY_DELAY_S)
     holder = folder.holder() if start_status == locked_by_other else None
     if holder:
         start_status = f"process {holder['pid']} has locked {folder.name} and does not respond; heal the host"
@@ -80,9 +79,9 @@ def connect(folder: StateFolder) -> socket.socket | None:
 def _pump(sock: socket.socket, pending: bytes) -> tuple[bytes, bool]:
     """Copy bytes between stdio and one connection to the daemon, starting with the input ``pending``.
 
-    Returns the input to resend on a new connection, and whether to stop instead. A retry is possible only if
-    the daemon never replied, stdin is still open, and the input is small. After EOF on stdin, the daemon has
-    ``_FINAL_OUTPUT_S`` to send its remaining output.
+    Returns (the input to resend on a new connection, whether the relay must stop instead). Input is kept in
+    ``pending`` until the daemon first replies. After EOF on stdin, the daemon has ``_FINAL_OUTPUT_S`` to send
+    its remaining output.
     """
     replied = False
     stdin_open = True
@@ -93,7 +92,7 @@ def _pump(sock: socket.socket, pending: bytes) -> tuple[bytes, bool]:
         return replied or not stdin_open or len(pending) > _MAX_OUTPUT_BYTES
 
     poll = select.poll()
-    poll.register(0, select.POLLIN)  # descriptor 0 is stdin
+    poll.register(_STDIN, select.POLLIN)
     poll.register(sock, select.POLLIN)
     try:
         sock.sendall(pending)
@@ -101,20 +100,20 @@ def _pump(sock: socket.socket, pending: bytes) -> tuple[bytes, bool]:
             timeout_ms = None if deadline is None else max(0.0, deadline - time.monotonic()) * 1000
             ready = dict(poll.poll(timeout_ms))
             if not ready and deadline is not None:
-                return b"", True
-            if sock.fileno() in ready:
+                return b"", True  # the time for the final output is over
+            if sock.fileno() in ready:  # from the daemon to stdout
                 chunk = sock.recv(_CHUNK_BYTES)
-                if not chunk:
+                if not chunk:  # the daemon closed the connection
                     return pending, must_stop()
                 replied = True
                 pending = b""
                 _write_stdout(chunk)
-            elif 0 in ready:
-                chunk = os.read(0, _CHUNK_BYTES)
-                if not chunk:
+            elif _STDIN in ready:  # from stdin to the daemon
+                chunk = os.read(_STDIN, _CHUNK_BYTES)
+                if not chunk:  # pass the EOF on
                     stdin_open = False
                     deadline = time.monotonic() + _FINAL_OUTPUT_S
-                    poll.unregister(0)
+                    poll.unregister(_STDIN)
                     sock.shutdown(socket.SHUT_WR)
                     continue
                 if not replied:

@@ -30,7 +30,7 @@ def format_ranges(numbers: Sequence[int]) -> str:
 
 
 def by_stream(keys: Iterable[tuple[int, int]]) -> dict[str, str]:
-    """Group keys by stream, with each stream's numbers as text."""
+    """Group workload keys, each (stream index, request number), by stream: ``{"0": "0-41,43"}``."""
     numbers: dict[int, set[int]] = {}
     for stream, number in keys:
         numbers.setdefault(stream, set()).add(number)

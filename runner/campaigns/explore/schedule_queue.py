@@ -66,11 +66,15 @@ class ScheduleQueue:
         self._scenario, self._space, self._seed, self._budget = scenario, space, seed, budget
         self._rng = random.Random(seed)
         self._seen: set[str] = set()
+        """The fingerprints of the schedules generated so far."""
         self._returned: list[Schedule] = []
+        """Schedules that were queued again, because their trial did not run them."""
         self._final: set[Schedule] = set()
         """Schedules with a lasting effect, after which a network is not reused."""
         self._used = 0
+        """The number of schedules that count against the budget."""
         self._untried = set(range(len(space.templates)))
+        """The step templates, by index, that have not started a schedule yet."""
         self.excluded: set[int] = set()
         """Templates that are no longer used."""
         self.rare: set[int] = set()
@@ -163,6 +167,13 @@ class ScheduleQueue:
         unavailable = self.excluded | self._postponed()
         if has_final:
             unavailable |= hazardous_defaults(self._space, HAZARDS_FROM)
+        return self._generate(unavailable)
+
+    def _generate(self, unavailable: set[int]) -> Schedule | None:
+        """Generate and register a new random schedule without the step templates ``unavailable``.
+
+        Return None if no attempt gives a usable one. Raises SearchError if nothing was ever plannable.
+        """
         rejection = "no fault is available"
         template_count = len(self._space.templates)
         attempts = MAX_GENERATION_ATTEMPTS if len(unavailable) < template_count else 0
@@ -244,14 +255,20 @@ class ScheduleQueue:
         if fingerprint in self._seen:
             return "it is a duplicate"
         self._seen.add(fingerprint)
-        # Lasting effects: a membership change that is not undone, a hazard such as a wipe, or a fault that
-        # lasts for the ``rest`` of the run, may be permanent (``stays``), schedules itself (``timed``) or
-        # starts nodes.
         changes_membership_for_good = any(change.reversal is None for change in changes)
-        has_lasting_fault = hazards(map(self._space.written, schedule)) or any(
-            step.lasting == "rest" or step.fault.stays or step.fault.timed or "started" in step.fault.claims()
-            for step in plan.scenario.timeline
-        )
+        has_lasting_fault = self._has_lasting_fault(schedule, plan)
         if changes_membership_for_good or has_lasting_fault:
             self._final.add(schedule)
         return ""
+
+    def _has_lasting_fault(self, schedule: Schedule, plan: Plan) -> bool:
+        """Return whether a schedule, planned as ``plan``, has a fault whose effect may outlast it."""
+        if hazards(map(self._space.written, schedule)):  # such as a disk wipe
+            return True
+        return any(
+            step.lasting == "rest"  # it lasts for the rest of the run
+            or step.fault.stays  # it may be permanent
+            or step.fault.timed  # it has its own schedule, as churn does
+            or "started" in step.fault.claims()  # it starts nodes
+            for step in plan.scenario.timeline
+        )

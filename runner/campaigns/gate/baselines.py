@@ -53,13 +53,7 @@ def last_launched(out: Path, name: str, but: Path | None = None) -> Path | None:
             if folder_pattern.fullmatch(path.name):
                 raise GateFolderError(f"{error}; remove that gate, or name the baseline") from None
             continue
-        # ``cache`` is the gate.json that the gate wrote, whereas ``decision`` is recomputed from its trials.
-        cache = stored.cache
-        has_finished = cache is None or cache.is_over
-        # A launch whose trials have been deleted is still the last launch; ``read`` decides if it is usable.
-        is_damaged_launch = cache and cache.answer == "launch" and stored.history.problems
-        has_launched = stored.decision.answer == "launch" or is_damaged_launch
-        if stored.gate.name == name and has_launched and has_finished:
+        if stored.gate.name == name and _has_launched(stored):
             return path
     return None
 
@@ -67,6 +61,16 @@ def last_launched(out: Path, name: str, but: Path | None = None) -> Path | None:
 def _natural_sort_key(path: Path) -> str:
     """Return a folder's name with its numbers zero-padded, so that ``-10`` sorts after ``-9``."""
     return re.sub(r"\d+", lambda number: number[0].zfill(12), path.name)
+
+
+def _has_launched(stored: state.GateState) -> bool:
+    """Return whether a stored gate has finished with the decision to release."""
+    # ``cache`` is the gate.json that the gate wrote, whereas ``decision`` is recomputed from its trials.
+    cache = stored.cache
+    has_finished = cache is None or cache.is_over
+    # A launch whose trials have been deleted is still a launch; ``read`` decides if it is usable.
+    is_damaged_launch = bool(cache and cache.answer == "launch" and stored.history.problems)
+    return (stored.decision.answer == "launch" or is_damaged_launch) and has_finished
 
 
 def read(path: Path) -> Baseline:

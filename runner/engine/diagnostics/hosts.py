@@ -29,6 +29,7 @@ def check_hosts(network: Network) -> Iterator[Capability]:
         return
     driver = drivers.driver_of(network, folder=".")
     with tempfile.TemporaryDirectory(prefix="seatrial-doctor-") as folder:
+        # The agents report their capabilities when they connect, so they are stopped again at once.
         try:
             driver.open(Path(folder), run="doctor", lease_s=5.0, on_event=lambda event: None)
             capabilities_by_host = driver.link.capabilities
@@ -47,6 +48,15 @@ def check_hosts(network: Network) -> Iterator[Capability]:
             detail="; ".join(leftovers),
             remedy="the agents exit automatically within a minute",
         )
+    yield from _check_fault_support(capabilities_by_host)
+    if len(capabilities_by_host) > 1:
+        yield from _check_verification(
+            driver.link.probe_routes, alone=len(capabilities_by_host) == len(driver.nodes)
+        )
+
+
+def _check_fault_support(capabilities_by_host: Mapping[str, Mapping[str, Any]]) -> Iterator[Capability]:
+    """Report for each host which faults it cannot inject, given the capabilities that its agent reported."""
     # There is no scenario, so check every requirement that a remote host can meet, without a step's name.
     requirements = {name: RequiredBy("") for name in REQUIREMENT_NAMES if name not in LOCAL_ONLY}
     for host, capabilities in capabilities_by_host.items():
@@ -56,10 +66,6 @@ def check_hosts(network: Network) -> Iterator[Capability]:
             ok=not problems,
             needed=False,
             detail="; ".join(problems) or "supports every fault",
-        )
-    if len(capabilities_by_host) > 1:
-        yield from _check_verification(
-            driver.link.probe_routes, alone=len(capabilities_by_host) == len(driver.nodes)
         )
 
 

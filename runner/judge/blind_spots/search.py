@@ -51,14 +51,13 @@ class Search:
         outcomes: dict[Onset, Outcome] = {}
         remaining = list(onsets)
         # Try the latest onset, then the earliest, dropping those at which the defect cannot occur.
-        for position in (-1, 0):
+        last, first = -1, 0
+        for position in (last, first):
             while remaining:
-                onset, latest_outcome = remaining[position], outcomes.get(remaining[-1])
-                # No replay is needed if a window that catches the latest onset at this node is known, from
-                # any node, to reach back to this onset.
-                windows_reaching_onset = self._reach.get(onset, frozenset())
-                if latest_outcome and latest_outcome.windows & windows_reaching_onset:
-                    outcomes[onset] = latest_outcome
+                onset = remaining[position]
+                latest_outcome = outcomes.get(remaining[last])
+                if latest_outcome and self._reaches_back(latest_outcome, onset):
+                    outcomes[onset] = latest_outcome  # no replay is needed
                 elif onset not in outcomes:
                     outcomes[onset] = self._try(node, onset)
                 outcome = outcomes[onset]
@@ -74,6 +73,13 @@ class Search:
             self._reach[earliest] = outcomes[earliest].windows | self._reach.get(earliest, frozenset())
         self._fill(node, remaining, outcomes)
         return outcomes
+
+    def _reaches_back(self, latest_outcome: Outcome, onset: Onset) -> bool:
+        """Return whether a window that caught the latest onset is known to catch the earlier ``onset`` too.
+
+        That is known if the window has caught ``onset`` at any node.
+        """
+        return bool(latest_outcome.windows & self._reach.get(onset, frozenset()))
 
     def _fill(self, node: str, onsets: Sequence[Onset], outcomes: dict[Onset, Outcome]) -> None:
         """Fill in the outcomes between the first and the last onset, which are known, by bisection.

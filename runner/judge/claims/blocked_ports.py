@@ -7,7 +7,7 @@ silent on every port.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 from random import Random
@@ -104,23 +104,22 @@ def port_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) 
     blocked_times = [t for t in first_drops if t is not None]
     evidence = [*_excluded_probes(probed, usable, start, end), *leaks, *traffic]
     if blocked:
-        text = (
-            f"{len(blocked)} of {len(usable)} port probes were dropped while other traffic passed: "
-            f"{_describe_probes(blocked)}"
-        )
-        evidence.append(
-            Evidence(
-                "blocked ports",
-                expected="none pass",
-                seen=text,
-                at_s=min(blocked_times, default=None),
-                agrees=not leaks,
-            )
-        )
+        evidence.append(_drop_evidence(blocked, len(usable), blocked_times, agrees=not leaks))
+
     healed, healed_at, heal_problem = _verify_heal(index, usable, end)
     if heal_problem:
-        agrees = False if healed is False else None
-        evidence.append(Evidence("blocked ports after the heal", "all pass", heal_problem, end, agrees))
+        agrees = False if healed is False else None  # None: the heal could not be verified
+        evidence.append(
+            Evidence(
+                "blocked ports after the heal",
+                expected="all pass",
+                seen=heal_problem,
+                at_s=end,
+                agrees=agrees,
+            )
+        )
+
+    # Find the first reason, if any, why the evidence is too weak to confirm the fault.
     probe_problems = (
         _unverified_probe(probe)
         for probe in usable
@@ -194,6 +193,22 @@ def _excluded_probes(
     ]
 
 
+def _drop_evidence(
+    blocked: Sequence[PortHeartbeats], usable_count: int, first_drops: Sequence[float], *, agrees: bool
+) -> Evidence:
+    """Report that the probes ``blocked``, out of ``usable_count``, were dropped while other traffic passed.
+
+    ``first_drops`` has the time at which each was first dropped. ``agrees`` is whether this confirms the
+    fault.
+    """
+    text = (
+        f"{len(blocked)} of {usable_count} port probes were dropped while other traffic passed: "
+        f"{_describe_probes(blocked)}"
+    )
+    first_drop = min(first_drops, default=None)
+    return Evidence("blocked ports", expected="none pass", seen=text, at_s=first_drop, agrees=agrees)
+
+
 def _describe_probes(blocked: Sequence[PortHeartbeats]) -> str:
     """Format probes as ``p2p from n1 to n3, p2p from n2 to n4``."""
     descriptions = (f"{probe.port} from {probe.pair[0]} to {probe.pair[1]}" for probe in blocked)
@@ -210,11 +225,12 @@ def _unverified_port(
 ) -> str:
     """Describe a blocked port that has no evidence, or return an empty string.
 
-    Each port needs a dropped probe for each pair of blocks: as both destination and source port if both sides
-    have the port.
+    A block is a group of nodes. Each port that is blocked between two blocks at the time ``t`` needs a
+    dropped probe (``blocked_probes``) on every side, destination or source, on which it was ``probed``.
     """
     state = index.model_timeline.state(t).get(PortCut.key) or {"blocks": [], PortCut.pairs: []}
     blocks = [frozenset(members) for members in state["blocks"]]
+    # Each entry is (index of the sending block, index of the receiving block, blocked ports).
     for i, j, ports in state[PortCut.pairs]:
         if not (blocks[i] | blocks[j]) & occurrence.involved_nodes:
             continue
@@ -292,8 +308,7 @@ class PortMeasurement(StreamMeasurement):
     def _choose_probes(self, plan: Plan, models: Sequence[NetworkModel], count: int) -> list[Probe]:
         """Choose ``count`` node pairs for each blocked port between two blocks (groups of nodes).
 
-        ``models`` are the network states of the plan. Pairs that no fault cuts completely are preferred.
-        Return the probes as (source, destination, port).
+        ``models`` are the network states of the plan. Return the probes as (source, destination, port).
         """
         ports = ports_of(plan)
         probes: dict[Probe, None] = {}  # an ordered set
@@ -301,17 +316,9 @@ class PortMeasurement(StreamMeasurement):
             blocks, port_cuts = model.on_links(PortCut)
             for (i, j), cut in port_cuts.items():
                 rng = Random(f"{self._run.seed} {sorted(blocks[i])} {sorted(blocks[j])}")
-                sources = _sample_nodes(rng, blocks[i])
-                destinations = _sample_nodes(rng, blocks[j])
-                pairs = [(a, b) for a in sources for b in destinations if a != b]
-                pairs = [pair for pair in pairs if not model.is_cut(*pair)] or pairs
+                pairs = _candidate_pairs(rng, model, blocks[i], blocks[j])
                 for port in cut.ports:
-                    # A port given by name can only be probed if one of the two nodes has it.
-                    eligible = [
-                        pair
-                        for pair in pairs
-                        if isinstance(port, int) or any(port in ports.get(node, ()) for node in pair)
-                    ]
+                    eligible = [pair for pair in pairs if _can_probe(pair, port, ports)]
                     # The probes that were chosen for earlier models count towards ``count``.
                     already_chosen = [pair for pair in eligible if (*pair, port) in probes]
                     not_yet_chosen = [pair for pair in eligible if pair not in already_chosen]
@@ -319,6 +326,21 @@ class PortMeasurement(StreamMeasurement):
                     chosen = rng.sample(not_yet_chosen, min(needed_count, len(not_yet_chosen)))
                     probes |= dict.fromkeys((a, b, port) for a, b in chosen)
         return list(probes)
+
+
+def _candidate_pairs(
+    rng: Random, model: NetworkModel, senders: frozenset[str], receivers: frozenset[str]
+) -> list[Pair]:
+    """Sample (sender, receiver) pairs, without those that ``model`` cuts completely, unless all are cut."""
+    sources = _sample_nodes(rng, senders)
+    destinations = _sample_nodes(rng, receivers)
+    pairs = [(a, b) for a in sources for b in destinations if a != b]
+    return [pair for pair in pairs if not model.is_cut(*pair)] or pairs
+
+
+def _can_probe(pair: Pair, port: Port, ports_by_node: Mapping[str, Collection[str]]) -> bool:
+    """Return whether a port can be probed between two nodes: it is a number, or one of them has that name."""
+    return isinstance(port, int) or any(port in ports_by_node.get(node, ()) for node in pair)
 
 
 def _sample_nodes(rng: Random, block: frozenset[str]) -> list[str]:

@@ -49,7 +49,9 @@ def failed_commands(
             if life_event.get("node") == node
         ]
         stopped_at = _last_stop(node_events, command, t)
-        since = _should_run_at(line, node, t if stopped_at == -inf else stopped_at)
+        if stopped_at == -inf:  # the node never stopped, so count from the problem itself
+            stopped_at = t
+        since = _should_run_at(line, node, stopped_at)
         # The stop may still take effect late, which must not count as a crash.
         if command == "stop":
             processes.doubt_next_kill(node, since)

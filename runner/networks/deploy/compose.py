@@ -52,7 +52,9 @@ class ComposeBackend(Backend):
         host = self._engine.host
         # ``sudo`` removes PWD, which would turn a mount of ${PWD}/build into one of /build.
         shell = {"PWD": os.environ.get("PWD") or os.getcwd()}
-        return {**shell, **super().env, **({"DOCKER_HOST": host, "DOCKER_CONTEXT": ""} if host else {})}
+        # A Docker context would take precedence over the host, so it is cleared.
+        engine = {"DOCKER_HOST": host, "DOCKER_CONTEXT": ""} if host else {}
+        return {**shell, **super().env, **engine}
 
     def survey(self) -> Mapping[str, tuple[NodeInfo, ...]]:
         """Predict the containers from the Compose files, without contacting the engine."""
@@ -101,17 +103,9 @@ class ComposeBackend(Backend):
         self._model = model = self._render()
         groups = self._groups(model)
         self._nodes = {node: container for nodes in groups.values() for node, container in nodes.items()}
-        copies = MountCopies(
-            self._engine, records.folder().resolve() / (self.name + SUFFIX), self._file_image()
-        )
-        storage = ComposeStorage(self._engine, run, copies=copies)
-        storage.copy_bind_mounts(model)
-        compose = [*compose_command(), "--project-directory", str(self._project_directory())]
-        names = frozenset(container.name for container in self._nodes.values())
-        self._project = ComposeProject(
-            self, self._engine, model, compose=compose, nodes=names, storage=storage, logs=run / "logs"
-        )
+        self._project = self._prepare_project(model, run)
         self._require_images(report, meanwhile)
+        # The services of the groups that wait for a ``start`` step.
         late_services = {
             container.labels[SERVICE]
             for group in self.network.groups
@@ -121,8 +115,26 @@ class ComposeBackend(Backend):
         self._start_all_but(late_services | compose_model.sidecars(model, late_services), meanwhile)
         if crash := self.crash():
             raise crash
-        # Tasks are recognised in the model as it was before isolation, which removes published ports.
-        self._tasks, self._is_deployed = compose_model.tasks(self._merged), True
+        # Tasks are services that are meant to exit. They are recognised in the model as it was before
+        # isolation (``_merged``), because isolation removes published ports.
+        self._tasks = compose_model.tasks(self._merged)
+        self._is_deployed = True
+
+    def _prepare_project(self, model: Model, run: Path) -> ComposeProject:
+        """Replace the model's writable bind mounts by copies, and return its project, without starting it.
+
+        ``run`` is the run directory, which receives the containers' logs.
+        """
+        copies = MountCopies(
+            self._engine, records.folder().resolve() / (self.name + SUFFIX), self._file_image()
+        )
+        storage = ComposeStorage(self._engine, run, copies=copies)
+        storage.copy_bind_mounts(model)
+        compose = [*compose_command(), "--project-directory", str(self._project_directory())]
+        names = frozenset(container.name for container in self._nodes.values())
+        return ComposeProject(
+            self, self._engine, model, compose=compose, nodes=names, storage=storage, logs=run / "logs"
+        )
 
     def _start_all_but(self, late_services: set[str], meanwhile: Meanwhile) -> None:
         """Start all services except the late ones, whose containers are only created. Raises NetworkError.

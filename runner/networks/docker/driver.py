@@ -125,13 +125,9 @@ class DockerDriver(FoundDriver):
         The agent runs on this machine, or in a container if ``agent.image`` is set. Raises Missing if the
         containers differ from the planned nodes.
         """
-        groups = discovery.discover(self._engine, self.network)
-        containers = {name: container for nodes in groups.values() for name, container in nodes.items()}
-        planned_names = {node.name for node in self.nodes}
-        if changed := sorted(containers.keys() ^ planned_names):
-            listing = ", ".join(f"{name} is {'new' if name in containers else 'gone'}" for name in changed)
-            raise Missing(f"the containers have changed since the run was planned: {listing}")
-        self._containers = containers
+        self._containers = containers = self._discover_planned_containers()
+        agent_log = self._complaints
+        # The selectors identify the network, and so the agent's state directory.
         selectors = [("docker", container.name) for container in containers.values()]
         endpoint = self._engine.endpoint()
         image = _image_of(self.network)
@@ -141,9 +137,8 @@ class DockerDriver(FoundDriver):
             self._agent_docker_command = DockerEngine(endpoint).command()
             for name, container in containers.items():
                 self._link_log(name, container)
-            return {
-                HOST: local_transport(state_directories.folder_for(selectors), self._run, self._complaints)
-            }
+            state_folder = state_directories.folder_for(selectors)
+            return {HOST: local_transport(state_folder, self._run, agent_log)}
         if image is None:
             raise NetworkError(_OUT_OF_REACH)
         # The agent runs on the engine's host, where it uses the engine's Unix socket or else the default.
@@ -151,7 +146,17 @@ class DockerDriver(FoundDriver):
         self._agent_container = AgentContainer(
             self._engine, image, run=self._run, key=state_directories.key_for(selectors)
         )
-        return {HOST: self._agent_container.transport(self._complaints)}
+        return {HOST: self._agent_container.transport(agent_log)}
+
+    def _discover_planned_containers(self) -> dict[str, Container]:
+        """Return each node's container. Raises Missing if the containers differ from the planned nodes."""
+        groups = discovery.discover(self._engine, self.network)
+        containers = {name: container for nodes in groups.values() for name, container in nodes.items()}
+        planned_names = {node.name for node in self.nodes}
+        if changed := sorted(containers.keys() ^ planned_names):
+            listing = ", ".join(f"{name} is {'new' if name in containers else 'gone'}" for name in changed)
+            raise Missing(f"the containers have changed since the run was planned: {listing}")
+        return containers
 
     def _programs(self, reply: Mapping[str, Any]) -> Iterator[fingerprints.NodeProgram]:
         """Yield the fingerprint of each node's image."""
@@ -190,11 +195,10 @@ class DockerDriver(FoundDriver):
             if error.kind == "away":  # temporarily disconnected; the watcher will call again
                 raise ConnectionError from None
             for name in nodes:
-                fields = {
-                    "text": f"{name} was replaced, and the agent cannot attach to the new container: {error}",
-                    "node": name,
-                }
-                self._on_event({"event": "problem", "at": time.monotonic(), **fields, "unseen": True})
+                text = f"{name} was replaced, and the agent cannot attach to the new container: {error}"
+                self._on_event(
+                    {"event": "problem", "at": time.monotonic(), "text": text, "node": name, "unseen": True}
+                )
         for name, container_id in containers.items():
             if container_id:
                 self._record_replacement(self._node_of[name], container_id)

@@ -72,29 +72,38 @@ def _machines(resources: Sequence[_Resource], spec: TerraformState) -> list[Mach
         )
     machine_types = _machine_types()
     if spec.resources is None:
-        selected = [resource for resource in resources if resource.managed and resource.kind in machine_types]
-        if not selected:
-            kinds = sorted({resource.kind for resource in resources if resource.managed})
-            message = f"the state has no resource of a known machine type (found: {', '.join(kinds[:12])})"
-            raise InventoryError(f"{message}: set 'resources' and 'address' to select the machines")
+        selected = _of_machine_types(resources, machine_types)
     else:
-        # A pattern may match a resource's address, or that address without its instance key (``of``).
-        for pattern in spec.resources:
-            regex = matcher([pattern])
-            if not any(
-                regex.fullmatch(resource.address) or regex.fullmatch(resource.of) for resource in resources
-            ):
-                raise InventoryError(f"the state has no resource '{pattern}'")
-        any_pattern = matcher(spec.resources)
-        selected = [
-            resource
-            for resource in resources
-            if any_pattern.fullmatch(resource.address) or any_pattern.fullmatch(resource.of)
-        ]
+        selected = _matching(resources, spec.resources)
     return [
         _machine(resource, machine_types.get(resource.kind, {}), spec)
         for resource in _with_elastic_addresses(selected, resources)
     ]
+
+
+def _of_machine_types(resources: Sequence[_Resource], machine_types: Mapping[str, Any]) -> list[_Resource]:
+    """Return the managed resources of a known machine type. Raises InventoryError if there are none."""
+    selected = [resource for resource in resources if resource.managed and resource.kind in machine_types]
+    if not selected:
+        kinds = sorted({resource.kind for resource in resources if resource.managed})
+        message = f"the state has no resource of a known machine type (found: {', '.join(kinds[:12])})"
+        raise InventoryError(f"{message}: set 'resources' and 'address' to select the machines")
+    return selected
+
+
+def _matching(resources: Sequence[_Resource], patterns: Sequence[str]) -> list[_Resource]:
+    """Return the resources that match any pattern. Raises InventoryError if a pattern matches nothing."""
+
+    def matches(regex: re.Pattern[str], resource: _Resource) -> bool:
+        """Match the resource's address, or that address without its instance key (``of``)."""
+        return bool(regex.fullmatch(resource.address) or regex.fullmatch(resource.of))
+
+    for pattern in patterns:
+        regex = matcher([pattern])
+        if not any(matches(regex, resource) for resource in resources):
+            raise InventoryError(f"the state has no resource '{pattern}'")
+    any_pattern = matcher(patterns)
+    return [resource for resource in resources if matches(any_pattern, resource)]
 
 
 def _with_elastic_addresses(selected: Sequence[_Resource], state: Sequence[_Resource]) -> Iterator[_Resource]:
@@ -102,14 +111,7 @@ def _with_elastic_addresses(selected: Sequence[_Resource], state: Sequence[_Reso
 
     The instance's own ``public_ip`` may be stale, and AWS may have reassigned it.
     """
-    # The ID of the instance that each Elastic IP is attached to.
-    instance_by_ip = {
-        address: resource.values[attribute]
-        for kind, attribute in _ELASTIC_ADDRESSES.items()
-        for resource in state
-        if resource.kind == kind and resource.values.get(attribute)
-        for address in _strings_at(resource.values, "public_ip")
-    }
+    instance_by_ip = _elastic_ip_attachments(state)
     ip_by_instance = {instance: address for address, instance in instance_by_ip.items()}
     for resource in selected:
         instance = str(resource.values.get("spot_instance_id") or resource.values.get("id"))
@@ -127,6 +129,17 @@ def _with_elastic_addresses(selected: Sequence[_Resource], state: Sequence[_Reso
 def _machine_types() -> Mapping[str, Mapping[str, Any]]:
     types: Mapping[str, Mapping[str, Any]] = yaml.safe_load(KNOWN.read_text())
     return types
+
+
+def _elastic_ip_attachments(state: Sequence[_Resource]) -> dict[str, Any]:
+    """Map each attached AWS Elastic IP in the state to the ID of its instance."""
+    instance_by_ip = {}
+    for kind, instance_attribute in _ELASTIC_ADDRESSES.items():
+        for resource in state:
+            if resource.kind == kind and (instance := resource.values.get(instance_attribute)):
+                for address in _strings_at(resource.values, "public_ip"):
+                    instance_by_ip[address] = instance
+    return instance_by_ip
 
 
 def _root(text: bytes) -> Mapping[str, Any]:
@@ -185,8 +198,9 @@ def _resources(root: Mapping[str, Any]) -> Iterator[_Resource]:
 
 
 def _machine(resource: _Resource, type_schema: Mapping[str, Any], source: TerraformState) -> Machine:
-    """Build a machine from a resource, with the attribute paths of ``source`` or else of ``type_schema``.
+    """Build a machine from a resource's attributes.
 
+    Their paths are those that the user set in ``source``, or else the resource type's (``type_schema``).
     Sensitive labels and tags are left out. Raises InventoryError.
     """
     address_paths = [source.address] if source.address else type_schema.get("address", ())
@@ -200,13 +214,6 @@ def _machine(resource: _Resource, type_schema: Mapping[str, Any], source: Terraf
     # An attribute that the user chose is trusted, even if its address is not routable.
     usable = (text for text in addresses if source.address or _is_routable(text))
     labels, tags = _labels_and_tags(resource, type_schema)
-    # A machine's groups include its module and its resource (``of``), with and without instance keys.
-    terraform_paths = (
-        resource.module,
-        resource.of,
-        _INSTANCE_KEY.sub("", resource.module),
-        _INSTANCE_KEY.sub("", resource.of),
-    )
     return Machine(
         name=name or to_host_name(resource.address),
         source=resource.address,
@@ -215,12 +222,24 @@ def _machine(resource: _Resource, type_schema: Mapping[str, Any], source: Terraf
         no_address_reason=(
             f"no usable value in {', '.join(address_paths)}; set 'address' to another attribute"
         ),
-        user=source.user or next(iter(_strings_at(resource.values, type_schema.get("user", ""))), None),
-        zone=next(iter(_strings_at(resource.values, source.zone or type_schema.get("zone", ""))), ""),
-        groups=tuple(dict.fromkeys(group for group in (*terraform_paths, *tags) if group)),
+        user=source.user or _first_string_at(resource, type_schema.get("user", "")),
+        zone=_first_string_at(resource, source.zone or type_schema.get("zone", "")) or "",
+        groups=_groups(resource, tags),
         labels=labels,
         default_name=default_name,
     )
+
+
+def _first_string_at(resource: _Resource, path: str) -> str | None:
+    """Return the first non-empty scalar at an attribute path of the resource, or None."""
+    return next(iter(_strings_at(resource.values, path)), None)
+
+
+def _groups(resource: _Resource, tags: Sequence[str]) -> tuple[str, ...]:
+    """Return a machine's groups: its module and resource, with and without instance keys, and its tags."""
+    paths = (resource.module, resource.of)
+    paths_without_keys = [_INSTANCE_KEY.sub("", path) for path in paths]
+    return tuple(dict.fromkeys(group for group in (*paths, *paths_without_keys, *tags) if group))
 
 
 def _labels_and_tags(resource: _Resource, type_schema: Mapping[str, Any]) -> tuple[dict[str, str], list[str]]:

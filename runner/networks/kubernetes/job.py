@@ -129,18 +129,27 @@ class RunnerJob:
             if pods and pods[0]["status"].get("phase") == "Running":
                 self._pod = pods[0]["metadata"]["name"]
                 return
-            cause = obstacle(pods[0]) if pods else None
-            within_s = self._options.start_within_s
-            if cause and cause.final:  # waiting will not help
-                raise JobEnded(f"Job {self.namespace}/{self.name} is not running: {cause.text}")
-            # Creating the pod has a time limit of its own.
-            if time.monotonic() > began + (within_s if pods else MADE_WITHIN_S):
-                reason = f"its pod did not start within {within_s:g} s (--pod-timeout)" if pods else NO_POD
-                if cause:
-                    reason += f": {cause.text}"
-                raise JobEnded(f"Job {self.namespace}/{self.name} is not running: {reason}")
+            self._raise_if_not_starting(pods[0] if pods else None, began)
             if abandoned.wait(POLL_S):
                 raise JobEnded(f"Job {self.namespace}/{self.name} is no longer needed")
+
+    def _raise_if_not_starting(self, pod: Json | None, began: float) -> None:
+        """Raise JobEnded if a pod that is not running cannot start, or its time limit has passed.
+
+        ``pod`` is None while the Job has no pod. ``began`` is the monotonic time at which the wait began.
+        """
+        prefix = f"Job {self.namespace}/{self.name} is not running"
+        if pod is None:  # creating the pod has a time limit of its own
+            if time.monotonic() > began + MADE_WITHIN_S:
+                raise JobEnded(f"{prefix}: {NO_POD}")
+            return
+        cause = obstacle(pod)
+        if cause and cause.final:  # waiting will not help
+            raise JobEnded(f"{prefix}: {cause.text}")
+        within_s = self._options.start_within_s
+        if time.monotonic() > began + within_s:
+            detail = f": {cause.text}" if cause else ""
+            raise JobEnded(f"{prefix}: its pod did not start within {within_s:g} s (--pod-timeout){detail}")
 
     def _pods(self) -> list[Json]:
         """Return the Job's pods (of this index, if set), running ones first, then pending ones.
@@ -176,7 +185,7 @@ class RunnerJob:
             # The command's stdin stays open until the output ends. An incomplete last line is dropped.
             with open(stream.read_fd, "rb") as stdout, open(stream.write_fd, "wb"):
                 yield from (line for line in stdout if line.endswith(b"\n"))
-            stream.wait(1)
+            stream.wait(1)  # allow a second for the command's exit status to arrive
             if stream.status is None or stream.status.get("status") != "Success":
                 raise NetworkError(f"the exec connection to Job {self.namespace}/{self.name} was lost")
         finally:

@@ -114,11 +114,12 @@ def faulted_disks(plan: Plan) -> dict[str, bool]:
     """
     disks: dict[str, bool] = {}
     for step in plan.scenario.timeline:
-        if requirements := {"disk_full", "disk_rate", "power_loss"}.intersection(
-            _fault_requirements(step.fault)
-        ):
-            for name in _possible_targets(plan, step.name):
-                disks[name] = disks.get(name, False) or requirements != {"disk_full"}
+        disk_requirements = {"disk_full", "disk_rate", "power_loss"} & set(_fault_requirements(step.fault))
+        if not disk_requirements:
+            continue
+        needs_block_device = disk_requirements != {"disk_full"}
+        for name in _possible_targets(plan, step.name):
+            disks[name] = disks.get(name, False) or needs_block_device
     return disks
 
 

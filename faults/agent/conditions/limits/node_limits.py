@@ -121,17 +121,20 @@ class NodeLimits:
                     self._lift(resource)
             except (CgroupError, OSError) as problem:
                 problems.append(f"{self.name}: {problem}")
-        # Queue for removal the cgroups in hierarchies that no remaining limit needs.
+        self._retire_unused_cgroups()
+        return problems
+
+    def _retire_unused_cgroups(self) -> None:
+        """Queue for removal the node's cgroups in the hierarchies that no requested limit needs."""
         needed_mounts = {
             hierarchy.mount
             for limited in RESOURCES
-            if limited in wanted
+            if limited in self.wanted
             for controller in RESOURCES[limited]
             if (hierarchy := with_controller(self._hierarchies, controller))
         }
         for mount in [joined for joined in self._groups if joined not in needed_mounts]:
             self._awaiting_removal.append(self._groups.pop(mount))
-        return problems
 
     def settle(self) -> list[str]:
         """Remove unused cgroups, and set the memory limit once killed processes have exited.
@@ -166,12 +169,13 @@ class NodeLimits:
         # ``ACCOUNT`` (cpuacct) only measures CPU time, so it is optional and need not be enabled.
         for controller in RESOURCES[resource]:
             hierarchy = with_controller(self._hierarchies, controller)
-            if hierarchy is None and controller != ACCOUNT:
-                raise CgroupError(f"this machine has no cgroup controller {controller}")
+            is_required = controller != ACCOUNT
             if hierarchy is not None:
                 self._join(hierarchy, pids)
-                if controller != ACCOUNT:
+                if is_required:
                     self._groups[hierarchy.mount].enable(controller)
+            elif is_required:
+                raise CgroupError(f"this machine has no cgroup controller {controller}")
         if resource == "memory":
             self._kill_over_limit(pids())
         self._write_limit(resource)
@@ -267,17 +271,7 @@ class NodeLimits:
             return  # cgroup v1 rejects a limit below the current usage
         is_v2 = group.tree.version == 2
         limit_file, swap_file = _MEMORY_FILES[group.tree.version]
-        # Never exceed the limit of a cgroup that the processes came from.
-        original_limits = [_memory_limit(folder) for folder in group.original_cgroups()]
-        size = min([size, *(limit for limit in original_limits if limit is not None)])
-        # Forget processes that have exited.
-        self._memory_at_join = {
-            (pid, started): used_bytes
-            for (pid, started), used_bytes in self._memory_at_join.items()
-            if start_ticks(pid) == started
-        }
-        remaining_bytes = max(_MIN_MEMORY, size - sum(self._memory_at_join.values()))
-        remaining_limit = str(remaining_bytes // _PAGE * _PAGE)  # rounded down to whole pages
+        remaining_limit = str(self._remaining_memory(group, size))
         if self._written_values.get("memory", {}).get(limit_file) == remaining_limit:
             return
         if not is_v2 and group.get(swap_file):
@@ -289,6 +283,23 @@ class NodeLimits:
         if group.get(swap_file):
             values[swap_file] = "0" if is_v2 else remaining_limit
         self._write("memory", group, values)
+
+    def _remaining_memory(self, group: Cgroup, size: int) -> int:
+        """Return the limit for ``group`` that keeps the node's total memory within ``size`` bytes.
+
+        Memory that a process used before it joined stays charged to its old cgroup, so it is subtracted.
+        """
+        # Never exceed the limit of a cgroup that the processes came from.
+        original_limits = [_memory_limit(folder) for folder in group.original_cgroups()]
+        size = min([size, *(limit for limit in original_limits if limit is not None)])
+        # Forget processes that have exited.
+        self._memory_at_join = {
+            (pid, started): used_bytes
+            for (pid, started), used_bytes in self._memory_at_join.items()
+            if start_ticks(pid) == started
+        }
+        remaining_bytes = max(_MIN_MEMORY, size - sum(self._memory_at_join.values()))
+        return remaining_bytes // _PAGE * _PAGE  # rounded down to whole pages
 
     def _write_disk_limit(self, bytes_s: int) -> None:
         """Throttle the data folder's disk to ``bytes_s``, and remount it with ``sync`` if necessary."""
@@ -325,25 +336,30 @@ class NodeLimits:
                 for resource in RESOURCES:
                     if resource in self.wanted:
                         self._limit(resource, pids)
-            self._misplaced_pids = []
-            known = self._known_processes  # a snapshot, because entering a cgroup replaces this set
-            for group in self._groups.values():
-                outside = [
-                    member for member in members if group.tree.group_of(member) not in (None, group.folder)
-                ]
-                # A known process outside the cgroup was moved out externally. Any other is new.
-                self._misplaced_pids += [
-                    member for member in outside if (member, start_ticks(member)) in known
-                ]
-                if set(outside) - set(self._misplaced_pids):
-                    self._enter(group, pids)
-            self._known_processes = {(pid, start_ticks(pid)) for pid in members}
+            self._enter_new_processes(pids, members)
             if "memory" in self.wanted and self.group(MEMORY):
                 self._kill_over_limit(members)
                 self._write_memory_limit(int(self.wanted["memory"]))
         except (CgroupError, OSError) as problem:
             return [f"{self.name}: {problem}"]
         return []
+
+    def _enter_new_processes(self, pids: Pids, members: list[int]) -> None:
+        """Move new processes into the node's cgroups, and record those that were moved out externally.
+
+        ``members`` is a recent list of the node's pids, and ``pids`` rescans them.
+        """
+        self._misplaced_pids = []
+        known = self._known_processes  # a snapshot, because entering a cgroup replaces this set
+        for group in self._groups.values():
+            outside = [
+                member for member in members if group.tree.group_of(member) not in (None, group.folder)
+            ]
+            # A known process outside the cgroup was moved out externally. Any other is new.
+            self._misplaced_pids += [member for member in outside if (member, start_ticks(member)) in known]
+            if set(outside) - set(self._misplaced_pids):
+                self._enter(group, pids)
+        self._known_processes = {(pid, start_ticks(pid)) for pid in members}
 
     def missing(self) -> str | None:
         """Describe a part of the node's resource limits that was changed or removed externally, if any."""

@@ -23,6 +23,8 @@ _EXCERPT_CHARS = 500
 _LITERAL = re.compile(r"(?:[^\\.^$*+?{}\[\]|()]|\\\W)*")
 _SINGLE_LINE_ONLY = re.compile(r"\\[AZzWD]|\[\^|\(\?(?!:|P<|i\))|[*+?}]\+")
 """Constructs that make a search of many lines at once wrong (anchors, lookarounds) or slow."""
+_COLOUR_OR_CARRIAGE_RETURN = re.compile(r"\x1b|\\(x1b|033|u001b|r)|\\\[[\d;]+m", re.IGNORECASE)
+"""Finds, in a regular expression's source, ESC in any notation, an escaped CR, or a colour code."""
 _LEADING_WILDCARD = re.compile(r"^(\(\?[a-z]+\))?\.\*\??(?![+?])")
 
 
@@ -70,7 +72,7 @@ class Pattern:
         )
         # A pattern without operators is unescaped, for a plain substring search.
         self.literal = re.sub(r"\\(\W)", r"\1", source) if _LITERAL.fullmatch(source) else None
-        self.raw = bool(re.search(r"\x1b|\\(x1b|033|u001b|r)|\\\[[\d;]+m", source, re.IGNORECASE))
+        self.raw = bool(_COLOUR_OR_CARRIAGE_RETURN.search(source))
         """Whether the pattern itself contains colour codes or a carriage return."""
 
     def lines(self, text: str) -> list[str]:

@@ -69,6 +69,8 @@ class _GrpcConnection(Connection):
             keep_alive = not session.is_closing and not exchange.query.once
             self._complete(QueryResult(monotonic(), *session.outcome), keep_alive)
         elif not data or session.is_refused or (session.is_closing and exchange is None):
+            # The server closed the connection (empty ``data``), or is closing it and will not respond to a
+            # call: it has refused the current one, or there is none.
             self._broken("reset")
         if self._unsent:
             self._send()
