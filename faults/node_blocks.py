@@ -47,10 +47,10 @@ def group_by_cuts(sizes: list[int], rows: list[int]) -> list[list[int]]:
     for i, row in enumerate(rows):
         for j in bits(row):
             columns[j] |= 1 << i
-    blocks_by_key: dict[tuple[bool, int, int], list[int]] = {}
     candidate_keys = []
     for i, size in enumerate(sizes):
-        diagonal = 1 << i
+        diagonal = 1 << i  # the bit for the links within block i
+        # A key is (whether the links within the group are cut, row, column).
         key_if_cut = (True, rows[i] | diagonal, columns[i] | diagonal)
         key_if_connected = (False, rows[i] & ~diagonal, columns[i] & ~diagonal)
         # A single node has no links within its block, so it can join either kind of group.
@@ -60,13 +60,7 @@ def group_by_cuts(sizes: list[int], rows: list[int]) -> list[list[int]]:
             candidate_keys.append([key_if_cut])
         else:
             candidate_keys.append([key_if_connected])
-        for key in candidate_keys[i]:
-            blocks_by_key.setdefault(key, []).append(i)
-    # Put each block under the candidate key that the most blocks share.
-    groups: dict[tuple[bool, int, int], list[int]] = {}
-    for i, block_keys in enumerate(candidate_keys):
-        groups.setdefault(max(block_keys, key=lambda key: len(blocks_by_key[key])), []).append(i)
-    return list(groups.values())
+    return _group_by_most_shared_key(candidate_keys)
 
 
 def group_by_links(sizes: Sequence[int], table: Sequence[Sequence[Hashable]]) -> list[list[int]]:
@@ -79,23 +73,35 @@ def group_by_links(sizes: Sequence[int], table: Sequence[Sequence[Hashable]]) ->
     links within the group, which must all be equal.
     """
     columns = list(zip(*table, strict=True))
-    candidate_keys: list[list[Hashable]] = []
+    candidate_keys = [_link_keys(i, size, list(table[i]), list(columns[i])) for i, size in enumerate(sizes)]
+    return _group_by_most_shared_key(candidate_keys)
+
+
+def _link_keys(i: int, size: int, row: list[Hashable], column: list[Hashable]) -> list[Hashable]:
+    """Return a key for each group that block ``i`` could join. Equivalent blocks have a key in common.
+
+    The block has ``size`` nodes, and ``row`` and ``column`` are the values of its outgoing and incoming
+    links. A key is (value within the group, row, column), with that value written over item ``i`` of both.
+    """
+    outgoing_values = {value for j, value in enumerate(row) if j != i}
+    incoming_values = {value for j, value in enumerate(column) if j != i}
+    # A single node has no links within its block, so try each value that it could share with a group.
+    values_within_group = [row[i]] if size > 1 else list(outgoing_values & incoming_values)
+    keys: list[Hashable] = []
+    for value in values_within_group:
+        row[i] = column[i] = value
+        keys.append((value, tuple(row), tuple(column)))
+    return keys or [i]  # without a candidate, the block forms a group by itself
+
+
+def _group_by_most_shared_key(candidate_keys: Sequence[Sequence[Hashable]]) -> list[list[int]]:
+    """Group block indexes, putting block i under the key in ``candidate_keys[i]`` that most blocks share."""
     blocks_per_key: dict[Hashable, int] = {}
-    for i, size in enumerate(sizes):
-        row, column = list(table[i]), list(columns[i])
-        outgoing_values = {value for j, value in enumerate(row) if j != i}
-        incoming_values = {value for j, value in enumerate(column) if j != i}
-        keys: list[Hashable] = []
-        # A single node has no links within its block, so try each value that it could share with a group.
-        diagonal_values = [row[i]] if size > 1 else list(outgoing_values & incoming_values)
-        for value in diagonal_values:
-            row[i] = column[i] = value
-            keys.append((value, tuple(row), tuple(column)))
-        candidate_keys.append(keys or [i])  # without a candidate, the block forms a group by itself
-        for key in candidate_keys[i]:
+    for keys in candidate_keys:
+        for key in keys:
             blocks_per_key[key] = blocks_per_key.get(key, 0) + 1
-    # Put each block under the candidate key that the most blocks share.
     groups: dict[Hashable, list[int]] = {}
     for i, keys in enumerate(candidate_keys):
-        groups.setdefault(max(keys, key=lambda key: blocks_per_key[key]), []).append(i)
+        most_shared_key = max(keys, key=blocks_per_key.__getitem__)
+        groups.setdefault(most_shared_key, []).append(i)
     return list(groups.values())

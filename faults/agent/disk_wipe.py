@@ -45,11 +45,12 @@ class DiskWiper:
             for candidate in nodes
             if candidate.pid is not None and not candidate.location.is_discovered
         ]
-        for name, members in (self._members(alive) if alive else {}).items():
+        if not alive:
+            return
+        for name, processes in self._members(alive).items():
             node = next(candidate for candidate in alive if candidate.name == name)
-            node.outside_files = _written_outside(
-                [member.pid for member in members], node.spec.data, node.spec.log
-            )
+            pids = [process.pid for process in processes]
+            node.outside_files = _written_outside(pids, node.spec.data, node.spec.log)
 
     def wipe(self, node: Node) -> None:
         """Empty a node's data directory, and emit ``wiped`` with whether all its data is gone.
@@ -90,7 +91,8 @@ class DiskWiper:
         # An empty folder proves the loss only if the node keeps its data there.
         if misplaced_outcome := misplaced_data(node):
             return misplaced_outcome
-        removed = f"{file_count or 'none'} {'was' if file_count == 1 else 'were'} left to remove"
+        verb = "was" if file_count == 1 else "were"
+        removed = f"{file_count or 'none'} {verb} left to remove"
         return True, f"of the files that it wrote in {data_folder}, {removed}"
 
 

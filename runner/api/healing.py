@@ -67,6 +67,7 @@ def heal(
     path = None if folder is None else arguments.path(folder)
     if path and (network or params):
         raise InputError("the networks of the runs in FOLDER are known: omit --network and --param")
+
     agents = [
         agent for agent in orphans.local_agents() if path is None or orphans.is_within(agent, path.resolve())
     ]
@@ -74,20 +75,16 @@ def heal(
     orphaned = [agent for agent in agents if agent.runner is None]
     failed_to_stop = [agent for agent in orphaned if not orphans.stop_agent(agent)]
     stopped = [agent for agent in orphaned if agent not in failed_to_stop]
+
+    # ``folders`` maps each location (a state directory, SSH host or deployment) to its result.
     if path is None:
         cgroups = orphans.remove_leftover_groups()
-        network_file = arguments.path(network) if network else None
-        # ``folders`` maps each location (a state directory, SSH host or deployment) to its result.
-        folders = {str(state): healed for state, healed in state_directories.heal_all()}
-        folders |= _heal_remote(arguments.path(out), network_file, arguments.assignments("params", params))
-        folders |= dict(deployments.heal_all())
+        folders = _heal_all_locations(out, network, params)
         unfinished = unfinished_runs(arguments.path(out))
     else:
         runs = runs_within(path)
         cgroups, folders = {}, heal_runs(path.resolve(), runs)
-        # ``unfinished_runs`` searches a whole parent folder, so keep only the runs that were asked for.
-        parents = dict.fromkeys(run.parent for run in runs)
-        unfinished = [run for parent in parents for run in unfinished_runs(parent) if run in runs]
+        unfinished = _unfinished_among(runs)
         if not (path.is_dir() or agents or folders):
             raise InputError(f"{path}: there is no such folder; name a trial's, gate's or output folder")
     return HealReport(
@@ -98,6 +95,27 @@ def heal(
         folders=folders,
         unfinished=unfinished,
     )
+
+
+def _heal_all_locations(
+    out: arguments.File, network: arguments.File | None, params: arguments.Assignments
+) -> dict[str, HealResult]:
+    """Heal all state directories and deployments, the SSH hosts of the runs in ``out``, and ``network``.
+
+    ``params`` are the network file's parameters. Return the result for each location.
+    """
+    network_file = arguments.path(network) if network else None
+    results = {str(state): healed for state, healed in state_directories.heal_all()}
+    results |= _heal_remote(arguments.path(out), network_file, arguments.assignments("params", params))
+    results |= dict(deployments.heal_all())
+    return results
+
+
+def _unfinished_among(runs: Sequence[Path]) -> list[Path]:
+    """Return those of the run directories whose runs are unfinished."""
+    # ``unfinished_runs`` searches a whole parent folder, so keep only the runs that were asked for.
+    parents = dict.fromkeys(run.parent for run in runs)
+    return [run for parent in parents for run in unfinished_runs(parent) if run in runs]
 
 
 def _heal_remote(out_folder: Path, file: Path | None, params: list[str]) -> dict[str, HealResult]:

@@ -45,9 +45,12 @@ def load(
 ) -> list[Scenario]:
     """Load scenario files in the given order. Raises InputError with all problems, or RunError.
 
-    ``survey`` (default: the driver's) discovers the nodes of a network defined by selectors. With
-    ``allow_exec``, predicate files are executed. If it is False, every external program is a problem, so that
-    all are listed before the engine refuses one. None does neither, for commands that only read.
+    ``survey`` (default: the driver's) discovers the nodes of a network defined by selectors. ``allow_exec``
+    has three values:
+
+    - True: predicate files are executed.
+    - False: every external program is a problem, so that all are listed before the engine refuses one.
+    - None: nothing is executed and nothing is refused, for commands that only read the scenario.
     """
     from runner.engine.exec_policy import exec_problems
     from runner.networks import drivers
@@ -233,7 +236,7 @@ def plan_problems(
 
     if not scenario.network.surveyed:
         return [], ()
-    effective_seed = seed if seed is not None else scenario.seed or 0
+    effective_seed = seed if seed is not None else (scenario.seed or 0)
     try:
         return [], all_warnings(make(scenario, nodes_of(scenario.network), effective_seed))
     except PlanError as error:

@@ -111,16 +111,12 @@ def _load(request: TrialRequest) -> Scenario:
     """Load and validate the scenario as ``seatrial run`` does. Raises InputError and NetworkError."""
     options, source = request.options, request.scenario
     # ``source`` is either the path of a scenario file, or the scenario itself as a mapping.
-    file = Path(source) if isinstance(source, str) else None
     content = Path(source) if isinstance(source, str) else source
     if request.network_only:  # the caller wants only the network, without the scenario's timeline
-        keys = top_level_keys(content) if isinstance(content, Path) else content.keys()
-        # Without these keys, the content is a bare network: wrap it in a minimal scenario.
-        if keys and set(keys).isdisjoint({"seatrial", "network"}):
-            content = {"seatrial": 1, "network": str(file.absolute()) if file else source}
+        content = _as_scenario(content)
     loaded = load(
         content,
-        file=str(source) if file else request.label,
+        file=source if isinstance(source, str) else request.label,
         params=request.params,
         sets=[f"{path}={value}" for path, value in request.sets.items()],
         network=request.network or None,
@@ -136,11 +132,21 @@ def _load(request: TrialRequest) -> Scenario:
             scenario = edits.without_steps(scenario)
         except edits.InvalidStep as error:
             raise InputError(f"{scenario.file}: network() ignores the file's timeline: {error}") from None
-    # ``refuse`` raises InputError if it is given any problem.
+    # Reject external programs unless they are allowed, then plans that cannot run. ``refuse`` raises
+    # InputError if it is given any problem.
     refuse([] if options.allow_exec else exec_problems(scenario))
     planning_errors, _ = plan_problems(Path(scenario.file), scenario, options.seed)
     refuse(planning_errors)
     return scenario
+
+
+def _as_scenario(content: Path | Mapping[str, Any]) -> Path | Mapping[str, Any]:
+    """Wrap a file or mapping that describes only a network in a minimal scenario; keep a scenario as is."""
+    keys = top_level_keys(content) if isinstance(content, Path) else content.keys()
+    is_bare_network = keys and set(keys).isdisjoint({"seatrial", "network"})
+    if not is_bare_network:
+        return content
+    return {"seatrial": 1, "network": str(content.absolute()) if isinstance(content, Path) else content}
 
 
 def _warm_up() -> None:

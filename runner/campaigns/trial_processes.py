@@ -331,7 +331,7 @@ class Processes(Generic[Key]):
         else:
             self.is_signalled = True
             self.stop("Ctrl-C" if number == signal.SIGINT else signal.Signals(number).name)
-            if self.outer is not None:
+            if self.outer is not None:  # also stop the trials of the enclosing ``Processes`` block
                 self.outer._handle_signal(number, frame)
 
 
@@ -378,14 +378,21 @@ def _ended(child: _Child) -> ProcessExit[Any]:
     if child.process.stdin is None:  # a plain command, which got no request
         return ProcessExit(child.key, code, stdout, err)
     try:
-        outcome_start = stdout.rindex('{"over":')
-        outcome_line, _, _ = stdout[outcome_start:].partition("\n")
-        outcome = json.loads(outcome_line)["over"]
+        outcome = _parse_outcome(stdout)
     except ValueError:
         # Without an outcome, the exit code is no verdict: Python also exits with 1 after an exception.
-        return ProcessExit(child.key, ABORTED if code in (HELD, VIOLATED) else code, out="", err=err)
+        exit_code = ABORTED if code in (HELD, VIOLATED) else code
+        return ProcessExit(child.key, exit_code, out="", err=err)
     reasons = "\n".join([err.strip(), *outcome.get("problems", ()), outcome.get("message", "")])
-    return ProcessExit(child.key, code, json.dumps(outcome.get("document")), reasons)
+    # Return the verdict (``document``) as the output, as ``seatrial run --json`` would print it.
+    return ProcessExit(child.key, code, out=json.dumps(outcome.get("document")), err=reasons)
+
+
+def _parse_outcome(stdout: str) -> Any:
+    """Return the outcome in a child's last ``{"over": …}`` line. Raises ValueError if there is none."""
+    outcome_start = stdout.rindex('{"over":')
+    outcome_line, _, _ = stdout[outcome_start:].partition("\n")
+    return json.loads(outcome_line)["over"]
 
 
 def _content(file: IO[bytes]) -> str:

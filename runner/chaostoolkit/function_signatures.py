@@ -37,12 +37,11 @@ def function(
 ) -> Callable[..., Answer]:
     """Build a function with one argument per field of these models.
 
-    ``name``, ``module`` and ``about`` become its name, module and docstring; fields in ``without`` are
-    omitted.
+    ``name``, ``module`` and ``about`` become its name, module and docstring. The function calls ``do`` with
+    the supplied arguments and the Chaos Toolkit configuration.
 
-    The function calls ``do`` with the supplied arguments and the Chaos Toolkit configuration. Fields that the
-    models require or that are ``needed`` come first and are mandatory. Fields in ``last`` follow the
-    configuration, so that a new field does not shift released positional arguments.
+    Fields in ``needed`` are mandatory even if their model has a default, fields in ``without`` are omitted,
+    and fields in ``last`` go to the end of the signature.
     """
     schemas = {
         field_name: schema
@@ -52,6 +51,28 @@ def function(
     }
     required_by_models = {field_name for model in fields for field_name in _schema(model).get("required", ())}
     required = required_by_models | set(needed)
+    signature = _signature(schemas, required, last)
+
+    def call(*args: Any, **keywords: Any) -> Answer:
+        bound_arguments = signature.bind(*args, **keywords).arguments
+        arguments = {argument: value for argument, value in bound_arguments.items() if value is not None}
+        configuration = arguments.pop("configuration", None)
+        return do(arguments, configuration)
+
+    call.__name__ = call.__qualname__ = name
+    call.__module__ = module
+    call.__doc__ = "\n\n".join(filter(None, [inspect.cleandoc(about), "\n".join(_help_lines(schemas))]))
+    call.__signature__ = signature  # type: ignore[attr-defined]
+    return call
+
+
+def _signature(
+    schemas: Mapping[str, Any], required: Collection[str], last: Collection[str]
+) -> inspect.Signature:
+    """Build a signature from the fields' JSON schemas: the required fields, the others, ``configuration``.
+
+    Fields in ``last`` follow even that, so that a new field does not shift released positional arguments.
+    """
     required_first = sorted(schemas, key=lambda key: key not in required)
     parameters = [
         inspect.Parameter(
@@ -65,22 +86,7 @@ def function(
     configuration_parameter = inspect.Parameter("configuration", KIND, default=None, annotation=dict)
     # The sort is stable, so it only moves the parameters in ``last`` to the end.
     ordered = sorted([*parameters, configuration_parameter], key=lambda parameter: parameter.name in last)
-    signature = inspect.Signature(ordered, return_annotation=dict)
-
-    def call(*args: Any, **keywords: Any) -> Answer:
-        arguments = {
-            field_name: v
-            for field_name, v in signature.bind(*args, **keywords).arguments.items()
-            if v is not None
-        }
-        configuration = arguments.pop("configuration", None)
-        return do(arguments, configuration)
-
-    call.__name__ = call.__qualname__ = name
-    call.__module__ = module
-    call.__doc__ = "\n\n".join(filter(None, [inspect.cleandoc(about), "\n".join(_help_lines(schemas))]))
-    call.__signature__ = signature  # type: ignore[attr-defined]
-    return call
+    return inspect.Signature(ordered, return_annotation=dict)
 
 
 def _schema(model: type[BaseModel]) -> dict[str, Any]:

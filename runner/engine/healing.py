@@ -34,7 +34,8 @@ def heal(live: HealContext) -> list[str]:
     ``link.awaited`` has the disconnected hosts that may still return. The heal is repeated until none is
     left.
     """
-    link, unhealed = live.driver.link, list[str]()
+    link = live.driver.link
+    unhealed: list[str] = []
     while _can_continue(live):
         try:
             if link.reachable:
@@ -45,6 +46,7 @@ def heal(live: HealContext) -> list[str]:
             live.process_events()  # if the agent has exited, an event gives the reason
             # ``away`` is a disconnect that may be temporary. Any other error ends the attempt.
             if error.kind != "away":
+                # The loss of an agent is already recorded in ``loss_reason``, so do not repeat it.
                 return [] if live.agent_events.loss_reason else [str(error)]
         _await_hosts(live, link.awaited)
     return unhealed

@@ -118,7 +118,11 @@ def lease_expired_message(lease_s: float) -> str:
 
 
 def _node(node: NodeInfo, *, grace_s: float | None, waits: bool) -> Node:
-    """Return a node's journal entry. ``grace_s`` is None for a node without a readiness check."""
+    """Return a node's journal entry.
+
+    ``grace_s`` is the time that the node may take to respond after a restart, or None if it has no readiness
+    check. ``waits`` means that it stays down until a ``start`` step starts it.
+    """
     fields: Node = {
         "name": node.name,
         "group": node.group,

@@ -97,18 +97,18 @@ class Delivery:
                 self.min_drain_s = getattr(exporter, "min_drain_s", 0.0)
                 wake_after_s = exporter.send(batch)
             except (RetryableError, OSError) as error:
-                self._record_attempt(0, _describe_error(error))
-                self.unavailable_reason = _describe_error(error)
-                self._back_off(error.after_s if isinstance(error, RetryableError) else None)
-                wake_after_s = 0.0
+                self._wait_for_retry(error)
+                wake_after_s = 0.0  # if the failed batch was empty, retry without waiting for events
                 continue
             except PermanentError as error:
                 # ``count`` is the number of rejected events; None means all of them.
-                self._record_attempt(0 if error.count is None else len(batch) - error.count, str(error))
+                delivered = 0 if error.count is None else len(batch) - error.count
+                self._record_attempt(delivered, str(error))
             except Exception as error:  # an exporter bug must not disturb the trial
                 self._record_attempt(0, f"{type(error).__name__}: {error}")
             else:
                 self._record_attempt(len(batch))
+            # The batch is finished, whether it was delivered or rejected.
             batch = None
             self._backoff_s = FIRST_PAUSE_S
             self.unavailable_reason = ""
@@ -116,6 +116,12 @@ class Delivery:
             self._closed = True
         else:
             self._close_exporter(exporter)
+
+    def _wait_for_retry(self, error: RetryableError | OSError) -> None:
+        """Record a temporary failure of the target, and wait for the backoff or the server's own delay."""
+        self._record_attempt(delivered=0, failure=_describe_error(error))
+        self.unavailable_reason = _describe_error(error)
+        self._back_off(error.after_s if isinstance(error, RetryableError) else None)
 
     def _close_exporter(self, exporter: Exporter) -> None:
         """Close the exporter, retrying until it succeeds or the command stops waiting.
@@ -131,9 +137,9 @@ class Delivery:
             except RetryableError as error:
                 self._record_attempt(0, str(error))
                 self._back_off(error.after_s)
-                if not self._given_up.is_set():
-                    continue
-                return
+                if self._given_up.is_set():
+                    return
+                continue
             except PermanentError as error:
                 # Events that the exporter had buffered were counted as delivered, so subtract those rejected.
                 self._record_attempt(-(error.count or 0), str(error))
@@ -143,8 +149,13 @@ class Delivery:
         self._closed = True
 
     def _back_off(self, retry_after_s: float | None) -> None:
-        """Wait before a retry. Shutdown restarts the backoff, but never shortens the server's delay."""
-        delay_s, self._backoff_s = self._backoff_s, min(2 * self._backoff_s, LONGEST_PAUSE_S)
+        """Wait before a retry: for ``retry_after_s`` if the server requested it, or with exponential backoff.
+
+        The start of shutdown (``_closing``) interrupts and resets the backoff, but not the server's delay.
+        Every wait ends when the command stops waiting for deliveries (``_given_up``).
+        """
+        delay_s = self._backoff_s
+        self._backoff_s = min(2 * delay_s, LONGEST_PAUSE_S)
         if retry_after_s:
             self._retry_at = time.monotonic() + retry_after_s
             self._given_up.wait(min(retry_after_s, threading.TIMEOUT_MAX))

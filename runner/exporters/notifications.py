@@ -46,17 +46,21 @@ class Notices:
 
     def of(self, event: Event) -> Iterator[Notice]:
         """Yield the notices for one event."""
-        run_key, kind = str(event.get(RUN_KEY, "")), event["event"]
-        # Of the waits between trials, announce only the first of a series for an unhealthy network.
+        kind = event["event"]
         if kind == "waiting":
+            # Of the waits between trials, announce only the first of a series for an unhealthy network.
             was_unhealthy = self._unhealthy
             self._unhealthy = event["why"] == UNHEALTHY_NETWORK
             if self._unhealthy and not was_unhealthy:
                 yield _campaign_notice(event)
-            return
-        if kind in ("gate", "stopped"):
+        elif kind in ("gate", "stopped"):
             yield _campaign_notice(event)
-            return
+        else:
+            yield from self._run_notices(event)
+
+    def _run_notices(self, event: Event) -> Iterator[Notice]:
+        """Yield the notices for an event of a run, creating or forgetting the state of that run as needed."""
+        run_key, kind = str(event.get(RUN_KEY, "")), event["event"]
         run = self._runs.get(run_key)
         # Sequential runs share a key, so an event with a new run name starts a new state.
         if kind in ("run", "verdict") and (run is None or run.event.get("run") != event.get("run")):
@@ -107,24 +111,30 @@ class _Run:
 
         ``what`` is the kind of notice, such as "fault-began", and ``about`` holds its further attributes.
         """
-        run = self.event
+        run = self.event  # the first event of the run
         name = str(run.get("run", ""))
         return Notice(
-            what,
-            event["wall"],
-            name,
-            str(run["scenario"]["name"]),
-            run.get("seed"),
-            f"{name}: {_single_line(text)}",
-            about,
+            event=what,
+            time=event["wall"],
+            run=name,
+            scenario=str(run["scenario"]["name"]),
+            seed=run.get("seed"),
+            text=f"{name}: {_single_line(text)}",
+            about=about,
         )
 
     def _fault_notices(self, event: Event) -> Iterator[Notice]:
         """Yield notices for the faults that began or ended since the previous event."""
         # ``asked`` is the time for which a change was scheduled.
         now = float(event.get("asked", event["t"])) + SLACK_S
+        yield from self._end_notices(event, now)
+        yield from self._start_notices(event)
+        if event["event"] == "model" and not self._is_healing:
+            yield from self._instantaneous_notices(event, now)
+
+    def _end_notices(self, event: Event, now: float) -> Iterator[Notice]:
+        """Yield a notice for each announced fault that is neither active nor merely between two flaps."""
         active, occurrences = self._faults.active, self._faults.occurrences
-        # Ended: no longer active, and not merely between two flaps.
         ended = [
             announced
             for announced in self._announced_nodes
@@ -132,17 +142,21 @@ class _Run:
         ]
         for name in ended:
             yield self._fault_notice(event, "fault-ended", occurrences[name], self._announced_nodes.pop(name))
-        # Began: active and not yet announced.
-        for name, nodes in active.items():
+
+    def _start_notices(self, event: Event) -> Iterator[Notice]:
+        """Announce each newly active fault, and collect the nodes of all active ones for the end notices."""
+        for name, nodes in self._faults.active.items():
             if name not in self._announced_nodes:
                 self._reported.add(name)
-                yield self._fault_notice(event, "fault-began", occurrences[name], nodes)
+                yield self._fault_notice(event, "fault-began", self._faults.occurrences[name], nodes)
             self._announced_nodes[name] = self._announced_nodes.get(name, frozenset()) | nodes
-        if event["event"] != "model" or self._is_healing:
-            return
-        # Instantaneous faults, such as restarts, are never active and get a single notice.
-        for name, occurrence in occurrences.items():
-            if name not in self._reported and any(
+
+    def _instantaneous_notices(self, event: Event, now: float) -> Iterator[Notice]:
+        """Yield one notice for each fault without a duration, such as a restart, that is due by ``now``."""
+        for name, occurrence in self._faults.occurrences.items():
+            if name in self._reported:
+                continue
+            if any(
                 interval.start == interval.end and interval.start <= now for interval in occurrence.intervals
             ):
                 self._reported.add(name)

@@ -94,23 +94,25 @@ def judge(
     journal = events if isinstance(events, Reader) else Upgraded(events)
     index, event_count = index_of(journal)
     units = {**scenario.network.units, **(index.header.get("units") or {})}
-    recovery_windows = (
-        within_and_hold(expectation, units) for expectation in scenario.expect if expectation.phase == "after"
-    )
-    index.loads.recovery_s = max((within_s for within_s, _ in recovery_windows), default=0.0)
+    index.loads.recovery_s = _longest_recovery_s(scenario, units)
     proofs = prove(index)  # for each fault occurrence, the evidence that it took effect and healed
-    if index.header.get("undisturbed"):  # No fault was injected, so 'during' does not apply.
+    is_control_trial = bool(index.header.get("undisturbed"))
+    if is_control_trial:  # No fault was injected, so 'during' does not apply.
         scenario = replace(
             scenario,
             expect=tuple(expectation for expectation in scenario.expect if expectation.phase != "during"),
         )
+
+    # Judge each expectation, allowing for the times at which a host stalled.
     stalls = HostStalls(index, unreported_s)
     history, cases, stop_conditions, peer_comparisons = _evaluate_windows(
         scenario, journal, index, proofs, units, stalls, event_count=event_count, stages=stages
     )
     stall_review = StallReview(stalls, index, history.memory, units)
     expectations = tuple(_verdict(case, index, proofs, units, stall_review) for case in cases)
-    injected_proofs = [] if index.header.get("undisturbed") else list(proofs.values())
+
+    # Combine those results with the faults, stop conditions and containers into the verdict of the run.
+    injected_proofs = [] if is_control_trial else list(proofs.values())
     faults = tuple(proof.verdict(index.start) for proof in injected_proofs)
     stop_condition_problems = [condition.why_unknown for condition in stop_conditions]
     containers = container_failures(index.containers, scenario.network.deploy, index.zero)
@@ -131,7 +133,7 @@ def judge(
         recovery=recovery.summary(expectations, proofs),
         versions=header.get("versions") or {},
         sampled_s=index.every(),
-        undisturbed=bool(index.header.get("undisturbed")),
+        undisturbed=is_control_trial,
         workload=workload_stats(index),
         plugins=tuple(header.get("plugins") or ()),
         reported_peers=peer_comparisons.results(),
@@ -141,6 +143,14 @@ def judge(
         incidents=(*incidents(index, history), *excused_incidents(containers)),
         containers=containers,
     )
+
+
+def _longest_recovery_s(scenario: Scenario, units: Mapping[str, float]) -> float:
+    """Return the longest time that an ``after`` expectation allows for recovery, or 0 if there is none."""
+    recovery_windows = (
+        within_and_hold(expectation, units) for expectation in scenario.expect if expectation.phase == "after"
+    )
+    return max((within_s for within_s, _hold_s in recovery_windows), default=0.0)
 
 
 def _evaluate_windows(
@@ -238,34 +248,43 @@ def _cases(
     """
     expectation = as_checked(expectation, index)
     frames = list(frames_of(expectation, index, proofs, units, rolling))
-
-    def ramp_window(frame: Frame) -> Window | None:
-        """Return an extra window for those conditions that can be checked during a staggered fault's ramps.
-
-        The ramps are the periods in which the fault is being applied or healed. If one condition of a list
-        cannot be checked then, ``frame`` omits the ramps for the whole list, and has ``caveats``. Return None
-        if ``frame`` omits nothing, or if no condition can be checked during the ramps.
-        """
-        if not frame.caveats:
-            return None
-        parts, whole_frames = [], []
-        for part in conjuncts(expectation.that):
-            for part_frame in frames_of(replace(expectation, that=part), index, proofs, units, rolling):
-                if part_frame.occurrence == frame.occurrence and not part_frame.caveats:
-                    parts.append(part)
-                    whole_frames.append(part_frame)
-        if not parts:
-            return None
-        # All these frames cover the whole of the same occurrence, so any of them serves.
-        return Window(replace(expectation, that=All(tuple(parts))), whole_frames[0])
-
     cases = []
     for frame in frames:
         window = Window(expectation, frame)
         name = f"{expectation.name} ({frame.occurrence})" if len(frames) > 1 else expectation.name
         stages = recovery.stage_windows(window) if expectation.phase == "after" and frame.spans else {}
-        cases.append(Case(window, name, stages, ramps=ramp_window(frame)))
+        ramps = _ramp_window(expectation, frame, index, proofs, units, rolling)
+        cases.append(Case(window, name, stages, ramps=ramps))
     return cases
+
+
+def _ramp_window(
+    expectation: Expectation,
+    frame: Frame,
+    index: JournalIndex,
+    proofs: Mapping[str, Proof],
+    units: Mapping[str, float],
+    rolling_steps: Collection[str],
+) -> Window | None:
+    """Return an extra window for those conditions that can be checked during a staggered fault's ramps.
+
+    The ramps are the periods in which the fault is being applied or healed. If one of the expectation's
+    conditions cannot be checked then, its ``frame`` (the times of its window) omits the ramps for all of
+    them, and has ``caveats``. Return None if ``frame`` omits nothing, or if no condition can be checked.
+    """
+    if not frame.caveats:
+        return None
+    checkable_conditions, whole_frames = [], []
+    for condition in conjuncts(expectation.that):
+        # Compute the frames that this condition would have as an expectation of its own.
+        for own_frame in frames_of(replace(expectation, that=condition), index, proofs, units, rolling_steps):
+            if own_frame.occurrence == frame.occurrence and not own_frame.caveats:
+                checkable_conditions.append(condition)
+                whole_frames.append(own_frame)
+    if not checkable_conditions:
+        return None
+    # All these frames cover the whole of the same occurrence, so any of them serves.
+    return Window(replace(expectation, that=All(tuple(checkable_conditions))), whole_frames[0])
 
 
 def view_of(
@@ -321,38 +340,9 @@ def _replay(
     """Replay the journal, passing each expectation window and stop condition its relevant samples."""
     # ``spans`` are the periods in which a window's samples count. A window without any needs no samples.
     windows = [window for case in cases for window in case.windows() if window.frame.spans]
-
-    def view(window: Window, now: Snapshot, until: float) -> View:
-        """Return the window's view at the snapshot ``now``. Log lines and crashes count up to ``until``."""
-        frame = window.frame
-        return view_of(
-            history,
-            now,
-            phase=window.phase,
-            since=frame.opens,
-            begun=frame.fault_began_at,
-            units=units,
-            counted=frame.onsets[0] if frame.onsets else None,
-            onset=frame.onset(now.t),
-            until=until,
-            missing=window.expectation.missing,
-            reopened=frame.reopened(now.t),
-            occurrence=frame.occurrence,
-            deadline=frame.limit,
-        )
-
-    def close(window: Window, t: float) -> None:
-        """Finish the window if it ended before ``t``.
-
-        If forbidden events, such as crashes, count beyond the window's end, the window is finished a second
-        time at the end of that period.
-        """
-        while history.snapshot is not None and (until := window.closing_time(t)) is not None:
-            window.finish(view(window, history.snapshot, until))
-
     for number, event in enumerate(journal, 1):
         for window in windows:
-            close(window, event["t"])
+            _finish_if_ended(window, event["t"], history, units)
         try:
             snapshots = history.feed(event)
         except (KeyError, TypeError, ValueError, AttributeError, IndexError) as e:
@@ -363,22 +353,52 @@ def _replay(
             peers.feed(snapshot)
             for window in windows:
                 if window.wants(snapshot.t):
-                    window.feed(view(window, snapshot, snapshot.t))
+                    window.feed(_window_view(window, history, snapshot, units, until=snapshot.t))
             for condition in stop_conditions:
                 if condition.start <= snapshot.t <= condition.end:
-                    condition.feed(
-                        view_of(
-                            history,
-                            snapshot,
-                            phase="trigger",
-                            since=condition.start,
-                            begun=condition.start,
-                            units=units,
-                            until=snapshot.t,
-                        )
-                    )
+                    condition.feed(_stop_condition_view(condition, history, snapshot, units))
     for window in windows:
-        close(window, inf)
+        _finish_if_ended(window, inf, history, units)
+
+
+def _finish_if_ended(window: Window, t: float, history: History, units: Mapping[str, float]) -> None:
+    """Finish the window with the latest snapshot, if the window ended before ``t``.
+
+    If forbidden events, such as crashes, count beyond the window's end, the window is finished a second time
+    at the end of that period.
+    """
+    while history.snapshot is not None and (until := window.closing_time(t)) is not None:
+        window.finish(_window_view(window, history, history.snapshot, units, until=until))
+
+
+def _window_view(
+    window: Window, history: History, now: Snapshot, units: Mapping[str, float], *, until: float
+) -> View:
+    """Return the window's view at the snapshot ``now``. Log lines and crashes count up to ``until``."""
+    frame = window.frame
+    return view_of(
+        history,
+        now,
+        phase=window.phase,
+        since=frame.opens,
+        begun=frame.fault_began_at,
+        units=units,
+        counted=frame.onsets[0] if frame.onsets else None,
+        onset=frame.onset(now.t),
+        until=until,
+        missing=window.expectation.missing,
+        reopened=frame.reopened(now.t),
+        occurrence=frame.occurrence,
+        deadline=frame.limit,
+    )
+
+
+def _stop_condition_view(
+    condition: WatchedCondition, history: History, now: Snapshot, units: Mapping[str, float]
+) -> View:
+    """Return a stop condition's view of the history from the condition's start to the snapshot ``now``."""
+    start = condition.start
+    return view_of(history, now, phase="trigger", since=start, begun=start, units=units, until=now.t)
 
 
 def _verdict(
@@ -389,36 +409,33 @@ def _verdict(
     stalls: StallReview,
 ) -> ExpectationVerdict:
     """Resolve one case, allowing for host stalls and unverified faults, and build its verdict."""
-    window = case.window
-    result = stalls.review(resolve(window), window, case.extended)
-    # Some conditions were also checked during the onset and heal of a staggered fault. The worse result
-    # counts; it has the lower ``SEVERITY`` rank.
-    if case.ramps:
-        ramp_result = stalls.review(resolve(case.ramps), case.ramps, None)
-        if SEVERITY[ramp_result.answer] < SEVERITY[result.answer]:
-            window, result = case.ramps, ramp_result
+    window, result = _resolve_case(case, index, proofs, stalls)
     expectation, frame = window.expectation, window.frame
-    if result.answer is Answer.VIOLATED:
-        result = _only_with_evidence(result, window, index, proofs)
     nodes = recovery.node_verdicts(window, result)
     if result.answer is not Answer.HELD:
         result = result._replace(reason=result.reason + wall_clock_hint(window, index, nodes))
     within_s = expectation.within.seconds(units) if expectation.within else None
-    # In an ``after`` window, ``result.start`` is when the network recovered.
-    recovery_s = result.start - frame.opens if result.start is not None and window.phase == "after" else None
     distance = None if result.distance is None else BoundDistance(result.distance, result.unit)
-    # The time from the fault's end until packets passed again.
-    flow_s = recovery.flow_s(proofs.get(frame.occurrence), frame.opens) if window.phase == "after" else None
+
+    # Only an ``after`` window has recovery times. Its ``result.start`` is when the network recovered.
+    recovery_s: float | None = None
+    flow_s: float | None = None  # from the fault's end until packets passed again
+    since_planned_s: float | None = None  # the recovery time from the fault's planned, not verified, end
+    if window.phase == "after":
+        flow_s = recovery.flow_s(proofs.get(frame.occurrence), frame.opens)
+        if result.start is not None:
+            recovery_s = result.start - frame.opens
+            if frame.occurrence:
+                since_planned_s = recovery.since_planned_s(result.start, frame, index)
     stages: dict[str, float | None] = {}
     if case.stages:
         stages = {"flow_s": flow_s, **recovery.stages_of(case.stages)}
-    # The reported end of an ``after`` window is its deadline.
+    late_recovery_at = late_recovery(window) if result.answer is Answer.VIOLATED else None
+
+    # The window's times are reported only if its deadline counts from a special ``origin``. The reported end
+    # of an ``after`` window is its deadline.
     end = frame.limit if window.phase == "after" else frame.closes
-    recovered_at = late_recovery(window) if result.answer is Answer.VIOLATED else None
-    # The recovery time again, but counted from the fault's planned end instead of its verified end.
-    since_planned_s = None
-    if recovery_s is not None and frame.occurrence:
-        since_planned_s = recovery.since_planned_s(result.start, frame, index)
+    window_s = (frame.opens - frame.zero, end - frame.zero) if frame.origin else None
     return ExpectationVerdict(
         name=case.name,
         phase=expectation.phase,
@@ -435,12 +452,29 @@ def _verdict(
         coverage=tuple(CoverageCount(item.unit, item.examined, item.required) for item in result.coverage),
         caveats=result.caveats,
         remedy=result.remedy if result.answer is Answer.UNKNOWN else "",
-        window_s=(frame.opens - frame.zero, end - frame.zero) if frame.origin else None,
+        window_s=window_s,
         failed_s=result.failed_at - frame.zero if result.causes and result.failed_at is not None else None,
         causes=result.causes,
-        late_recovery_s=None if recovered_at is None else recovered_at - frame.opens,
+        late_recovery_s=None if late_recovery_at is None else late_recovery_at - frame.opens,
         progress_limits=window.progress_limits if result.answer is Answer.HELD else (),
     )
+
+
+def _resolve_case(
+    case: Case, index: JournalIndex, proofs: Mapping[str, Proof], stalls: StallReview
+) -> tuple[Window, Resolution]:
+    """Return the window that decides a case, and its result, allowing for stalls and unverified faults."""
+    window = case.window
+    result = stalls.review(resolve(window), window, case.extended)
+    # Some conditions were also checked during the onset and heal of a staggered fault. The worse result
+    # counts; it has the lower ``SEVERITY`` rank.
+    if case.ramps:
+        ramp_result = stalls.review(resolve(case.ramps), case.ramps, None)
+        if SEVERITY[ramp_result.answer] < SEVERITY[result.answer]:
+            window, result = case.ramps, ramp_result
+    if result.answer is Answer.VIOLATED:
+        result = _only_with_evidence(result, window, index, proofs)
+    return window, result
 
 
 def _only_with_evidence(

@@ -46,21 +46,22 @@ def unlinked_branches(ledger: Ledger, among: Collection[str]) -> dict[str, Branc
     tips = {node: ledger.tip[node] for node in among if node in ledger.tip}
     highest_tip = max(tips.values(), default=None)
     linked = {node for node, tip in tips.items() if tip == highest_tip}
-    # The nodes with other tips, lowest first. If there are none, the scan below is skipped.
-    not_yet_reached = sorted(tips.keys() - linked, key=tips.__getitem__)
+    not_yet_reached = sorted(tips.keys() - linked, key=tips.__getitem__)  # lowest tip first
     ledger.flush()  # apply any buffered reports
+    if not not_yet_reached:
+        return {}
     branches: dict[str, Branch] = {}
     unlinked: set[str] = set()
-    heights_to_scan = sorted(ledger.reports, reverse=True) if not_yet_reached else []
-    for height in heights_to_scan:
+    for height in sorted(ledger.reports, reverse=True):
         # A node joins the search when the scan has come down to its tip, which is (height, hash).
         while not_yet_reached and tips[not_yet_reached[-1]][0] >= height:
-            unlinked.add(not_yet_reached[-1])
-            branches[not_yet_reached.pop()] = Branch()
+            reached_node = not_yet_reached.pop()
+            unlinked.add(reached_node)
+            branches[reached_node] = Branch()
         if unlinked:
             _visit(ledger, height, linked, unlinked, branches)
         elif not not_yet_reached:
-            break
+            break  # every node is linked
     return {node: branch for node, branch in branches.items() if branch.blocks}
 
 
@@ -85,7 +86,7 @@ def _visit(
             base, blocks, since, rival_blocks = branches[node]
             if is_linked:
                 branches[node] = Branch(height, blocks, since, rival_blocks)
-            elif height in ledger.chain[node]:
+            elif height in ledger.chain[node]:  # the node's current chain still has this height
                 branches[node] = Branch(base, blocks + 1, min(since, reporters[node]), rival_blocks)
         if is_linked:
             has_linked_block = True
@@ -141,12 +142,14 @@ def parallel_runs(ledger: Ledger, among: Collection[str], longest: int) -> dict[
     heights = _reporters_by_height(ledger, bits, all_bits)
     runs_by_node: dict[str, tuple[int, int]] = {}
     recorded_bits = 0
+    # From each height, search the next ``MAX_RUN`` heights for two runs of blocks without a common reporter.
     for start, (_, reporter_bits) in enumerate(heights):
         # A height that all nodes reported cannot start parallel runs.
         if reporter_bits == all_bits:
             continue
         for run in _parallel(heights[start : start + MAX_RUN], longest):
-            if new_bits := run.nodes & ~recorded_bits:
+            new_bits = run.nodes & ~recorded_bits  # the run's nodes that have no range yet
+            if new_bits:
                 runs_by_node |= {node: (run.first, run.last) for node, bit in bits.items() if bit & new_bits}
                 recorded_bits |= new_bits
     return runs_by_node
@@ -188,12 +191,12 @@ def _parallel(heights: Sequence[tuple[int, int]], longest: int) -> tuple[_Run, .
                 last=height,
             )
         if not runs and run.blocks > longest:
-            break
+            break  # all blocks so far form one long run
+        # Look for a long run beside the one that has just grown.
         for other in runs:
-            shorter, longer = sorted((run.blocks, other.blocks))
-            are_long_enough = longer > longest and shorter >= RIVAL_BLOCKS
-            # The runs must overlap in height, and the run that has just grown must be the shorter one.
-            if are_long_enough and run.first < other.last and run.blocks == shorter:
+            is_other_long = other.blocks > longest and other.blocks >= run.blocks
+            overlaps_in_height = run.first < other.last
+            if is_other_long and run.blocks >= RIVAL_BLOCKS and overlaps_in_height:
                 return run, other
         runs.append(run)
     return ()
@@ -213,20 +216,35 @@ def rejoined_forks(ledger: Ledger, since: float, fallen: Collection[str]) -> Ite
     # ``forked`` lists the heights with conflicting hashes. Check only the most recent ones.
     for height in ledger.forked[-FORKS:]:
         by_hash = ledger.reports[height]  # hash → node → the time of its report
-        report_counts = Counter(node for reporters in by_hash.values() for node in reporters)
-        latest = {node: ledger.latest.get(node, {}).get(height, EMPTY) for node in report_counts}
-        # Each node's latest block at this height. A node in ``fallen`` counts only if it has reported more
-        # than one hash here, so that its latest is the replacement.
-        hash_by_node = {
-            node: digest
-            for node, digest in latest.items()
-            if digest != EMPTY and (node not in fallen or report_counts[node] > 1)
-        }
-        if all(by_hash[digest][node] < since for node, digest in hash_by_node.items()):
-            continue
-        # Look among the most recent heights for a block whose reporters differ at the forked height.
-        for later_height in range(max(height, ledger.max_height - FORKS) + 1, ledger.max_height + 1):
-            for digest, reporters in ledger.reports.get(later_height, {}).items():
-                sharing_nodes = [node for node in reporters if node in hash_by_node]
-                if digest != EMPTY and len({hash_by_node[node] for node in sharing_nodes}) > 1:
-                    yield from ((node, height) for node in sharing_nodes)
+        hash_by_node = _latest_hashes(ledger, height, fallen)
+        is_old_conflict = all(by_hash[digest][node] < since for node, digest in hash_by_node.items())
+        if not is_old_conflict:
+            yield from ((node, height) for node in _rejoined_nodes(ledger, height, hash_by_node))
+
+
+def _latest_hashes(ledger: Ledger, height: int, fallen: Collection[str]) -> dict[str, str]:
+    """Return each node's latest block at a height, without empty slots.
+
+    The nodes in ``fallen`` are known to have replaced blocks. Such a node is included only if it has reported
+    more than one hash at this height, so that its latest is the replacement.
+    """
+    report_counts = Counter(node for reporters in ledger.reports[height].values() for node in reporters)
+    latest = {node: ledger.latest.get(node, {}).get(height, EMPTY) for node in report_counts}
+    return {
+        node: digest
+        for node, digest in latest.items()
+        if digest != EMPTY and (node not in fallen or report_counts[node] > 1)
+    }
+
+
+def _rejoined_nodes(ledger: Ledger, forked_height: int, forked_hashes: dict[str, str]) -> Iterator[str]:
+    """Yield the reporters of each later block whose reporters differ at ``forked_height``.
+
+    ``forked_hashes`` has each node's hash at that height. Only the last ``FORKS`` heights are searched.
+    """
+    first_height = max(forked_height, ledger.max_height - FORKS) + 1
+    for height in range(first_height, ledger.max_height + 1):
+        for digest, reporters in ledger.reports.get(height, {}).items():
+            sharing_nodes = [node for node in reporters if node in forked_hashes]
+            if digest != EMPTY and len({forked_hashes[node] for node in sharing_nodes}) > 1:
+                yield from sharing_nodes

@@ -31,7 +31,11 @@ def counterparts(view: View, targets: Targets) -> tuple[str, ...]:
 
 
 def compared(view: View, targets: Targets, judged: tuple[str, ...]) -> tuple[str, ...]:
-    """Return the ``judged`` targets and their running counterparts."""
+    """Return the nodes to compare with each other. ``judged`` are the ``targets`` that the check covers.
+
+    Several targets are compared among themselves. A single target needs counterparts, so the other running
+    nodes are added.
+    """
     if len(judged) != 1:
         return judged
     return (*(n for n in counterparts(view, targets) if view.is_running(n)), *judged)
@@ -40,9 +44,8 @@ def compared(view: View, targets: Targets, judged: tuple[str, ...]) -> tuple[str
 def about_targets(evidence: Evidence, judged: tuple[str, ...]) -> Evidence:
     """Restrict the evidence to the target, if a single target was compared with other nodes.
 
-    A lone target always matches itself, so its match counts only if another node matches too. Otherwise it is
-    a mismatch if all others mismatch, and undecided if any of them is. With several targets, the evidence is
-    returned unchanged.
+    ``judged`` are the targets. A lone target always matches itself, so its match counts only if another node
+    (a counterpart) matches too. With several targets, the evidence is returned unchanged.
     """
     if len(judged) != 1 or not evidence.nodes:
         return evidence
@@ -54,17 +57,18 @@ def about_targets(evidence: Evidence, judged: tuple[str, ...]) -> Evidence:
     counterpart_outcomes = {outcome for outcome, _ in counterpart_evidence.values()}
     target_outcome, _ = target_evidence
     if target_outcome is Observed.MATCH and Observed.MATCH not in counterpart_outcomes:
-        undecided = counterpart_outcomes - {Observed.MISMATCH}
-        revised_outcome: Observed
-        if not undecided:
-            revised_outcome = Observed.MISMATCH
-        elif undecided == {Observed.PENDING}:
-            revised_outcome = Observed.PENDING
-        else:
-            revised_outcome = Observed.GAP
+        revised_outcome = _unmatched_outcome(counterpart_outcomes)
         reasons = grouped({node: text for node, (_, text) in counterpart_evidence.items()})
         target_evidence = revised_outcome, f"matches no other node: {reasons}"
     return replace(evidence, nodes={target: target_evidence}, distance=None, unit="")
+
+
+def _unmatched_outcome(counterpart_outcomes: set[Observed]) -> Observed:
+    """Return the outcome of a target that no other node matches: a mismatch, unless some are undecided."""
+    undecided = counterpart_outcomes - {Observed.MISMATCH}
+    if not undecided:
+        return Observed.MISMATCH
+    return Observed.PENDING if undecided == {Observed.PENDING} else Observed.GAP
 
 
 def without_majority(

@@ -36,25 +36,42 @@ def request_text(request: RequestTemplate) -> str:
 def parse_request(
     fields: RequestFields, raw: Mapping[str, Any], loc: Loc, context: Context
 ) -> RequestTemplate | None:
-    """Return the template of a request, and report keys that do not fit its kind."""
+    """Return the template of a request, or None if it has no kind, and report its problems.
+
+    ``raw`` is the request as written at the location ``loc``, and ``fields`` is its validated form.
+    """
     kind = next((candidate for candidate in REQUEST_KINDS if getattr(fields, candidate) is not None), None)
     if kind is None:
-        if not context.report.found_within(loc):
+        if not context.report.found_within(loc):  # no problem has been reported for this request yet
             context.report.add(loc, f"a request needs one of {', '.join(REQUEST_KINDS)}")
         return None
+    _check_keys(kind, raw, loc, context)
+    check_headers(fields, lambda text, *keys, key=True: context.report.add((*loc, *keys), text, key=key))
+    # Record an external program, because running it requires ``--allow-exec``.
+    argv = fields.command or fields.program
+    if argv:
+        command_line = " ".join(argv).replace("$$", "$")
+        context.programs.append(
+            ForeignProgram("workload", argv[0], command_line, context.report.value_position(loc))
+        )
+    return _to_request(fields)
+
+
+def _check_keys(kind: str, raw: Mapping[str, Any], loc: Loc, context: Context) -> None:
+    """Report the keys of the request ``raw`` at ``loc`` that conflict, are missing or do not fit its kind."""
     # ``http`` is allowed beside ``rpc``, where it gives the endpoint's path.
-    others = [
+    other_kinds = [
         candidate
         for candidate in REQUEST_KINDS
         if candidate in raw and candidate != kind and not (kind == "rpc" and candidate == "http")
     ]
-    for other in others:
+    for other in other_kinds:
         context.report.add(
             (*loc, other), f"'{kind}' and '{other}' cannot be combined in one request: remove one", key=True
         )
-    for key, kinds in _KINDS_BY_KEY.items():
-        if key in raw and kind not in kinds and key not in others:
-            text = f"'{key}' cannot be used with '{kind}', only with {' or '.join(kinds)}"
+    for key, accepting_kinds in _KINDS_BY_KEY.items():
+        if key in raw and kind not in accepting_kinds and key not in other_kinds:
+            text = f"'{key}' cannot be used with '{kind}', only with {' or '.join(accepting_kinds)}"
             context.report.add((*loc, key), text, key=True)
     if "post" in raw and "body" in raw:
         context.report.add(
@@ -66,14 +83,6 @@ def parse_request(
         context.report.add(
             loc, f"'{kind}' needs 'ports': the port to send requests to, such as {{rpc: 26657}}"
         )
-    check_headers(fields, lambda text, *keys, key=True: context.report.add((*loc, *keys), text, key=key))
-    argv = fields.command or fields.program
-    if argv:
-        command_line = " ".join(argv).replace("$$", "$")
-        context.programs.append(
-            ForeignProgram("workload", argv[0], command_line, context.report.value_position(loc))
-        )
-    return _to_request(fields)
 
 
 def _to_request(fields: RequestFields) -> RequestTemplate:

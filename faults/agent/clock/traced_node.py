@@ -10,7 +10,7 @@ import contextlib
 import os
 import signal
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
 from faults.agent.clock.architecture import ThreadPosition
 from faults.agent.clock.errors import ProcessGone, Refusal
@@ -183,7 +183,7 @@ class TracedNode:
         or exec. Raises Refusal, or ProcessGone after forgetting the process.
         """
         assert self.skew is not None
-        target = self.processes.get(pid)
+        target = self.processes.get(pid)  # the process's open address space, if it is cached
         try:
             # Try twice: after an exec, the cached address space is stale and must be opened again.
             for _ in range(2):
@@ -194,7 +194,7 @@ class TracedNode:
                 except ProcessGone:  # it exited, or has an exec stop that is not yet handled
                     target.close()
                     target = None
-            else:
+            else:  # both tries failed, so the process has really exited
                 raise ProcessGone
         except Refusal as e:
             self.refused[pid] = str(e)
@@ -283,13 +283,9 @@ class TracedNode:
                 if attempt == 0:
                     target.remove_jumps()
                 for tid, position in positions.items():
-                    if tid in seen_outside:
-                        continue
-                    is_outside = not is_in_injected_code(position)
-                    # A thread of a paused process cannot leave the injected code by itself: single-step it.
-                    if not is_outside and stopped.is_held(tid) and stopped.paused(tid):
-                        is_outside = stopped.step_out(tid, is_in_injected_code)
-                    if is_outside:
+                    if tid not in seen_outside and _ensure_outside(
+                        stopped, tid, position, is_in_injected_code
+                    ):
                         seen_outside.add(tid)
                 if seen_outside >= positions.keys():
                     target.wipe()
@@ -329,3 +325,18 @@ class TracedNode:
             if tid == 0:
                 return
             self.handle_status(tid, status)
+
+
+def _ensure_outside(
+    stopped: StoppedThreads,
+    tid: int,
+    position: ThreadPosition,
+    is_in_injected_code: Callable[[ThreadPosition], bool],
+) -> bool:
+    """Return whether a stopped thread is outside the injected code, after stepping it out if necessary."""
+    if not is_in_injected_code(position):
+        return True
+    # A thread of a paused process cannot leave by itself. Single-step it, if ptrace holds it stopped.
+    if stopped.is_held(tid) and stopped.paused(tid):
+        return stopped.step_out(tid, is_in_injected_code)
+    return False

@@ -45,6 +45,15 @@ _ELEMENTS_PER_MESSAGE = 400
 META_PROTOCOL, META_PRIORITY, META_MARK, META_IIF, META_OIF = 1, 2, 3, 4, 5
 META_NFPROTO, META_L4PROTO = 15, 16
 _NETLINK_NETFILTER = 12
+_NFGENMSG_BYTES = 4
+"""The length of the netfilter header, which precedes a message's attributes."""
+_TABLE_FLAGS = 2
+_LIST_ITEM = 1
+_DATA_VALUE, _DATA_VERDICT = 1, 2
+_VERDICT_CODE, _VERDICT_CHAIN = 1, 2
+_IMMEDIATE_REGISTER, _IMMEDIATE_DATA = 1, 2
+_ELEMENT_KEY, _ELEMENT_DATA, _ELEMENT_TIMEOUT = 1, 2, 4
+_ELEMENT_LIST_TABLE, _ELEMENT_LIST_SET, _ELEMENT_LIST_ITEMS = 1, 2, 3
 
 
 def _be32(value: int) -> bytes:
@@ -261,9 +270,9 @@ def verdict(code: int) -> bytes:
 
 def go_to(chain: str) -> bytes:
     """Encode the expression that continues in another chain without returning (``goto``)."""
-    # NFTA_IMMEDIATE_: DREG (1) and DATA (2), which holds a verdict (2) with its code (1) and chain (2).
-    goto_verdict = attr(1, struct.pack(">i", _GOTO)) + attr(2, text(chain))
-    return _expression("immediate", attr(1, _be32(REG_VERDICT)), nest(2, nest(2, goto_verdict)))
+    goto_verdict = attr(_VERDICT_CODE, struct.pack(">i", _GOTO)) + attr(_VERDICT_CHAIN, text(chain))
+    destination = attr(_IMMEDIATE_REGISTER, _be32(REG_VERDICT))
+    return _expression("immediate", destination, nest(_IMMEDIATE_DATA, nest(_DATA_VERDICT, goto_verdict)))
 
 
 def queue(number: int, *, native: bool) -> bytes:
@@ -300,21 +309,23 @@ def elements(
     ``of`` is the table, ``name`` the set, and ``what`` the elements. They expire after ``timeout_ms`` unless
     it is 0.
     """
-    # An element has a key (1), a value (2) in a map, and a timeout (4). A message has the table (1), the set
-    # (2) and a list of elements (3).
     items: list[bytes] = []
-    timeout_attr = attr(4, _be64(timeout_ms)) if timeout_ms else b""
+    timeout_attr = attr(_ELEMENT_TIMEOUT, _be64(timeout_ms)) if timeout_ms else b""
     if isinstance(what, Mapping):
         for key, value in what.items():
-            items.append(nest(1, nest(1, attr(1, key)), nest(2, attr(1, value)), timeout_attr))
+            key_attr = nest(_ELEMENT_KEY, attr(_DATA_VALUE, key))
+            value_attr = nest(_ELEMENT_DATA, attr(_DATA_VALUE, value))
+            items.append(nest(_LIST_ITEM, key_attr, value_attr, timeout_attr))
     else:
-        items.extend(nest(1, nest(1, attr(1, key)), timeout_attr) for key in what)
-    header = attr(1, text(of)) + attr(2, text(name))
-    batch_size = _ELEMENTS_PER_MESSAGE
-    return [
-        _command(_NEWSETELEM, CREATE, header + nest(3, *items[start : start + batch_size]), family)
-        for start in range(0, len(items), batch_size)
-    ]
+        for key in what:
+            key_attr = nest(_ELEMENT_KEY, attr(_DATA_VALUE, key))
+            items.append(nest(_LIST_ITEM, key_attr, timeout_attr))
+    header = attr(_ELEMENT_LIST_TABLE, text(of)) + attr(_ELEMENT_LIST_SET, text(name))
+    commands = []
+    for start in range(0, len(items), _ELEMENTS_PER_MESSAGE):
+        batch = nest(_ELEMENT_LIST_ITEMS, *items[start : start + _ELEMENTS_PER_MESSAGE])
+        commands.append(_command(_NEWSETELEM, CREATE, header + batch, family))
+    return commands
 
 
 class Nft(Netlink):
@@ -361,9 +372,9 @@ class Nft(Netlink):
             reply = self.ask(_SUBSYSTEM | _GETTABLE, 0, _nfgenmsg(family) + attr(1, text(name)))
         except FileNotFoundError:
             return False
-        # Attribute 2 holds the table's flags, which include the dormant flag.
+        # A dormant table, whose rules are disabled, has a flag set.
         no_flags = _be32(0)
-        table_flags = attributes(reply[0][4:]).get(2, no_flags)
+        table_flags = attributes(reply[0][_NFGENMSG_BYTES:]).get(_TABLE_FLAGS, no_flags)
         return table_flags == no_flags
 
     def table_comment(self, name: str, *, family: int = NFPROTO_IPV4) -> str | None:
@@ -405,12 +416,12 @@ class Nft(Netlink):
         """
         elements: dict[bytes, bytes] = {}
         for part in self.dump_set(of, name, family=family):
-            # After a 4-byte netfilter header, attribute 3 lists the elements. Each has a key (1) and, in a
-            # map, a value (2).
-            for _, element in each(attributes(part[4:]).get(3, b"")):
+            items = attributes(part[_NFGENMSG_BYTES:]).get(_ELEMENT_LIST_ITEMS, b"")
+            for _, element in each(items):
                 fields = attributes(element)
-                value = attributes(fields[2]).get(1, b"") if 2 in fields else b""
-                key = attributes(fields[1])[1]  # both wrap their bytes in NFTA_DATA_VALUE (1)
+                is_map = _ELEMENT_DATA in fields
+                value = attributes(fields[_ELEMENT_DATA]).get(_DATA_VALUE, b"") if is_map else b""
+                key = attributes(fields[_ELEMENT_KEY])[_DATA_VALUE]
                 elements[key] = value
         return elements
 

@@ -123,24 +123,28 @@ class _Guard:
         for signal_number in _SIGNALS:
             signal.signal(signal_number, signal.SIG_IGN)
         set_parent_death_signal(signal.SIGCONT)  # resumes a stopped guard, so that it can clean up
-        become_subreaper()
+        become_subreaper()  # orphans of the worker become children of the guard
+
         started_at = time.monotonic()
         worker_pid = self._fork_worker()
         worker_pidfd = pidfd_open(worker_pid)
         response = self._wait(worker_pid, worker_pidfd, started_at + self._task.within_s)
-        succeeded = response.get("status") == "succeeded"
+
         # After a success, the task's background processes may outlive it: indefinitely (``keep``), or until
         # the server exits (``stay``).
+        succeeded = response.get("status") == "succeeded"
         keep_forever = self._task.keep and succeeded
         keep_until_exit = self._task.stay and succeeded and not keep_forever
         if keep_forever:
-            os.waitid(os.P_PID, worker_pid, os.WEXITED)
+            os.waitid(os.P_PID, worker_pid, os.WEXITED)  # reap the worker, so that it is not listed
             response["kept"] = descendants(os.getpid())
         elif not keep_until_exit:
             self._kill_process_tree(worker_pid)
+
         response |= {"from": started_at, "to": time.monotonic()}
         with suppress(BrokenPipeError), open(self._response_fd, "w") as file:
             file.write(json.dumps(response))
+
         if keep_until_exit:
             self._linger()
             self._kill_process_tree(worker_pid)
@@ -246,25 +250,15 @@ def _run_worker(task: Task, response_fd: int, output_fd: int) -> NoReturn:
     """Run the task in a new session, write its response, and exit."""
     os.setsid()
     pid = os.getpid()
-    # The task must give way to the network under test.
-    if task.yields:
+    if task.yields:  # the task must give way to the network under test
         _lower_priority()
     # Restore the default handling of the signals that the guard ignores.
     for signal_number in _SIGNALS:
-        signal.signal(
-            signal_number, signal.default_int_handler if signal_number == signal.SIGINT else signal.SIG_DFL
-        )
+        handler = signal.default_int_handler if signal_number == signal.SIGINT else signal.SIG_DFL
+        signal.signal(signal_number, handler)
     os.dup2(output_fd, 1)
     os.dup2(output_fd, 2)
-    try:
-        response = json.dumps({"status": "succeeded", **task.work()})
-    except BaseException as error:  # includes SystemExit: third-party code may raise anything
-        if not isinstance(error, ActivityError):
-            traceback.print_exc()
-        subject = error.about if isinstance(error, ActivityError) else ""
-        response = json.dumps(
-            {"status": "failed", "why": format_error(error, task.hide)[:MAX_REASON_CHARS], "about": subject}
-        )
+    response = _perform(task)
     for stream in (sys.stdout, sys.stderr):
         with suppress(Exception):
             stream.flush()
@@ -272,6 +266,20 @@ def _run_worker(task: Task, response_fd: int, output_fd: int) -> NoReturn:
         with suppress(OSError), open(response_fd, "w") as file:
             file.write(response + "\n")
     os._exit(0)
+
+
+def _perform(task: Task) -> str:
+    """Call the task's ``work`` function, and return its result or its redacted error as a JSON response."""
+    try:
+        return json.dumps({"status": "succeeded", **task.work()})
+    except BaseException as error:  # includes SystemExit: third-party code may raise anything
+        if isinstance(error, ActivityError):
+            subject = error.about
+        else:
+            traceback.print_exc()
+            subject = ""
+        reason = format_error(error, task.hide)[:MAX_REASON_CHARS]
+        return json.dumps({"status": "failed", "why": reason, "about": subject})
 
 
 def _lower_priority() -> None:

@@ -16,7 +16,7 @@ from runner.api.trial import duration_s
 from runner.api.trial import placeholder_verdict as placeholder_verdict
 from runner.cli.shared import console, inputs
 from runner.records import exit_codes
-from runner.reports.formatting import clean
+from runner.reports.formatting import Paint, clean
 
 if TYPE_CHECKING:
     from runner.engine.run import RunOptions
@@ -116,19 +116,25 @@ def _report(results: list[TrialResult], options: TrialOptions) -> None:
         rows = [(result.label, result.verdict, result.exit_code, result.message) for result in results]
         console.out(run_summary.runs_table(rows, paint=paint), end="")
         return
-    single_result = results[0]
-    if single_result.verdict is None:
-        console.note(f"seatrial: {clean(single_result.message) or 'there is no verdict'}")
+    _report_single(results[0], paint, quiet=options.quiet)
+
+
+def _report_single(result: TrialResult, paint: Paint, *, quiet: bool) -> None:
+    """Print one trial's summary (one line if ``quiet``), or the reason why it has no verdict."""
+    from runner.reports import run_summary
+
+    if result.verdict is None:
+        console.note(f"seatrial: {clean(result.message) or 'there is no verdict'}")
         return
-    if options.quiet:
-        console.out(run_summary.one_line(single_result.verdict, str(single_result.directory), paint))
+    if quiet:
+        console.out(run_summary.one_line(result.verdict, str(result.directory), paint))
         return
     width, height = console.size()
     console.out()
     console.out(
         run_summary.summary(
-            single_result.verdict,
-            directory=str(single_result.directory),
+            result.verdict,
+            directory=str(result.directory),
             width=width,
             height=height,
             paint=paint,
@@ -136,10 +142,10 @@ def _report(results: list[TrialResult], options: TrialOptions) -> None:
         end="",
     )
     # Say why a trial was aborted or not healed, unless the verdict's reasons already do.
-    reasons = " ".join(map(str, single_result.verdict.get("reasons", ())))
+    reasons = " ".join(map(str, result.verdict.get("reasons", ())))
     if (
-        single_result.message
-        and single_result.message not in reasons
-        and single_result.exit_code in (exit_codes.ABORTED, exit_codes.NOT_HEALED)
+        result.message
+        and result.message not in reasons
+        and result.exit_code in (exit_codes.ABORTED, exit_codes.NOT_HEALED)
     ):
-        console.note(f"seatrial: {clean(single_result.message)}")
+        console.note(f"seatrial: {clean(result.message)}")

@@ -7,7 +7,7 @@ readers exist only in the load generator, which reports just the outcome.
 from __future__ import annotations
 
 import secrets
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
 from functools import partial
@@ -39,6 +39,8 @@ _SEED = 0
 _RETRY_S = 1.0
 _SEND_ROUNDS = 3
 _REGISTER_EVERY_S = 0.02
+_SEND_ONCE_EVERY_S = 1e6
+"""An interval between requests that is so long that the load generator sends only one."""
 _NEVER_SENT = number_ranges.MOST
 _TEMPLATED = ("path", "headers", "body", "command")
 Request = Mapping[str, Any]
@@ -49,6 +51,18 @@ def _narrowed(targets: Sequence[str], probed: Sequence[str]) -> Sequence[str]:
     return [node for node in targets if node in probed] or targets[:1]
 
 
+def _fill_placeholders(request: Request, fill: Callable[[str], str], number: int) -> dict[str, Any]:
+    """Return the request for the write with this ``number``. ``fill`` expands the placeholders in a text."""
+    query = {
+        field_name: map_strings(template, fill) if field_name in _TEMPLATED else template
+        for field_name, template in request.items()
+    }
+    # In a JSON body, ``$number`` on its own becomes a number instead of a text.
+    if "post" in query:
+        query["post"] = map_strings(query["post"], lambda text: number if text == "$number" else fill(text))
+    return query
+
+
 class WorkloadProbe:
     """One attempt at a workload. ``wait_s`` limits the read-back; the default is ``find.within``."""
 
@@ -57,14 +71,16 @@ class WorkloadProbe:
         live = client.live
         self._requests = WorkloadRequests(live.driver, folder)
         self._prefix = f"st{secrets.token_hex(3)}"  # the key of an earlier probe must not match
-        self._words = RandomWords(_SEED)
+        self._words = RandomWords(_SEED)  # the random text for the requests' placeholders
         self._timeout_s = load.timeout.seconds(live.driver.network.units)
         self._within_s = wait_s or load.within.seconds(live.driver.network.units)
         heights = [
             height for facts in live.watch.facts().values() if isinstance(height := facts.get("height"), int)
         ]
         self._first_height = max(1, min(heights, default=1))
+        """Where a search of the blocks starts: the lowest height of any node before the write."""
         self._events: list[Mapping[str, Any]] = []
+        """The events of the load generator's current workload."""
         live.loads.on_other_event = self._events.append
 
     def exchanges(self, nodes: Sequence[str]) -> Iterator[Exchange]:
@@ -79,22 +95,24 @@ class WorkloadProbe:
             return
         number, attempts = self._write(senders)
         yield from attempts
-        if number is None:
+        if number is None:  # no write was acknowledged
             return
+        # The write tried the first node first, so read it back from the last one.
         if load.read:
             request = {"node": readers[-1], **self._requests.build(load.read, readers[-1])}
             yield from self._read_back("read", request, number)
         if load.find:
             request = self._requests.read_back_request(load, finders[-1])
-            by_height = load.find.by_height
-            yield from (
-                self._find_in_blocks(request, number)
-                if by_height
-                else self._read_back("find", request, number)
-            )
+            if load.find.by_height:
+                yield from self._find_in_blocks(request, number)
+            else:
+                yield from self._read_back("find", request, number)
 
     def _probe_register(self, node: str) -> Iterator[Exchange]:
-        """Run a register workload at one node until its requests are shown to work, or time runs out."""
+        """Run a register workload at one node until its requests are shown to work, or time runs out.
+
+        Yield the result of each request that it defines: the write (``send``), the read and compare-and-swap.
+        """
         request, clock = self._requests.send_request(self._load, node), self._client.live.clock
         requests_by_step = {
             "send": request,
@@ -160,11 +178,7 @@ class WorkloadProbe:
         kind, reason = self._find_with_generator(
             number, self._within_s, walks=[{**request, "from": self._first_height}]
         )
-        # If blocks are read by hash, the first request is the one that looks up the hash of a height.
-        first_request = {**request, "post": request["hash"]} if "hash" in request else request
-        wants_hex_height = HEX in str(first_request)
-        height = f"{self._first_height:x}" if wants_hex_height else self._first_height
-        first_request = at_height(first_request, height)
+        first_request = self._first_block_request(request)
         exchange = exchange_of(
             f"{self._load.name} find", first_request, self._client.fetch([first_request])[0]
         )
@@ -173,6 +187,14 @@ class WorkloadProbe:
             yield replace(exchange, outcome=f"found {searched_range}")
         else:
             yield replace(exchange, error=f"the write was not found {searched_range}: {reason}")
+
+    def _first_block_request(self, template: Request) -> Request:
+        """Return the first request of a block search, with the starting height filled in."""
+        # If blocks are read by hash, the first request is the one that looks up the hash of a height.
+        request = {**template, "post": template["hash"]} if "hash" in template else template
+        wants_hex_height = HEX in str(request)
+        height = f"{self._first_height:x}" if wants_hex_height else self._first_height
+        return at_height(request, height)
 
     def _send(self, step: str, request: Request, number: int) -> tuple[Exchange, Outcome]:
         """Send one request for the key with this number; return the exchange and its (kind, reason) outcome.
@@ -183,24 +205,15 @@ class WorkloadProbe:
         role = f"{self._load.name} {step}"
         is_write = step == "send"
         if "program" in request:
-            outcome = (
-                self._send_with_generator(request, number)
-                if is_write
-                else self._find_with_generator(number, within_s=_RETRY_S, lookups=[request])
-            )
+            if is_write:
+                outcome = self._send_with_generator(request, number)
+            else:
+                outcome = self._find_with_generator(number, within_s=_RETRY_S, lookups=[request])
             return exchange_of(role, request, {}), outcome
-        # Fill in the request's placeholders. A probe has only one request stream, which has the number 0.
+        # A probe has only one request stream, which has the number 0.
         key = key_text(self._prefix, (0, number))
         fill = partial(substitute, key=key, number=number, word=self._words.of(0, number))
-        query = {
-            field_name: map_strings(template, fill) if field_name in _TEMPLATED else template
-            for field_name, template in request.items()
-        }
-        # In a JSON body, ``$number`` on its own becomes a number instead of a text.
-        if "post" in query:
-            query["post"] = map_strings(
-                query["post"], lambda text: number if text == "$number" else fill(text)
-            )
+        query = _fill_placeholders(request, fill, number)
         [reply] = self._client.fetch([{**query, "timeout": self._timeout_s}])
         if not reply["status"] or reply.get("why"):
             kind, reason = UNKNOWN, reply.get("why", "no response")
@@ -215,17 +228,27 @@ class WorkloadProbe:
 
     @contextmanager
     def _generator(self, **fields: Any) -> Iterator[None]:
-        """Start a workload in the load generator, by default with an interval so long that it sends once."""
+        """Start a workload in the load generator, by default with an interval so long that it sends once.
+
+        ``fields`` are its settings. It runs for the length of the block, and ``_events`` collects its events.
+        """
         self._events.clear()
-        fields = {"prefix": self._prefix, "seed": _SEED, "timeout": self._timeout_s, "every": 1e6, **fields}
+        defaults = {
+            "prefix": self._prefix,
+            "seed": _SEED,
+            "timeout": self._timeout_s,
+            "every": _SEND_ONCE_EVERY_S,
+        }
+        fields = {**defaults, **fields}
         self._client.request("load", load=self._prefix, **fields)
         yield
         self._client.request("drop", load=self._prefix)
 
     def _send_with_generator(self, request: Request, number: int) -> Outcome:
         """Send one write through the load generator, and return its outcome."""
-        # Request n is due after ``phase`` plus n intervals of 1e6 s, so this write is due at once.
-        with self._generator(streams=[{**request, "stream": 0, "number": number, "phase": -number * 1e6}]):
+        # Request n is due after ``phase`` plus n intervals, so this phase makes the write due at once.
+        stream = {**request, "stream": 0, "number": number, "phase": -number * _SEND_ONCE_EVERY_S}
+        with self._generator(streams=[stream]):
             while not self._events:
                 self._client.pause(0.1)
             self._client.request("unload", self._timeout_s, load=self._prefix)  # stop sending
@@ -234,7 +257,9 @@ class WorkloadProbe:
         reasons = [
             reason for result in results for kind in (REFUSED, UNKNOWN) for reason in result.get(kind, ())
         ]
-        return DONE if any(result.get(ACKED) for result in results) else (UNKNOWN, "; ".join(reasons))
+        if any(result.get(ACKED) for result in results):
+            return DONE
+        return UNKNOWN, "; ".join(reasons)
 
     def _find_with_generator(
         self, number: int, within_s: float, lookups: Sequence[Request] = (), walks: Sequence[Request] = ()
@@ -247,7 +272,8 @@ class WorkloadProbe:
         with self._generator(walks=walks):
             numbers_by_stream = {"0": str(number)}  # a probe has only the stream 0
             fields = {"load": self._prefix, "of": numbers_by_stream, "within": within_s, "streams": lookups}
-            [result] = self._client.request("seek", 2 * within_s, **fields)["nodes"].values()
+            reply = self._client.request("seek", 2 * within_s, **fields)
+            [result] = reply["nodes"].values()  # only one node is searched
         # Events list the writes that were found in ``of``, and those with another value in ``wrong``.
         if any(event.get("wrong") for event in self._events):
             return REFUSED, "it has another value"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from functools import partial
-from typing import Any
+from typing import Any, NamedTuple
 
 from faults.model import ClockCondition
 from runner.judge.claims.claim import Claim
@@ -13,7 +13,7 @@ from runner.judge.claims.result import TOLERANCE_S, ClaimResult, three_valued
 from runner.judge.state.index import JournalIndex
 from runner.judge.state.occurrences import Interval, Occurrence
 from runner.predicates.share import names
-from runner.records.events.evidence import ClockCheckEvent
+from runner.records.events.evidence import ClockCheckEvent, ClockEvent
 from runner.records.events.writing import emit
 from runner.records.verdict import Evidence
 
@@ -22,6 +22,19 @@ AGE_S = 0.25
 """The assumed age of a measurement when reported. A drifting offset changes in this time."""
 _BOUNDARY_MARGIN_S = 0.01
 """Moves a time to just before or just after the state change at a fault's start or end."""
+
+
+class _Reading(NamedTuple):
+    """One measurement of a process's clock offset."""
+
+    t: float
+    node: str
+    pid: Any
+    offset_ns: float | None
+    """None if the fault does not cover the process."""
+    error_ns: float | None = None
+    reason: str = ""
+    """Why the fault does not cover the process."""
 
 
 def clock_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -> ClaimResult:
@@ -36,30 +49,21 @@ def clock_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval)
     # ``interval.units`` limits the interval to some of the targets.
     nodes = [node for node in occurrence.targets if interval.units is None or node in interval.units]
     evidence, confirmed_at = _compare_offsets(index, nodes, interval.start, end)
-    # A node that another fault keeps down has no clock. Exempt it only if some other node was measured.
-    unmeasured = [
-        node
-        for node in nodes
-        if node not in confirmed_at and not (confirmed_at and _is_down(index, node, interval.start, end))
-    ]
+    unmeasured = [node for node in nodes if node not in confirmed_at]
+    if confirmed_at:
+        # A node that another fault keeps down has no clock. It is exempt, given that some node was measured.
+        unmeasured = [node for node in unmeasured if not _is_down(index, node, interval.start, end)]
     if confirmed_at and not evidence:
-        text = f"{names([node for node in nodes if node in confirmed_at], 6)}: offset as configured"
-        evidence.append(
-            Evidence(
-                what="clock offsets of the processes",
-                expected="offset as configured",
-                seen=text,
-                at_s=max(confirmed_at.values()),
-                agrees=True,
-            )
-        )
+        evidence.append(_confirmation(nodes, confirmed_at))
     disproved = any(item.agrees is False for item in evidence)
     healed, healed_at, heal_problem = _verify_restoration(index, nodes, end)
-    if (
-        nodes
+    # Offsets that agree with the model prove nothing if the model has the same offsets without this fault.
+    changed_no_clock = (
+        bool(nodes)
         and not disproved
         and not any(_fault_changes_clock(index, node, interval.start, end) for node in nodes)
-    ):
+    )
+    if changed_no_clock:
         reason = (
             f"the fault never changed a clock: the configured offset of {names(nodes)} is the same without it"
         )
@@ -79,6 +83,18 @@ def clock_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval)
         evidence=tuple(evidence),
         why=f"the clock of {names(unmeasured)} was not measured" if unmeasured else "",
         why_left=heal_problem,
+    )
+
+
+def _confirmation(nodes: list[str], confirmed_at: dict[str, float]) -> Evidence:
+    """Build the evidence that offsets were as configured. ``confirmed_at`` has each node's time of that."""
+    confirmed_nodes = [node for node in nodes if node in confirmed_at]
+    return Evidence(
+        what="clock offsets of the processes",
+        expected="offset as configured",
+        seen=f"{names(confirmed_nodes, 6)}: offset as configured",
+        at_s=max(confirmed_at.values()),
+        agrees=True,
     )
 
 
@@ -135,39 +151,44 @@ def _is_expected(offset_ns: float, allowed_offsets: Sequence[float], tolerance_n
     return min(abs(offset_ns - allowed) for allowed in allowed_offsets) <= tolerance_ns
 
 
-def _measurements(
-    index: JournalIndex, start: float, end: float
-) -> Iterator[tuple[float, str, Any, float | None, float | None, str]]:
-    """Yield (time, node, pid, offset in ns, measurement error in ns, reason) per measurement.
-
-    The offset is None if the fault does not cover the process; the reason then explains why.
-    """
+def _measurements(index: JournalIndex, start: float, end: float) -> Iterator[_Reading]:
+    """Yield the clock offsets that agents reported or the runner measured from ``start`` to ``end``."""
     for event in index.clocks:
         t = float(event["t"])
-        # A ``clock`` event is the agent's report of a change. The other events are the runner's measurements.
-        # A report at the very end belongs to the heal.
-        latest = end - _BOUNDARY_MARGIN_S if event["event"] == "clock" else end
-        if not start <= t <= latest:
-            continue
-        if event["event"] == "clock":
-            problems = event.get("problems") or []
-            for pid, offset in event.get("offset_ns") or ():
-                yield t, event["node"], pid, offset, None, ""
-            for problem in problems:
-                yield t, event["node"], "", None, None, str(problem)
-        else:
-            requested_at = float(event.get("asked", t))
-            for node, rows in (event.get("nodes") or {}).items():
-                conditions = [
-                    state.get("clocks", {}).get(node)
-                    for state in index.model_timeline.states(requested_at, t)
-                ]
-                if any(condition != conditions[0] for condition in conditions):
-                    continue  # The request spans a clock change, so the expected offset is ambiguous.
-                for row in rows:
-                    covered = row.get("covered", True)
-                    measured = row.get("offset_ns") if covered else None
-                    yield t, node, row.get("pid"), measured, row.get("error_ns"), str(row.get("why") or "")
+        if event["event"] == "clock":  # an agent's report of a change
+            # A report at the very end belongs to the heal.
+            if start <= t <= end - _BOUNDARY_MARGIN_S:
+                yield from _reported_offsets(event, t)
+        elif start <= t <= end:
+            yield from _measured_offsets(index, event, t)
+
+
+def _reported_offsets(event: ClockEvent, t: float) -> Iterator[_Reading]:
+    """Yield the offsets that an agent reported at ``t``, and a reading without an offset for each problem."""
+    for pid, offset in event.get("offset_ns") or ():
+        yield _Reading(t, event["node"], pid, offset_ns=offset)
+    for problem in event.get("problems") or []:
+        yield _Reading(t, event["node"], pid="", offset_ns=None, reason=str(problem))
+
+
+def _measured_offsets(index: JournalIndex, event: ClockCheckEvent, t: float) -> Iterator[_Reading]:
+    """Yield the offset of each process in a measurement that the runner completed at ``t``."""
+    requested_at = float(event.get("asked", t))
+    for node, processes in (event.get("nodes") or {}).items():
+        states = index.model_timeline.states(requested_at, t)
+        clock_faults = [state.get("clocks", {}).get(node) for state in states]
+        if any(clock_fault != clock_faults[0] for clock_fault in clock_faults):
+            continue  # The request spans a clock change, so the expected offset is ambiguous.
+        for process in processes:
+            is_covered_by_fault = process.get("covered", True)
+            yield _Reading(
+                t,
+                node,
+                pid=process.get("pid"),
+                offset_ns=process.get("offset_ns") if is_covered_by_fault else None,
+                error_ns=process.get("error_ns"),
+                reason=str(process.get("why") or ""),
+            )
 
 
 def _expected(index: JournalIndex, node: str, t: float) -> tuple[list[float], float]:
@@ -181,12 +202,15 @@ def _expected(index: JournalIndex, node: str, t: float) -> tuple[list[float], fl
         return [0.0], 0.0
     condition = ClockCondition.read(clock_fields)
     offsets = [condition.error_at(t) * 1e9]
-    for _, amplitude, _ in condition.strobes:
+    for _, amplitude_s, _ in condition.strobes:
         # A strobe switches the offset between two levels. Near a switch, either may have been measured.
-        offsets += [offset + sign * amplitude * 1e9 for offset in list(offsets) for sign in (1, -1)]
-    # The offset's change per second. A frozen clock falls behind by one second each second.
-    rate = 1.0 if condition.frozen_since is not None else sum(abs(ppm) for _, ppm in condition.drifts) * 1e-6
-    return offsets, rate * AGE_S * 1e9
+        amplitude_ns = amplitude_s * 1e9
+        offsets += [offset + jump for offset in offsets for jump in (amplitude_ns, -amplitude_ns)]
+    if condition.frozen_since is not None:
+        change_per_second = 1.0  # a frozen clock falls behind by one second each second
+    else:
+        change_per_second = sum(abs(ppm) for _, ppm in condition.drifts) * 1e-6
+    return offsets, change_per_second * AGE_S * 1e9
 
 
 def _verify_restoration(
@@ -197,40 +221,12 @@ def _verify_restoration(
     Return (whether they are, time of restoration, problem). The first item is None if an agent did not
     report.
     """
-    restored_at: dict[str, float] = {}
-    problems: dict[str, str] = {}
-    for event in index.clocks:
-        t, node = float(event["t"]), event.get("node")
-        # Use the agents' reports from the end of the fault on, until a node's clock is restored.
-        if (
-            event["event"] != "clock"
-            or node not in nodes
-            or t < end - _BOUNDARY_MARGIN_S
-            or node in restored_at
-        ):
-            continue
-        # If another clock fault is still active, the offsets must match that one.
-        if index.model_timeline.state(t).get("clocks", {}).get(node):
-            allowed_offsets, drift_ns = _expected(index, node, t)
-            is_restored = all(
-                _is_expected(offset, allowed_offsets, TOLERANCE_NS + drift_ns)
-                for _, offset in event.get("offset_ns") or ()
-            )
-        else:
-            is_restored = bool(event.get("restored"))
-        if is_restored:
-            restored_at[node] = t
-            problems.pop(node, None)
-        else:
-            problems[node] = "; ".join(map(str, event.get("problems") or ())) or "its clock was not restored"
+    restored_at, problems = _reported_restorations(index, nodes, end)
     problems |= _remaining_skew(index, nodes, end + TOLERANCE_S)
     # A node without processes has no clock to restore.
     for node in nodes:
-        if (
-            node not in restored_at
-            and node not in problems
-            and index.model_timeline.status(end + TOLERANCE_S, node) == "down"
-        ):
+        has_outcome = node in restored_at or node in problems
+        if not has_outcome and index.model_timeline.status(end + TOLERANCE_S, node) == "down":
             restored_at[node] = end
     if problems:
         node, problem = next(iter(problems.items()))
@@ -239,6 +235,41 @@ def _verify_restoration(
     if unreported:
         return None, None, f"the agent did not report restoring the clock of {names(unreported)}"
     return True, max(restored_at.values(), default=end), ""
+
+
+def _reported_restorations(
+    index: JournalIndex, nodes: list[str], end: float
+) -> tuple[dict[str, float], dict[str, str]]:
+    """Read the agents' clock reports from the fault's ``end`` on, until each node's clock is restored.
+
+    Return the time of restoration by node, and the last problem of each node that reported only failures.
+    """
+    restored_at: dict[str, float] = {}
+    problems: dict[str, str] = {}
+    for event in index.clocks:
+        if event["event"] != "clock":  # a measurement by the runner
+            continue
+        t, node = float(event["t"]), event.get("node")
+        if node not in nodes or t < end - _BOUNDARY_MARGIN_S or node in restored_at:
+            continue
+        if _shows_restoration(index, event, node, t):
+            restored_at[node] = t
+            problems.pop(node, None)
+        else:
+            problems[node] = "; ".join(map(str, event.get("problems") or ())) or "its clock was not restored"
+    return restored_at, problems
+
+
+def _shows_restoration(index: JournalIndex, report: ClockEvent, node: str, t: float) -> bool:
+    """Check whether an agent's report at ``t`` shows a restored clock, or the skew of a remaining fault."""
+    has_other_clock_fault = index.model_timeline.state(t).get("clocks", {}).get(node)
+    if not has_other_clock_fault:
+        return bool(report.get("restored"))
+    allowed_offsets, drift_ns = _expected(index, node, t)
+    return all(
+        _is_expected(offset, allowed_offsets, TOLERANCE_NS + drift_ns)
+        for _pid, offset in report.get("offset_ns") or ()
+    )
 
 
 def _remaining_skew(index: JournalIndex, nodes: list[str], since: float) -> dict[str, str]:

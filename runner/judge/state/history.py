@@ -124,22 +124,27 @@ class History(Timeline):
     def _run(self, event: RunEvent) -> None:
         """Set up the roster, the layers and the quorum model from the journal's header."""
         self.roster = Roster(tuple(map(node_of, event.get("nodes", ()))))
-        if not self._has_full_index:
+        if not self._has_full_index:  # a live run, whose index has not read the header
             self.model_timeline.membership = Membership(participants_of(event))
-        layers = self.memory.layers = Layers(self.roster.nodes, self._groups)
-        self.memory.by_layer = {
-            name: LayerHistory(self.memory, name, members) for name, members in layers.members.items()
-        }
-        self._reported = LayerGraphs(self.roster, layers)
-        self._baselines = [(GraphBaselines(self.memory), self.roster.members)]
-        for name, layer_memory in self.memory.by_layer.items():
-            layer_nodes = tuple(node for node in self.roster.members if node in layers.members[name])
-            self._baselines.append((GraphBaselines(layer_memory), layer_nodes))
+        self._set_up_layers()
         self.units = event.get("units") or {}
         self.memory.has_final_audit = bool(event.get("audits"))
         quorums = HealthyQuorums(event, self, self.model_timeline)
         self.memory.quorum_at, self.memory.quorum_by_fault = quorums.at, quorums.by_fault
         self._nodes.record_header(event)
+
+    def _set_up_layers(self) -> None:
+        """Create a fact history for each layer (a subset of the nodes), and the trackers of peer graphs."""
+        layers = self.memory.layers = Layers(self.roster.nodes, self._groups)
+        self.memory.by_layer = {
+            name: LayerHistory(self.memory, name, members) for name, members in layers.members.items()
+        }
+        self._reported = LayerGraphs(self.roster, layers)
+        # The whole network and each layer have their own graph baselines, paired with the nodes they cover.
+        self._baselines = [(GraphBaselines(self.memory), self.roster.members)]
+        for name, layer_memory in self.memory.by_layer.items():
+            layer_nodes = tuple(node for node in self.roster.members if node in layers.members[name])
+            self._baselines.append((GraphBaselines(layer_memory), layer_nodes))
 
     def _steady(self, event: SteadyEvent) -> None:
         """Record the steady state: measure the graph baselines, and freeze the block intervals."""
@@ -197,14 +202,12 @@ class History(Timeline):
         return self._step_targets.roster_at(t, begun, occurrence)
 
     def _model(self, event: ModelEvent) -> None:
-        """Record a new desired state. The first fault freezes the block intervals."""
+        """Record a new desired state. The first fault freezes the estimates of the block intervals."""
         change = model_of(event)
         has_reached_steady_state = self.zero is not None
-        if (
-            has_reached_steady_state
-            and change.at < self.memory.first_fault
-            and (change.state or change.events)
-        ):
+        precedes_known_faults = change.at < self.memory.first_fault
+        has_faults = bool(change.state or change.events)
+        if has_reached_steady_state and precedes_known_faults and has_faults:
             self.memory.first_fault = change.at
             for estimator in self._estimators().values():
                 estimator.freeze(change.at)
@@ -256,25 +259,8 @@ class History(Timeline):
             if gap_s > max(GAP * self.memory.sample_s, MIN_GAP_S):
                 middle_of_gap = t - gap_s / 2
                 snapshots.append(self._unobserved_snapshot(middle_of_gap))
-        self._sample_times.append(t)
-        self.memory.sample_s = self._sampling_interval_s()
-        self.memory.visibility.resume(t)
-        _, previous_sample_at = self.memory.last_two_sample_times
-        self.memory.last_two_sample_times = previous_sample_at, t
-        if self.first_sample is None:
-            self.first_sample = t
-        previous = self._last_sampled
-        nodes = self._nodes.apply_sample(event, self.roster.names, previous.nodes if previous else {})
-        self._last_sampled = Snapshot(
-            t,
-            nodes,
-            overlay=self._edges(event, "overlay", previous.overlay if previous else None),
-            sockets=self._edges(event, "sockets", previous.sockets if previous else None),
-            reach=self._current_reach(event, t),
-            model=self.model_timeline.state(t),
-            escaped=self._escaped(float(event.get("swept", t)), t),  # since the last reachability scan
-            udp=event.get("udp", previous.udp if previous else None),
-        )
+        self._record_sample_time(t)
+        self._last_sampled = self._sampled_snapshot(event, t)
         self.snapshot = self._hide_unreachable(self._last_sampled)
         # Add the graphs that the nodes' own peer lists describe.
         if reported := self._reported.update(self.snapshot.nodes, self.memory.known, t):
@@ -284,32 +270,78 @@ class History(Timeline):
         snapshots.append(self.snapshot)
         return tuple(snapshots)
 
-    def _hide_unreachable(self, snapshot: Snapshot) -> Snapshot:
-        """Mark nodes on unreachable hosts as unobserved. If there are any, drop the graphs too.
+    def _record_sample_time(self, t: float) -> None:
+        """Record that a sample was taken at ``t``, which ends any gap and updates the sampling interval."""
+        self._sample_times.append(t)
+        self.memory.sample_s = self._sampling_interval_s()
+        self.memory.visibility.resume(t)
+        _, previous_sample_at = self.memory.last_two_sample_times
+        self.memory.last_two_sample_times = previous_sample_at, t
+        if self.first_sample is None:
+            self.first_sample = t
 
-        Return the changed snapshot. Also record when each node's observation was interrupted or resumed.
+    def _sampled_snapshot(self, event: SampleEvent, t: float) -> Snapshot:
+        """Build the snapshot at ``t`` by applying a sample, which has only changes, to the previous one."""
+        previous = self._last_sampled
+        nodes = self._nodes.apply_sample(event, self.roster.names, previous.nodes if previous else {})
+        last_reachability_scan_at = float(event.get("swept", t))
+        return Snapshot(
+            t,
+            nodes,
+            overlay=self._edges(event, "overlay", previous.overlay if previous else None),
+            sockets=self._edges(event, "sockets", previous.sockets if previous else None),
+            reach=self._current_reach(event, t),
+            model=self.model_timeline.state(t),
+            escaped=self._escaped(last_reachability_scan_at, t),
+            udp=event.get("udp", previous.udp if previous else None),
+        )
+
+    def _hide_unreachable(self, snapshot: Snapshot) -> Snapshot:
+        """Return the snapshot with nodes on unreachable hosts marked as unobserved.
+
+        If there are any, the graphs are dropped too. Also record the gaps in each node's observation.
         """
-        steady_at = self.zero or 0.0
-        # Note a lost host or a failed stop or start command (``lost``), which may explain liveness failures.
+        snapshot = self._with_infrastructure_failure(snapshot)
+        hidden = self._unobservable_nodes(snapshot)
+        self._record_hidden(snapshot, hidden)
+        if not hidden:
+            return snapshot
+        nodes = dict(snapshot.nodes)
+        for name, reason in hidden.items():
+            nodes[name] = nodes[name]._replace(answers=None, why=reason)
+        return replace(snapshot, nodes=nodes, overlay=None, sockets=None, reach=None)
+
+    def _with_infrastructure_failure(self, snapshot: Snapshot) -> Snapshot:
+        """Return the snapshot with any lost host, or failed stop or start command, described in ``lost``.
+
+        Either may explain a liveness failure.
+        """
         host_loss = self._index.outages.excuses(snapshot.t)
         if host_loss is not None:
-            snapshot = replace(snapshot, lost=host_loss.text(steady_at))
-        elif failed_command := next(
-            (command for command in self._index.commands if command.since <= snapshot.t <= command.until),
-            None,
-        ):
-            snapshot = replace(snapshot, lost=failed_command.text, lost_remedy=failed_commands.REMEDY)
-        # Unobserved node → the reason. The nodes are not scanned if no host has had an outage.
-        hidden = {
-            node.name: outage.text(steady_at)
-            for node in (self.roster.nodes if any(self._index.outages) else ())
-            if (outage := self._index.outages.hides(node.host, snapshot.t))
-        }
+            steady_at = self.zero or 0.0
+            return replace(snapshot, lost=host_loss.text(steady_at))
+        for failed_command in self._index.commands:
+            if failed_command.since <= snapshot.t <= failed_command.until:
+                return replace(snapshot, lost=failed_command.text, lost_remedy=failed_commands.REMEDY)
+        return snapshot
+
+    def _unobservable_nodes(self, snapshot: Snapshot) -> dict[str, str]:
+        """Return the nodes that cannot be observed at the snapshot's time, each with the reason."""
+        steady_at = self.zero or 0.0
+        reasons: dict[str, str] = {}
+        if any(self._index.outages):  # skip the scan of the nodes if no host has had an outage
+            for node in self.roster.nodes:
+                if outage := self._index.outages.hides(node.host, snapshot.t):
+                    reasons[node.name] = outage.text(steady_at)
         # A node that moved to another host is unobserved rather than unresponsive until it is found there.
         for name, reason in self._unlocated_nodes.reasons().items():
             view = snapshot.nodes.get(name)
             if view and reason and (view.status, view.answers) == ("running", False):
-                hidden.setdefault(name, reason)
+                reasons.setdefault(name, reason)
+        return reasons
+
+    def _record_hidden(self, snapshot: Snapshot, hidden: Mapping[str, str]) -> None:
+        """Open an observation gap for each ``hidden`` node, and close those of nodes that respond again."""
         previous_sample_at, _ = self.memory.last_two_sample_times
         for name in hidden:
             self.memory.visibility.interrupt(previous_sample_at, node=name)
@@ -318,12 +350,6 @@ class History(Timeline):
             if snapshot.nodes[name].answers:
                 self.memory.visibility.resume(snapshot.t, node=name)
         self._hidden = set(hidden)
-        if not hidden:
-            return snapshot
-        nodes = dict(snapshot.nodes)
-        for name, reason in hidden.items():
-            nodes[name] = nodes[name]._replace(answers=None, why=reason)
-        return replace(snapshot, nodes=nodes, overlay=None, sockets=None, reach=None)
 
     def _escaped(self, start: float, end: float) -> frozenset[str]:
         """Return the nodes to which active faults temporarily did not apply in the time range.

@@ -62,37 +62,47 @@ class ParsedEntry(NamedTuple):
         An entry has only the changed facts, with None for a fact that disappeared. ``key`` marks a keyframe,
         which has all facts.
         """
-        changed, points = entry.get("facts"), entry.get("points")
+        # This runs for every distinct entry of every sample, so its steps are not separate functions.
+        changed = entry.get("facts")
+        points = entry.get("points")  # fact → newly reported blocks, as (height, hash)
         if key and "facts" in entry:
             # A fact absent from a keyframe is no longer reported.
             removed = {name: None for name in before if name not in (changed or ())}
             changed = {**removed, **(changed or NOTHING)}
         facts = {**before, **changed} if changed else before
+
         # The reason for a failure is None if the entry changes neither it nor the node's responsiveness.
         reason = str(entry.get("why") or "") if "answers" in entry or "why" in entry else None
-        clock_error = facts.get("clock_error")
         # Fact → the time of its request, for facts that are polled less often than the samples.
         requested = entry.get("observed") or NOTHING
         # The facts that have appeared or disappeared.
         toggled = [
             name for name, value in (changed or NOTHING).items() if value is None or before.get(name) is None
         ]
+
         # A node that reports no height of its own gets the height of its ``head``.
         if facts.get("height") is None:
             if changed and "head" in changed:
                 changed = _with_height(changed)
-                toggled += ["height"] if "head" in toggled else []
+                if "head" in toggled:
+                    toggled.append("height")
             if "head" in requested:
                 requested = {**requested, "height": requested["head"]}
+
+        # ``apply_sample`` takes its fast path at nodes whose usual clock offset is at most ``routine_up_to``.
+        clock_error = facts.get("clock_error")
         clock_error = clock_error if isinstance(clock_error, NUMBERS) else None
-        # A routine entry only updates values. ``apply_sample`` takes its fast path for it at nodes whose
-        # usual clock offset is at most ``routine_up_to``. At other nodes, the response may be stale.
-        is_routine = (changed or points) and reason is None and not (toggled or requested)
-        routine_up_to = -inf
-        if is_routine:
-            routine_up_to = inf if clock_error is None else clock_error + STALE_S
-        # Positional arguments are faster, and this runs for every distinct entry of every sample.
-        is_new, confirms = bool(changed or points), "confirmed" in entry
+        is_new = bool(changed or points)
+        only_updates_values = is_new and reason is None and not (toggled or requested)
+        if not only_updates_values:
+            routine_up_to = -inf  # no node
+        elif clock_error is None:
+            routine_up_to = inf  # every node
+        else:
+            routine_up_to = clock_error + STALE_S  # at a larger usual offset, the response may be stale
+
+        confirms = "confirmed" in entry
+        # Positional arguments are faster than keywords.
         return cls(
             facts,
             changed or NOTHING,
@@ -262,25 +272,14 @@ class NodeTracker:
         is_key_frame = bool(event.get("key"))
         commanded = self._commanded_status(t)
         self._just_restarted = self._model_timeline.restarted(t - AFTERWARDS_S, self._horizon(t))
-        states = self._model_timeline.states(t - STALE_S / 2, self._horizon(t))
-        # The clock faults of the recent model states, or an empty list if there are none.
-        clocks = [state.get("clocks") or {} for state in states]
-        clocks = clocks if any(clocks) else []
-        # Statuses need updating only while some node is stopped, restarting or not ready.
-        has_transitions = bool(
-            commanded
-            or self._just_restarted
-            or self._stopped_by_fault
-            or self._starting
-            or self._unready
-            or self._not_running
-            or self._grace.judged
-        )
+        clocks = self._recent_clock_faults(t)
+        has_transitions = bool(commanded) or self._has_node_in_transition()
         views: dict[str, NodeView] = {}
         changes: list[Change] = []
         cache: dict[tuple[int, int], ParsedEntry] = {}  # Many nodes share their entry and previous facts.
         self._record_logged_values(t, event)
         allows_fast_path = not (has_transitions or clocks or self._wiped)
+
         for name in names:
             view, entry = before.get(name), entries.get(name)
             if view is None:
@@ -290,8 +289,8 @@ class NodeTracker:
                 parsed = cache.get(cache_key)
                 if parsed is None:
                     parsed = cache[cache_key] = ParsedEntry.of(view.facts, entry, key=is_key_frame)
-                # Nearly every entry only updates values, and shows a clock too recent for a stale response.
-                # Both are so if the node's usual clock offset is at most ``routine_up_to``.
+                # Nearly every entry only updates the values of a responding node, and is not stale. The
+                # comparison with ``routine_up_to`` checks for such an entry.
                 if (
                     allows_fast_path
                     and view.answers
@@ -315,18 +314,39 @@ class NodeTracker:
             ):
                 view = self._with_model_status(t, view, commanded.get(name, "running"))
             views[name] = view
+
         self._memory.record(t, changes)
-        # Record the heights at which lists of recent blocks differed, although they shared a later block.
-        for fact, heights in (event.get("unchained") or {}).items():
-            for memory in self._memory.with_layers():
-                if fact in memory.ledgers:
-                    unchained = memory.ledgers[fact].unchained
-                    unchained.update((height, list_length) for height, list_length in heights)
+        self._record_unchained_heights(event)
         # Record the earlier blocks that the nodes reported again.
         if any(parsed.confirms for parsed in cache.values()):
             for name, entry in entries.items():
                 self._memory.confirm(t, name, entry.get("confirmed", NOTHING))
         return views
+
+    def _recent_clock_faults(self, t: float) -> Clocks:
+        """Return the clock faults by node for each model state around ``t``; empty if there are none."""
+        states = self._model_timeline.states(t - STALE_S / 2, self._horizon(t))
+        clocks = [state.get("clocks") or {} for state in states]
+        return clocks if any(clocks) else []
+
+    def _has_node_in_transition(self) -> bool:
+        """Return whether some node is stopped, restarting or not ready, so that statuses need updating."""
+        return bool(
+            self._just_restarted
+            or self._stopped_by_fault
+            or self._starting
+            or self._unready
+            or self._not_running
+            or self._grace.judged  # nodes to which expectations apply although they are not ready yet
+        )
+
+    def _record_unchained_heights(self, event: SampleEvent) -> None:
+        """Record the heights at which lists of recent blocks differed, although they shared a later block."""
+        for fact, heights in (event.get("unchained") or {}).items():
+            for memory in self._memory.with_layers():
+                if fact in memory.ledgers:
+                    unchained = memory.ledgers[fact].unchained
+                    unchained.update((height, list_length) for height, list_length in heights)
 
     def _with_model_status(self, t: float, view: NodeView, commanded: str) -> NodeView:
         """Return a node's view with its status, readiness and start-up grace at ``t``; record its downtime.
@@ -358,6 +378,7 @@ class NodeTracker:
         # There is nothing to record if the node keeps responding and no node is starting.
         if last_answers is not True or not answers or self._starting:
             self._record_responsiveness(t, name, answers)
+
         # After a disk wipe, the node's earlier values no longer apply, so its history starts again.
         if self._wiped and answers and self._has_lost_its_disk(name, t):
             del self._wiped[name]
@@ -368,23 +389,26 @@ class NodeTracker:
         # Some facts have appeared or disappeared (``toggled``), or have a request time of their own.
         if parsed.toggled or parsed.requested:
             self._record_fact_visibility(t, name, parsed)
+
         if parsed.why is not None:  # None means that the reason for failures is unchanged
             self._failure_reasons[name] = parsed.why
             self._memory.fact_errors[name] = parsed.fact_errors
         reason = self._failure_reasons.get(name, "")
-        if answers and (offset := parsed.clock_error) is not None:
+
+        # A stale response, recognised by the old time in it, proves nothing about the node's current state.
+        offset = parsed.clock_error
+        if answers and offset is not None:
             usual_offset = self._usual_offsets.get(name)
             # Without a clock fault, check only clocks that lag far behind their usual offset.
-            if clocks or usual_offset is None or usual_offset - offset > STALE_S:
-                age_s = self._response_age_s(t, name, offset, clocks)
-                if age_s > STALE_S:
-                    # A stale response proves nothing about the node's current state.
-                    answers = None
-                    reason = f"its response is {age_s:.0f} s old, or its clock is that far behind"
+            may_be_stale = clocks or usual_offset is None or usual_offset - offset > STALE_S
+            if may_be_stale and (age_s := self._response_age_s(t, name, offset, clocks)) > STALE_S:
+                answers = None
+                reason = f"its response is {age_s:.0f} s old, or its clock is that far behind"
+
         if answers is not old.answers:
             self._record_node_visibility(t, name, answers)
-        response = old.response if parsed.why is None else parsed.response
         # ``response`` is what the node sent instead of a usable response: "error", "invalid" or "none".
+        response = old.response if parsed.why is None else parsed.response
         return NodeView(name, old.status, answers, parsed.facts, reason, old.unready, response)
 
     def _has_lost_its_disk(self, node: str, t: float) -> bool:
@@ -525,24 +549,30 @@ class NodeTracker:
             self._starting[node] = t - self._grace_used_s.setdefault(node, 0.0)
         if node in self._just_restarted and view is not None and not view.answers:
             return "starting"
+
         first_started = self._started.get(node)
         if first_started is not None and t < first_started + AFTERWARDS_S:
             return "down"  # The sample was taken before or during the start.
         if self._started and first_started is None and node not in self._answered:
-            return "down"  # A later step starts this node.
+            return "down"  # Other nodes have started, so this one waits for a later step.
+
         if node in self._replacing:
             return "starting"
         if node in self._starting:
             answers_again = view is not None and view.answers and self._is_back(node, t)
-            if not answers_again and self._grace.excuses(node, self._starting[node], t):
+            is_within_grace = not answers_again and self._grace.excuses(node, self._starting[node], t)
+            if is_within_grace:
                 return "starting"
-            # The node has responded or its grace has expired, so it counts as running from now on.
-            if answers_again:
-                self._grace_used_s.pop(node, None)
-            self._grace.begin_judging(node, began=self._starting.pop(node))
-            self._awaiting_exit.discard(node)
+            self._end_grace(node, has_responded=bool(answers_again))
         self._settled.add(node)  # later samples need not recompute the status while nothing changes
         return "running"
+
+    def _end_grace(self, node: str, *, has_responded: bool) -> None:
+        """End the start-up grace of a node that has responded or run out of time; it counts as running."""
+        if has_responded:
+            self._grace_used_s.pop(node, None)
+        self._grace.begin_judging(node, began=self._starting.pop(node))
+        self._awaiting_exit.discard(node)
 
     def _note_stop(self, node: str, t: float, status: str) -> None:
         """Record that a fault keeps a node down or paused at ``t``, and update its used start-up grace.

@@ -226,10 +226,10 @@ class Relay:
                     reconnected = {"back": time.monotonic(), "generation": self._generation}
                     self._on_event({**event, **reconnected})
                     return
-            except LinkError as error:
+            except LinkError as error:  # the agent rejected the run or was replaced
                 self._give_up(str(error))
                 return
-            except OSError as error:
+            except OSError as error:  # no pipe could be opened
                 # Report once more, with the cause, if the host itself has been down for a while.
                 is_host_lost = isinstance(error, HostLost) and time.monotonic() - lost_at > HOST_LOST_AFTER_S
                 if is_host_lost and "why" not in event:
@@ -237,13 +237,17 @@ class Relay:
                     self._on_event({**event, "back": None})
                 detail = f" ({error.strerror})"
             if time.monotonic() - lost_at >= self._lease_s:
-                text = f"the connection to the agent on {self._host} was down for longer than the lease of"
-                self._give_up(
-                    f"{text} {self._lease_s:g} s{detail}: the agent has healed its faults automatically",
-                    healed=True,
-                )
+                self._give_up_on_expired_lease(detail)
                 return
             backoff_s = min(2 * backoff_s, MAX_BACKOFF_S)
+
+    def _give_up_on_expired_lease(self, detail: str) -> None:
+        """Close the link for good, reporting that the agent has healed. ``detail`` is the last error."""
+        self._give_up(
+            f"the connection to the agent on {self._host} was down for longer than the lease of "
+            f"{self._lease_s:g} s{detail}: the agent has healed its faults automatically",
+            healed=True,
+        )
 
     def _give_up(self, reason: str, *, healed: bool = False) -> None:
         """Close the link permanently, and emit ``gone``."""

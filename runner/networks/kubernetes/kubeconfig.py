@@ -72,6 +72,14 @@ def configuration(context: str) -> Any:
         except config.ConfigException as error:
             raise NetworkError(f"this pod cannot log in as its service account: {error}") from None
         return client_config
+    _require_known_context(context, names)
+    _reject_impersonation(context)
+    _load_context(context, client_config)
+    return client_config
+
+
+def _require_known_context(context: str, names: list[str]) -> None:
+    """Raise NetworkError unless ``context`` is one of the kubeconfig's context ``names``."""
     if not names:
         text = (
             f"no cluster is configured: {_kubeconfig()} defines no context; set "
@@ -84,7 +92,12 @@ def configuration(context: str) -> Any:
             raise NetworkError(f"unknown context '{context}': {available}")
         hint = f"write 'context: {names[0]}' in the network"
         raise NetworkError(f"the network needs 'context' to select the target cluster: {available} ({hint})")
-    _reject_impersonation(context)
+
+
+def _load_context(context: str, client_config: Any) -> None:
+    """Load a context's endpoint and credentials into ``client_config``. Raises NetworkError."""
+    from kubernetes import config
+
     # The client only logs some failures, such as those of a credential plugin.
     collector = _ErrorCollector()
     logging.getLogger().addHandler(collector)
@@ -97,7 +110,6 @@ def configuration(context: str) -> Any:
         logging.getLogger().removeHandler(collector)
     if collector.errors:
         raise NetworkError(f"context '{context}': authentication failed: {strip_errno(collector.errors[0])}")
-    return client_config
 
 
 def _in_pod() -> bool:
@@ -128,8 +140,7 @@ def _files() -> dict[str, Mapping[str, Any]]:
         except yaml_size.TooLarge as error:
             raise NetworkError(f"the kubeconfig {file} cannot be read: {error}") from None
         except (yaml.YAMLError, ValueError):
-            # Any value that is not a mapping is rejected below.
-            document = file
+            document = "invalid YAML"  # rejected below, like any other value that is not a mapping
         if document is not None and not isinstance(document, dict):
             raise NetworkError(f"{file} is not a valid kubeconfig: fix the file or set KUBECONFIG")
         if document:

@@ -43,17 +43,19 @@ class ForkTracker:
             if len(set(tips.values())) > 1:
                 previous_sample_t, _ = memory.last_two_sample_times
                 assigned = self._split_forks(tips, ledger, since=previous_sample_t)
-                self._last_ids.update(
-                    {name: fork_id for name, fork_id in assigned.items() if fork_id is not None}
-                )
+                self._remember(assigned)
                 return assigned
         # All nodes are on one chain. They keep their fork ID if they already share one.
         previous_ids = {self._last_ids.get(name) for name in heads}
         if len(previous_ids) == 1 and None not in previous_ids:
             return dict.fromkeys(heads, previous_ids.pop())
         assigned = self._assign_ids([list(heads)])
-        self._last_ids.update({name: fork_id for name, fork_id in assigned.items() if fork_id is not None})
+        self._remember(assigned)
         return assigned
+
+    def _remember(self, assigned: Mapping[str, int | None]) -> None:
+        """Store the nodes' fork IDs for later samples. A node whose fork is undetermined keeps its old ID."""
+        self._last_ids.update({name: fork_id for name, fork_id in assigned.items() if fork_id is not None})
 
     def _split_forks(self, tips: Mapping[str, Point], ledger: Ledger, since: float) -> dict[str, int | None]:
         """Group the nodes by chain, given their different tips, and return each node's fork ID.
@@ -73,19 +75,18 @@ class ForkTracker:
         # branch may be on the main chain, so they get no ID.
         forks = [main, *(branch for branch in others if main.fork(branch) is not None)]
         assigned = self._assign_ids([branch.nodes for branch in forks])
+        # The chain of a fork's first node stands for the fork.
         fork_chains = [
             ledger.reported_chain(branch.nodes[0], tips[branch.nodes[0]], LAG, since) for branch in forks
         ]
         for node, (height, digest) in tips.items():
             if node not in near_chains:
-                # The first node of each fork that has the lagging node's tip. The node takes its ID.
-                fork_representatives = (
-                    branch.nodes[0]
-                    for branch, chain in zip(forks, fork_chains, strict=True)
-                    if chain.at(height) == digest
-                )
-                representative = next(fork_representatives, None)
-                assigned[node] = None if representative is None else assigned.get(representative)
+                # A node far behind takes the ID of the first fork whose chain has its tip.
+                assigned[node] = None
+                for fork, chain in zip(forks, fork_chains, strict=True):
+                    if chain.at(height) == digest:
+                        assigned[node] = assigned.get(fork.nodes[0])
+                        break
         return {name: assigned.get(name) for name in tips}
 
     def _assign_ids(self, forks: list[list[str]]) -> dict[str, int | None]:
@@ -97,15 +98,12 @@ class ForkTracker:
         assigned: dict[str, int | None] = {}
         for nodes in forks:
             previous_ids = [self._last_ids[node] for node in nodes if node in self._last_ids]
-            preferred_ids = sorted(
-                set(previous_ids) - taken, key=lambda fork_id: (-previous_ids.count(fork_id), fork_id)
-            )
-            # If no previous ID is still free, take the lowest unused one.
-            fork_id = (
-                preferred_ids[0]
-                if preferred_ids
-                else next(i for i in range(len(taken) + 1) if i not in taken)
-            )
+            free_ids = set(previous_ids) - taken
+            if free_ids:
+                # ``max`` returns the first of equally common IDs, which is the lowest.
+                fork_id = max(sorted(free_ids), key=previous_ids.count)
+            else:
+                fork_id = min(set(range(len(taken) + 1)) - taken)  # the lowest unused ID
             taken.add(fork_id)
             assigned.update(dict.fromkeys(nodes, fork_id))
         return assigned

@@ -104,12 +104,12 @@ class _Kind:
           otherwise the last one up to the time of the violation (``focus.at_s``).
         - The kind's first line.
         """
-        lines = (
-            self.lines
-            if self.is_new
-            else [line for line in reversed(self.lines) if line.t <= self.focus.at_s]
-        )
-        return self.match or next((line for line in lines if line.node in self.focus.nodes), self.lines[0])
+        if self.is_new:
+            candidates = self.lines
+        else:
+            candidates = [line for line in reversed(self.lines) if line.t <= self.focus.at_s]
+        lines_of_failing_nodes = (line for line in candidates if line.node in self.focus.nodes)
+        return self.match or next(lines_of_failing_nodes, self.lines[0])
 
     def rank(self) -> tuple[float, ...]:
         """Return a sort key that puts the most relevant kinds first.
@@ -127,22 +127,12 @@ class _Kind:
 def merge_logs(logs: NodeLogs, names: Sequence[str], zero: float, focus: Focus) -> dict[str, Any]:
     """Return the log data of a report. ``zero`` is the time of the steady state on the run's clock.
 
-    ``lines`` are [time, node, level, is new, text], and ``kinds`` are [index of a line, lines, nodes, whether
-    the line violated an expectation], most relevant first.
+    ``lines`` has [time, node, level, is new, text] for each line shown. A kind is a group of similar lines.
+    ``kinds`` has [index of its example in ``lines``, line count, node count, whether it violated an
+    expectation] for each notable kind, the most relevant first.
     """
-    # Of a long log, the parts around the first fault, the last heal and any violation are read.
-    key_times = [zero + t for t in (focus.fault_s, focus.healed_s, focus.at_s)]
-    lines: list[Line] = []
-    for node in names:
-        # The failing nodes (``focus.nodes``) share the budget only with each other, so each gets more.
-        limit = READ_BYTES // len(focus.nodes if node in focus.nodes else names)
-        lines += [Line(round(t - zero, 3), node, text) for t, text in logs.read(node, limit, key_times)]
-    lines.sort(key=lambda line: line.t)
-    # Lines are of one kind if they differ only in numbers, hashes and addresses.
-    templates: dict[str, list[Line]] = defaultdict(list)
-    for line in lines:
-        templates[log_template(line.text)].append(line)
-    kinds = [_Kind(template_lines, focus) for template_lines in templates.values()]
+    lines = _read_lines(logs, names, zero, focus)
+    kinds = _group_into_kinds(lines, focus)
     kind_of = {line: kind for kind in kinds for line in kind.lines}
     notable = sorted(filter(_is_notable, kinds), key=_Kind.rank)[:MAX_KINDS]
     shown = _most_relevant(lines, {kind.example for kind in notable}, focus)
@@ -159,6 +149,27 @@ def merge_logs(logs: NodeLogs, names: Sequence[str], zero: float, focus: Focus) 
         "partial": logs.partial or len(shown) < len(lines),
         "estimated": logs.estimated,
     }
+
+
+def _read_lines(logs: NodeLogs, names: Sequence[str], zero: float, focus: Focus) -> list[Line]:
+    """Read the named nodes' logs within ``READ_BYTES``, and sort the lines by their time since ``zero``."""
+    # Of a long log, the parts around the first fault, the last heal and any violation are read.
+    key_times = [zero + t for t in (focus.fault_s, focus.healed_s, focus.at_s)]
+    lines: list[Line] = []
+    for node in names:
+        # The failing nodes (``focus.nodes``) share the budget only with each other, so each gets more.
+        limit = READ_BYTES // len(focus.nodes if node in focus.nodes else names)
+        lines += [Line(round(t - zero, 3), node, text) for t, text in logs.read(node, limit, key_times)]
+    lines.sort(key=lambda line: line.t)
+    return lines
+
+
+def _group_into_kinds(lines: Sequence[Line], focus: Focus) -> list[_Kind]:
+    """Group the lines that differ only in numbers, hashes and addresses."""
+    templates: dict[str, list[Line]] = defaultdict(list)
+    for line in lines:
+        templates[log_template(line.text)].append(line)
+    return [_Kind(template_lines, focus) for template_lines in templates.values()]
 
 
 def _is_notable(kind: _Kind) -> bool:

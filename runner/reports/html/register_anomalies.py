@@ -24,19 +24,23 @@ def unordered_operations(index: JournalIndex, causes: Sequence[Cause]) -> dict[s
     """
     keys = {cause.key for cause in causes}
     histories = (load.register for load in index.loads.values() if load.register)
-    for anomaly in (anomaly for history in histories for anomaly in history.anomalies if anomaly.key in keys):
-        steps = [
-            (operation.start - index.start, _describe_operation(operation))
-            for operation in anomaly.operations
-            if operation.start > -inf  # only an operation with a start time can be shown
-        ]
-        # Replace the middle of a long history with one step that counts the omitted operations.
-        if (hidden := len(steps) - MAX_STEPS) > 1:
-            first_hidden_at, _ = steps[MAX_STEPS // 2]
-            steps[MAX_STEPS // 2 : -MAX_STEPS // 2] = [(first_hidden_at, f"{hidden} more operations")]
-        steps.append((anomaly.t - index.start, PROBLEMS[anomaly.kind]))
-        return {"key": anomaly.key, "kind": "non-linearizable", "subject": "key", "steps": steps}
-    return None
+    anomalies = (anomaly for history in histories for anomaly in history.anomalies if anomaly.key in keys)
+    anomaly = next(anomalies, None)
+    if anomaly is None:
+        return None
+    steps = [
+        (operation.start - index.start, _describe_operation(operation))
+        for operation in anomaly.operations
+        if operation.start > -inf  # only an operation with a start time can be shown
+    ]
+    # Replace the middle of a long history with one step that counts the omitted operations.
+    omitted_count = len(steps) - MAX_STEPS
+    if omitted_count > 1:
+        kept_at_each_end = MAX_STEPS // 2
+        first_omitted_at, _ = steps[kept_at_each_end]
+        steps[kept_at_each_end:-kept_at_each_end] = [(first_omitted_at, f"{omitted_count} more operations")]
+    steps.append((anomaly.t - index.start, PROBLEMS[anomaly.kind]))
+    return {"key": anomaly.key, "kind": "non-linearizable", "subject": "key", "steps": steps}
 
 
 def _describe_operation(operation: Operation) -> str:

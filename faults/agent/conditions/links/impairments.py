@@ -116,11 +116,11 @@ Number = Callable[[Key], int]
 def lay_out_all(links: Links, addresses: Addresses, number: Number, *, by_source: bool) -> Layout:
     """Compute the packet classification maps for the namespace that routes between all local nodes.
 
-    A packet is classified in two steps: its source address gives a group number, and the group and its
-    destination address give a traffic class. ``links.shaped`` holds (sender block, receiver block,
-    impairment), where a block is a set of nodes. Normally, each sender block is one group. With
-    ``by_source``, each source of a rate-limited link gets its own group and class, so that links do not share
-    bandwidth.
+    A packet is classified in two steps: its source address gives a group number (``groups``), and that group
+    and its destination address give a traffic class (``classes``).
+
+    Normally, each block (set of nodes) of senders is one group. With ``by_source``, each source of a
+    rate-limited link gets its own group and class, so that links do not share bandwidth.
 
     ``addresses`` returns a node's packed addresses. ``number`` returns the class number for an impairment and
     the node that the class is reserved for, if any.
@@ -130,13 +130,14 @@ def lay_out_all(links: Links, addresses: Addresses, number: Number, *, by_source
     per_source_blocks = {
         from_block for from_block, _, impairment in links.shaped if by_source and impairment.rate_bit_s
     }
-    group_numbers: dict[tuple[int, str], int] = {}
+    group_numbers: dict[tuple[int, str], int] = {}  # (block, owner) → a number, in order of first use
     for from_block, to_block, impairment in links.shaped:
         # The empty owner stands for all nodes of the block, which then share one group.
         owners = links.blocks[from_block] if from_block in per_source_blocks else [""]
         for owner in owners:
             group = group_numbers.setdefault((from_block, owner), len(group_numbers))
-            for name in [owner] if owner else links.blocks[from_block]:
+            members = [owner] if owner else links.blocks[from_block]
+            for name in members:
                 groups.update(dict.fromkeys(addresses(name), group))
             # Only a rate limit needs a class per source. Other impairments share an unreserved class.
             reserved_for = owner if impairment.rate_bit_s else ""
@@ -170,14 +171,9 @@ def lay_out_of(
                 reserved_for = target if sending and condition.rate_bit_s else ""
                 class_number = number((condition, reserved_for))
                 for from_address in addresses(source):
-                    # Packed addresses of equal length have the same IP version.
-                    classes.update(
-                        {
-                            (from_address, to_address): class_number
-                            for to_address in addresses(target)
-                            if len(from_address) == len(to_address)
-                        }
-                    )
+                    for to_address in addresses(target):
+                        if len(from_address) == len(to_address):  # the same IP version
+                            classes[from_address, to_address] = class_number
     return Layout(groups={}, classes=classes)
 
 
