@@ -59,8 +59,9 @@ class CrashPoint(Fault, Targets, kind="crash_point", short="of"):
         return model.with_nodes(hit.targets(), SyscallRules(frozenset({rule})))
 
     def conflict(self, other: Fault, nodes: Iterable[str]) -> str | None:
-        """Return an error message if two crash points share a node, because their evidence could not be
-        distinguished. Otherwise return None.
+        """Return an error message if this and another crash point have any ``nodes`` in common, else None.
+
+        The evidence of two crash points on one node could not be distinguished.
         """
         return "a node can have only one crash point at a time" if list(nodes) else None
 

@@ -52,16 +52,13 @@ def _nodes_by_identifier(fact: str, facts: Facts, addresses: Mapping[str, str]) 
     """
     nodes: dict[str, str] = {}
     for key in IDENTITY_FACTS:
-        identifiers = {
-            node: _normalize(node_facts[key])
-            for node, node_facts in facts.items()
-            if key != fact and _is_identifier(node_facts.get(key))
-        }
-        nodes |= {
-            identifier: node
-            for node, identifier in identifiers.items()
-            if list(identifiers.values()).count(identifier) == 1
-        }
+        if key == fact:
+            continue
+        reporters: dict[str, list[str]] = {}  # identifier → the nodes that report it
+        for node, node_facts in facts.items():
+            if _is_identifier(node_facts.get(key)):
+                reporters.setdefault(_normalize(node_facts[key]), []).append(node)
+        nodes |= {identifier: names[0] for identifier, names in reporters.items() if len(names) == 1}
     return nodes | {node.lower(): node for node in addresses}
 
 

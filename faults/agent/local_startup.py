@@ -70,7 +70,9 @@ def boot(agent: Callable[[bool], int], folder: StateFolder | None = None) -> NoR
     null_fd = os.open(os.devnull, os.O_RDWR)
     os.dup2(null_fd, 0)
     os.dup2(null_fd, 1)
-    exit_code = _exit_code(os.waitpid(init_pid, 0)[1])
+    # Wait for PID 1, then clean up what has outlived its namespaces.
+    _, wait_status = os.waitpid(init_pid, 0)
+    exit_code = _exit_code(wait_status)
     for error in remove_owned(owner, cgroups):
         sys.stderr.write(f"seatrial: {error}\n")
     if folder and lock:
@@ -168,6 +170,24 @@ def _run_init(agent: Callable[[], int], outer_pipe_fd: int) -> NoReturn:
     hangup_poll.register(outer_pipe_fd, 0)  # an event mask of 0 reports only hang-ups and errors
     if hangup_poll.poll(0):
         os._exit(1)  # the outer process exited before PR_SET_PDEATHSIG took effect
+    _mount_own_proc()
+    wakeup_read_fd, wakeup_write_fd = os.pipe2(os.O_CLOEXEC | os.O_NONBLOCK)
+    signal.set_wakeup_fd(wakeup_write_fd, warn_on_full_buffer=False)
+    # The empty handler makes each child's exit write to the wakeup pipe.
+    signal.signal(signal.SIGCHLD, lambda *_: None)
+    agent_pid = os.fork()
+    if agent_pid == 0:  # the child undoes the signal set-up of PID 1, and becomes the agent
+        signal.set_wakeup_fd(-1)
+        signal.signal(signal.SIGCHLD, signal.SIG_DFL)
+        os.close(wakeup_read_fd)
+        os.close(wakeup_write_fd)
+        os.setsid()
+        os._exit(agent())
+    os._exit(_reap(agent_pid, wakeup_read_fd, outer_pipe_fd))
+
+
+def _mount_own_proc() -> None:
+    """Mount this PID namespace's ``/proc`` in a new mount namespace, or exit with ``FORBIDDEN``."""
     try:
         syscalls.unshare(CLONE_NEWNS)  # the outer process keeps its original /proc
         syscalls.mount("none", "/", "none", syscalls.MS_REC | syscalls.MS_PRIVATE)
@@ -176,19 +196,6 @@ def _run_init(agent: Callable[[], int], outer_pipe_fd: int) -> NoReturn:
     except OSError as problem:
         sys.stderr.write(f"seatrial: {remedy(problem)}\n")
         os._exit(FORBIDDEN)
-    wakeup_read_fd, wakeup_write_fd = os.pipe2(os.O_CLOEXEC | os.O_NONBLOCK)
-    signal.set_wakeup_fd(wakeup_write_fd, warn_on_full_buffer=False)
-    # The empty handler makes each child's exit write to the wakeup pipe.
-    signal.signal(signal.SIGCHLD, lambda *_: None)
-    agent_pid = os.fork()
-    if agent_pid == 0:
-        signal.set_wakeup_fd(-1)
-        signal.signal(signal.SIGCHLD, signal.SIG_DFL)
-        os.close(wakeup_read_fd)
-        os.close(wakeup_write_fd)
-        os.setsid()
-        os._exit(agent())
-    os._exit(_reap(agent_pid, wakeup_read_fd, outer_pipe_fd))
 
 
 def _reap(agent_pid: int, wakeup_read_fd: int, outer_pipe_fd: int) -> int:
@@ -206,15 +213,9 @@ def _reap(agent_pid: int, wakeup_read_fd: int, outer_pipe_fd: int) -> int:
     timeout_ms: int | None = None
     while True:
         ready = dict(poll.poll(timeout_ms))
-        while True:
-            try:
-                pid, status = os.waitpid(-1, os.WNOHANG)
-            except ChildProcessError:
-                return 1
-            if pid == agent_pid:
-                return _exit_code(status)
-            if pid == 0:  # no other child has exited
-                break
+        exit_code = _reap_exited(agent_pid)
+        if exit_code is not None:
+            return exit_code
         grace_period_expired = not ready and timeout_ms is not None
         if outer_pipe_fd in ready or grace_period_expired:
             return 1
@@ -224,6 +225,22 @@ def _reap(agent_pid: int, wakeup_read_fd: int, outer_pipe_fd: int) -> int:
             timeout_ms = int(_TIMEOUT_S * 1000)
         with contextlib.suppress(BlockingIOError):
             os.read(wakeup_read_fd, 4096)  # empty the pipe, so that the next poll blocks
+
+
+def _reap_exited(agent_pid: int) -> int | None:
+    """Reap the children that have exited, and return the agent's exit code, or None if it still runs.
+
+    Return 1 if there are no children at all.
+    """
+    while True:
+        try:
+            pid, status = os.waitpid(-1, os.WNOHANG)
+        except ChildProcessError:
+            return 1
+        if pid == agent_pid:
+            return _exit_code(status)
+        if pid == 0:  # no other child has exited
+            return None
 
 
 def _exit_code(status: int) -> int:

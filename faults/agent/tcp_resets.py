@@ -117,14 +117,8 @@ def reset(places: Mapping[str, Location], pairs: set[Pair], *, own: Container[st
                 for candidate in _endpoints(diag_socket, name, node_by_address)
                 if _node_pair(candidate, node_by_address) in pairs
             ]
-        for endpoint in endpoints:
-            try:
-                _destroy(diag_sockets[endpoint.node], endpoint)
-            except OSError as problem:
-                text = f"{endpoint.node}: {_describe_error(problem)}"
-                if text not in problems:
-                    problems.append(text)
-        # List the sockets again to verify the reset. Both endpoints of a connection have the same ``key``.
+        _destroy_all(endpoints, diag_sockets, problems)
+        # List the sockets again to verify the reset.
         still_open = {
             candidate
             for name, diag_socket in diag_sockets.items()
@@ -133,6 +127,32 @@ def reset(places: Mapping[str, Location], pairs: set[Pair], *, own: Container[st
     finally:
         for diag_socket in diag_sockets.values():
             diag_socket.close()
+    return _summarize(endpoints, still_open, node_by_address, problems)
+
+
+def _destroy_all(
+    endpoints: Iterable[ConnectionEnd], diag_sockets: Mapping[str, Netlink], problems: list[str]
+) -> None:
+    """Destroy each endpoint through its node's sock_diag socket, and add new errors to ``problems``."""
+    for endpoint in endpoints:
+        try:
+            _destroy(diag_sockets[endpoint.node], endpoint)
+        except OSError as problem:
+            text = f"{endpoint.node}: {_describe_error(problem)}"
+            if text not in problems:
+                problems.append(text)
+
+
+def _summarize(
+    endpoints: Sequence[ConnectionEnd],
+    still_open: Container[ConnectionEnd],
+    node_by_address: Mapping[bytes, str],
+    problems: list[str],
+) -> ResetResult:
+    """Count the connections that were destroyed and that survived, given the ``endpoints`` before the reset.
+
+    Both endpoints of a connection have the same ``key``, so each connection counts once.
+    """
     surviving = {endpoint.key for endpoint in endpoints if endpoint in still_open}
     affected_pairs = sorted({_node_pair(endpoint, node_by_address) for endpoint in endpoints})
     return ResetResult(

@@ -81,6 +81,8 @@ def gate(
     if in_cluster and keep_failed:
         raise InputError("--keep-failed cannot be used with --in-cluster: replay the failed trial instead")
     manifest.validate_key(signing_key)
+
+    # Load the gate with its baseline, and prepare its folder.
     with loading.campaign_errors():
         # The folder and the stored state of a resumed gate; both are None for a new gate.
         resumed_gate, stored = load_resumed(source)
@@ -97,13 +99,16 @@ def gate(
         parallel = session.jobs or definition.parallel
         pods = _pod_settings(loaded_gate, in_cluster, parallel) if in_cluster else None
         folder = GateFolder(resumed_gate or session.create_folder(definition.name))
-        definition = pins.apply(
-            replace(definition, image=pods.image) if pods else definition, folder.path, loaded_gate.scenarios
-        )
+        if pods:
+            definition = replace(definition, image=pods.image)
+        definition = pins.apply(definition, folder.path, loaded_gate.scenarios)
+
     # The trials that a resumed gate has already run: as cached in its gate.json, and as found in its folder.
     cached_results = stored.cache.results if stored and stored.cache else ()
     earlier_count = len(stored.history.results) if stored else 0
     session.note(f"{definition.name}: {definition.trials()} trials; {folder.path}")
+
+    # Run the remaining trials, and decide.
     with session.running():
         scheduler = CampaignScheduler(
             definition,
@@ -151,9 +156,14 @@ def _run(gate: model.Gate, scheduler: CampaignScheduler, folder: GateFolder) -> 
 
 
 def _complete(folder: Path, data: Mapping[str, Any], key: Path | None) -> GateResult:
-    """Write the report and the manifest, and say how an unfinished gate can continue."""
+    """Write the report and the manifest, and say how an unfinished gate can continue.
+
+    ``data`` is the content of ``gate.json``. ``key`` is the file of the key that signs the manifest, if any.
+    """
     html_reports.write_gate(folder, data)
+    # A gate is complete if it has no trials left to run (``over``) and its manifest could be written.
     is_complete = data["over"] and manifest.write(folder, key)
+    # The rule "inconclusive" limits the number of inconclusive trials, which resuming cannot lower.
     inconclusive_rule_unmet = any(
         rule["rule"] == "inconclusive" and rule["status"] != "passed" for rule in data["rules"]
     )

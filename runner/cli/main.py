@@ -65,7 +65,10 @@ def _expand_home(arguments: Sequence[str]) -> list[str]:
 
 
 def _run(arguments: list[str]) -> int:
-    """Run a command and return its exit code, turning exceptions into messages."""
+    """Run a command and return its exit code, turning exceptions into messages.
+
+    A command's ``result`` is its exit code; anything but an integer means success.
+    """
     needs_linux = (
         arguments and arguments[0] in _NEED_LINUX and {"--help", "-h", "--dry-run"}.isdisjoint(arguments)
     )
@@ -73,7 +76,7 @@ def _run(arguments: list[str]) -> int:
         return _report_unsupported_system()
     try:
         result: object = control_client.try_fast_inject(arguments)
-        if result is None:
+        if result is None:  # the fast path for ``inject`` does not apply
             result = _dispatch(arguments)
     except KeyboardInterrupt:
         result = _CTRL_C_CODE

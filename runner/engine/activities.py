@@ -107,9 +107,8 @@ class Activities:
         whether all of them passed. Returns early if the run is interrupted.
         """
         activities = list(self._all_activities())
-        problems: list[str] = []
         if not activities:
-            return problems
+            return []
         if redacted := ", ".join(redacted_secrets(self._scenario.chaostoolkit.secrets)):
             text = (
                 f"inline secrets ({redacted}) are not stored in a run directory: run the "
@@ -118,33 +117,45 @@ class Activities:
             )
             return [str(Problem(self._scenario.file, 0, 0, text))]
 
+        problems = self._open_worker(first_use=activities[0])
+        if not problems:
+            problems = self._check_in_worker(activities)
+        self._checked = not problems and not self._live.stop.is_requested
+        return problems
+
+    def _open_worker(self, first_use: tuple[str, Mapping[str, Any]]) -> list[str]:
+        """Open the worker process, wait for its reply or an interrupt, and return its problem, if any.
+
+        A problem that concerns all activities is reported at ``first_use``, a (kind, activity).
+        """
+        problems: list[str] = []
+
         def on_opened(reply: Reply) -> None:
             if text := reply.get("problem"):  # absent if the run ended meanwhile
                 # ``about`` names the faulty control or configuration entry, unless all activities fail.
                 if reply.get("about") == ALL:
-                    kind, activity = activities[0]  # report it at the first use
+                    kind, activity = first_use
                     problems.append(self._with_position((kind,), activity, text))
                 else:
                     problems.append(self._with_position(("control", "configuration"), reply, text))
+
+        self._process.open(on_opened)
+        self._wait(lambda: self._live.stop.is_requested)
+        return problems
+
+    def _check_in_worker(self, activities: list[tuple[str, Mapping[str, Any]]]) -> list[str]:
+        """Make the worker validate each (kind, activity) until interrupted, and return the problems."""
+        problems: list[str] = []
 
         def on_checked(kind: str, activity: Mapping[str, Any], reply: Reply) -> None:
             if problem := reply.get("problem"):
                 text = f"{kind} '{activity['name']}': {problem}{self._missing_folder_note}"
                 problems.append(self._with_position((kind,), activity, text))
 
-        def is_interrupted() -> bool:
-            return self._live.stop.is_requested
-
-        self._process.open(on_opened)
-        self._wait(is_interrupted)
-        if problems:  # the worker could not be opened
-            self._checked = False
-            return problems
         for kind, activity in activities:
-            if not is_interrupted():
+            if not self._live.stop.is_requested:
                 self._process.ask("check", partial(on_checked, kind, activity), CHECK_S, activity=activity)
-                self._wait(is_interrupted)
-        self._checked = not problems and not is_interrupted()
+                self._wait(lambda: self._live.stop.is_requested)
         return problems
 
     def _all_activities(self) -> Iterator[tuple[str, Mapping[str, Any]]]:
@@ -265,7 +276,7 @@ class Activities:
             live.switch_plan(finish(live.scheduler.plan, occurrence, live.clock.timeline()))
         except PlanError as error:
             live.end("abort", f"the steps after '{occurrence}' could not be scheduled: {error}")
-        live.after_sample()
+        live.after_sample()  # evaluates the triggers and abort conditions
 
     def _result_fields(self, reply: Reply, requested_at: float | None) -> Result:
         """Return the journal fields that activities and probes share.

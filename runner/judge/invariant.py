@@ -90,40 +90,51 @@ def _undecided_flaps(window: Window, samples: Sequence[SampleResult]) -> Resolut
 def _untolerated(window: Window, samples: Sequence[SampleResult]) -> list[SampleResult]:
     """Return the failures and gaps that count, leaving out interruptions that ``tolerate`` allows.
 
-    An interruption is a series of consecutive samples, each of which is violated or a gap in the observation.
+    A window has one span, or one for each flap (active period) of a flapping fault.
     """
     frame = window.frame
     if not frame.tolerate_s:
         return [sample for sample in samples if _fails(sample)]
     untolerated: list[SampleResult] = []
     for opens, closes in frame.spans:
-        span_samples = [sample for sample in samples if opens - EPSILON <= sample.t <= closes + EPSILON]
-        held_times = [sample.t for sample in span_samples if sample.answer is Answer.HELD]
-        for interruption in rules.runs(span_samples, _fails):
-            # A failure counts if it was observed for longer than tolerated.
-            failures = rules.runs(interruption, lambda sample: sample.answer is Answer.VIOLATED)
-            untolerated += [
-                sample
-                for failure in failures
-                if _observed_s(failure) > frame.tolerate_s + EPSILON
-                for sample in failure
-            ]
-            # Gaps count if the passes around them are too far apart to rule out such a failure. Each of
-            # those passes is allowed to be one sampling interval away from the interruption.
-            held_before = max((t for t in held_times if t <= interruption[0].t), default=opens)
-            held_after = min((t for t in held_times if t > interruption[-1].t), default=closes)
-            if held_after - held_before > frame.tolerate_s + 2 * frame.sample_s:
-                untolerated += [sample for sample in interruption if sample.is_gap]
-            # An interruption that may have lasted too long, or that lasts to the end of the run, is unknown.
-            if interruption[-1].t - interruption[0].t > frame.tolerate_s + EPSILON:
-                untolerated.append(
-                    _as_open_ended_gap(interruption[0], "poll more often ('every' in 'observe')")
-                )
-            elif window.phase == "always" and interruption[-1] is span_samples[-1]:
-                untolerated.append(
-                    _as_open_ended_gap(interruption[0], "lengthen the run with an 'after' expectation")
-                )
+        untolerated += _untolerated_in_span(window, samples, opens, closes)
     return untolerated + list(_failures_across_flaps(window, samples))
+
+
+def _untolerated_in_span(
+    window: Window, samples: Sequence[SampleResult], opens: float, closes: float
+) -> list[SampleResult]:
+    """Return the failures and gaps from ``opens`` to ``closes`` that ``tolerate`` does not allow.
+
+    An interruption is a series of consecutive samples, each of which is violated or a gap in the observation.
+    """
+    frame = window.frame
+    untolerated: list[SampleResult] = []
+    span_samples = [sample for sample in samples if opens - EPSILON <= sample.t <= closes + EPSILON]
+    held_times = [sample.t for sample in span_samples if sample.answer is Answer.HELD]
+    for interruption in rules.runs(span_samples, _fails):
+        untolerated += _overlong_failures(interruption, frame.tolerate_s)
+        # Gaps count if the passes around them are too far apart to rule out such a failure. Each of
+        # those passes is allowed to be one sampling interval away from the interruption.
+        held_before = max((t for t in held_times if t <= interruption[0].t), default=opens)
+        held_after = min((t for t in held_times if t > interruption[-1].t), default=closes)
+        if held_after - held_before > frame.tolerate_s + 2 * frame.sample_s:
+            untolerated += [sample for sample in interruption if sample.is_gap]
+        # An interruption that may have lasted too long, or that lasts to the end of the run, is unknown.
+        if interruption[-1].t - interruption[0].t > frame.tolerate_s + EPSILON:
+            untolerated.append(_as_open_ended_gap(interruption[0], "poll more often ('every' in 'observe')"))
+        elif window.phase == "always" and interruption[-1] is span_samples[-1]:
+            untolerated.append(
+                _as_open_ended_gap(interruption[0], "lengthen the run with an 'after' expectation")
+            )
+    return untolerated
+
+
+def _overlong_failures(samples: Sequence[SampleResult], tolerate_s: float) -> Iterator[SampleResult]:
+    """Yield the samples of each unbroken series of violations that was observed for over ``tolerate_s``."""
+    for failure in rules.runs(samples, lambda sample: sample.answer is Answer.VIOLATED):
+        if _observed_s(failure) > tolerate_s + EPSILON:
+            yield from failure
 
 
 def _failures_across_flaps(window: Window, samples: Sequence[SampleResult]) -> Iterator[SampleResult]:
@@ -200,14 +211,9 @@ def _resolve_cumulative(window: Window, track: Track) -> Resolution:
     # With ``exactly`` or ``at most``, an unobserved event could change the result either way.
     if _has_capped_share(track) and not frame.cut_short and (unobserved := window.unobserved_end()):
         return unobserved
-    # A required event is missing. It may yet have come, unless the run and its observation were complete.
-    if finding.answer is Answer.VIOLATED and track.awaits_witness:
-        if not frame.ran_to_plan:
-            return unknown(f"the run ended early: {finding.reason}", "repeat the run and let it finish")
-        if frame.cut_short:
-            return window.incomplete()
-        if unobserved := window.unobserved_end():
-            return unobserved
+    is_event_missing = finding.answer is Answer.VIOLATED and track.awaits_witness
+    if is_event_missing and (undecided := _unknown_if_incomplete(window, finding.reason)):
+        return undecided
     if finding.answer is Answer.VIOLATED:
         violation = SampleResult(track.first_violated or frame.closes, finding)
         return Resolution(
@@ -228,6 +234,18 @@ def _resolve_cumulative(window: Window, track: Track) -> Resolution:
     return Resolution(
         Answer.HELD, finding.reason, distance=0.0, coverage=finding.coverage, caveats=finding.caveats
     )
+
+
+def _unknown_if_incomplete(window: Window, reason: str) -> Resolution | None:
+    """Return unknown if a required event may be missing because the run or its observation ended early.
+
+    Return None if both were complete. ``reason`` describes the missing event.
+    """
+    if not window.frame.ran_to_plan:
+        return unknown(f"the run ended early: {reason}", "repeat the run and let it finish")
+    if window.frame.cut_short:
+        return window.incomplete()
+    return window.unobserved_end()
 
 
 def _has_capped_share(track: Track) -> bool:

@@ -59,53 +59,67 @@ def conclude(
     # Only a run that a Chaos Toolkit experiment controls (``led``) may have no expectations.
     if not expectations and not index.header.get("led"):
         unverified.append(NOTHING_EXPECTED)
+    reasons = _ranked_reasons(index, expectations, faults, unverified, containers)
+    verdict: Outcome
+    if any(result.verdict == "violated" for result in expectations):
+        verdict = "violated"
+    elif reasons:  # without a violation, every reason is a gap in the evidence
+        verdict = "inconclusive"
+    else:
+        verdict = "held"
+        reasons = [_held_reason(index, expectations, faults)]
+    return verdict, _exit_code(index, faults, verdict), tuple(dict.fromkeys(reasons))
+
+
+def _ranked_reasons(
+    index: JournalIndex,
+    expectations: Sequence[ExpectationVerdict],
+    faults: Sequence[FaultVerdict],
+    unverified: Sequence[str],
+    containers: Sequence[ContainerFailure],
+) -> list[str]:
+    """Return all reasons why the run did not hold, the most important first; none if it held.
+
+    ``unverified`` has further reasons that make the run inconclusive.
+    """
+    # Faults that may still be active come first, then an abnormal end.
     left_behind = index.left_behind
     unhealed = [fault for fault in faults if fault.healed is False]
-    violated = [result for result in expectations if result.verdict == "violated"]
-    unknown = [result for result in expectations if result.verdict == "unknown"]
-    unproved = [fault for fault in faults if _is_unverified(fault)]
-    early_end = abnormal_end(index)
-    infrastructure_problems = [
-        outage.text(index.start) for outage in index.outages if outage.since < index.closed
-    ]
-    infrastructure_problems += index.command_failures
     reasons = [f"could not be healed: {text}" for text in left_behind]
     reasons += [
         f"'{fault.name}' is not healed: {fault.reason}"
         for fault in unhealed
         if fault.reason not in left_behind
     ]
-    reasons += [early_end] if early_end else []
+    if early_end := abnormal_end(index):
+        reasons.append(early_end)
+
+    violated = [result for result in expectations if result.verdict == "violated"]
     always_first = sorted(violated, key=lambda result: result.phase != "always")
     reasons += [f"{result.name}: {result.reason}" for result in always_first]
-    reasons += [failure.text for failure in containers] + infrastructure_problems
+
+    # Failures of the infrastructure. Host outages after the end of observation (``closed``) do not count.
+    reasons += [failure.text for failure in containers]
+    reasons += [outage.text(index.start) for outage in index.outages if outage.since < index.closed]
+    reasons += index.command_failures
+
+    # Missing evidence.
+    unproved = [fault for fault in faults if _is_unverified(fault)]
     ineffective_first = sorted(unproved, key=lambda fault: fault.effective is not False)
     reasons += [unproved_reason(fault) for fault in ineffective_first if fault not in unhealed]
-    reasons += [f"{result.name}: {result.reason}" for result in unknown] + unverified
-    reasons += _unmentioned_crash(index, reasons)
-    verdict: Outcome = "held"
-    if violated:
-        verdict = "violated"
-    elif (
-        unknown
-        or unverified
-        or unproved
-        or unhealed
-        or left_behind
-        or early_end
-        or infrastructure_problems
-        or containers
-    ):
-        verdict = "inconclusive"
-    exit_code = {"held": HELD, "violated": VIOLATED, "inconclusive": INCONCLUSIVE}[verdict]
+    reasons += [f"{result.name}: {result.reason}" for result in expectations if result.verdict == "unknown"]
+    reasons += unverified
+    return reasons + _unmentioned_crash(index, reasons)
+
+
+def _exit_code(index: JournalIndex, faults: Sequence[FaultVerdict], verdict: Outcome) -> int:
+    """Return the verdict's exit code, unless a failed heal or an abnormal end overrides it."""
+    if index.left_behind or any(fault.healed is False for fault in faults):
+        return NOT_HEALED
     # A run that ended only because its steady state or a trigger was never met keeps the verdict's code.
-    if early_end and not undecided(index):
-        exit_code = ABORTED
-    if left_behind or unhealed:
-        exit_code = NOT_HEALED
-    if not reasons:
-        reasons = [_held_reason(index, expectations, faults)]
-    return verdict, exit_code, tuple(dict.fromkeys(reasons))
+    if abnormal_end(index) and not undecided(index):
+        return ABORTED
+    return {"held": HELD, "violated": VIOLATED, "inconclusive": INCONCLUSIVE}[verdict]
 
 
 def _held_reason(
@@ -159,19 +173,18 @@ def remedies(
     ``unverified`` has, for each stop condition, the reason why it could not be evaluated, or an empty string.
     """
     unhealed = index.left_behind or any(fault.healed is False for fault in faults)
-    # Each instruction maps to a value that is true if it applies. ``index.zero`` is set once the timeline has
-    # begun, and ``index.closed`` is the end of observation.
+    # ``index.zero`` is set once the timeline has begun, and ``index.closed`` is the end of observation.
+    timeline_was_cut_short = abnormal_end(index) and index.zero
+    host_was_lost = any(outage.since < index.closed for outage in index.outages)
+    fault_lacks_remedy = any(_is_unverified(fault) and not fault.remedy for fault in faults)
+    # Each instruction maps to a value that is true if it applies.
     applies = {
         "run 'seatrial heal' on the run's folder": unhealed,
         **{REMEDIES[failure.cause]: True for failure in containers},
-        "remove the cause of the early end and repeat the run": abnormal_end(index) and index.zero,
-        "restore the lost host and repeat the run": any(
-            outage.since < index.closed for outage in index.outages
-        ),
+        "remove the cause of the early end and repeat the run": timeline_was_cut_short,
+        "restore the lost host and repeat the run": host_was_lost,
         failed_commands.REMEDY: index.command_failures,
-        # This is the general advice for an unverified fault that has no remedy of its own.
-        UNVERIFIED: not abnormal_end(index)
-        and any(_is_unverified(fault) and not fault.remedy for fault in faults),
+        UNVERIFIED: fault_lacks_remedy and not abnormal_end(index),  # the general advice
         # A fault's or an expectation's own remedy applies unless it is empty.
         **{fault.remedy: fault.remedy for fault in faults},
         **{result.remedy: result.remedy for result in expectations},
@@ -189,7 +202,11 @@ def _always_duration_note(index: JournalIndex, expectations: Sequence[Expectatio
 
 
 def _unmentioned_crash(index: JournalIndex, reasons: Sequence[str]) -> list[str]:
-    """Quote the first panic of a run that did not hold, unless a reason already does."""
+    """Quote the first panic of a run that did not hold, unless a reason already does.
+
+    ``reasons`` is empty if the run held. Crashes without a message (``text``), and those after the end of
+    observation (``index.closed``), are ignored.
+    """
     crash = next(
         (
             candidate
@@ -236,6 +253,7 @@ def fault_summary(faults: Sequence[FaultVerdict]) -> list[str]:
     parts = []
     activity_count = sum(fault.kind == "activity" for fault in faults)
     proved = [fault for fault in faults if fault.kind not in ("activity", "request")]
+    # ``healed`` is None if no heal was checked. A fault that lasted to the end of the plan is permanent.
     heal_unchecked = [fault for fault in proved if fault.healed is None and fault.ended_by != "plan"]
     permanent_count = sum(fault.healed is None and fault.ended_by == "plan" for fault in proved)
     if healed_count := len(proved) - len(heal_unchecked) - permanent_count:
@@ -247,9 +265,9 @@ def fault_summary(faults: Sequence[FaultVerdict]) -> list[str]:
     if permanent_count:
         parts.append(f"{permanent_count} permanent {'faults' if permanent_count > 1 else 'fault'} verified")
     if heal_unchecked:
-        listing = ", ".join(f"'{fault.name}'" for fault in heal_unchecked[:3]) + (
-            " and others" if len(heal_unchecked) > 3 else ""
-        )
+        listing = ", ".join(f"'{fault.name}'" for fault in heal_unchecked[:3])
+        if len(heal_unchecked) > 3:
+            listing += " and others"
         parts.append(f"{listing} verified until the end of the run (heal not checked)")
     if activity_count:
         parts.append(

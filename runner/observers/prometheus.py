@@ -137,21 +137,40 @@ class _Scrape:
         """
         # The metric exists, so look for a series with similar labels.
         if series := self._family_matches(name, {}):
-            # Only a selector with at least the same label names can exclude a series.
-            specific_selectors = (
-                (metric, labels) for metric, labels in selectors if labels.keys() >= chosen.keys()
-            )
-            selected = [
-                candidate for selector in specific_selectors for candidate in self._family_matches(*selector)
-            ]
-            near_misses = (
-                (labels, sample)
-                for labels, sample in series
-                if (labels, sample) not in selected and labels_resemble(chosen, labels)
-            )
-            return next((name + _format_labels([candidate]) for candidate in near_misses), "")
-        # The metric has no series. Unless a ``# TYPE`` line declares it (``_families``), look for a similar
-        # name. A family is a metric's name without a suffix such as ``_total``.
+            return self._similar_series(name, chosen, series, selectors)
+        return self._similar_metric(name, selectors)
+
+    def _similar_series(
+        self,
+        name: str,
+        chosen: Labels,
+        series: Iterable[tuple[Labels, str]],
+        selectors: Collection[tuple[str, Labels]],
+    ) -> str:
+        """Format the first of a metric's ``series`` whose labels resemble ``chosen``, or return "".
+
+        Each series is (labels, sample value). Those that the query's ``selectors`` match are excluded.
+        """
+        # Only a selector with at least the same label names can exclude a series.
+        specific_selectors = (
+            (metric, labels) for metric, labels in selectors if labels.keys() >= chosen.keys()
+        )
+        selected = [
+            candidate for selector in specific_selectors for candidate in self._family_matches(*selector)
+        ]
+        near_misses = (
+            (labels, sample)
+            for labels, sample in series
+            if (labels, sample) not in selected and labels_resemble(chosen, labels)
+        )
+        return next((name + _format_labels([candidate]) for candidate in near_misses), "")
+
+    def _similar_metric(self, name: str, selectors: Collection[tuple[str, Labels]]) -> str:
+        """Return the name of a metric that resembles ``name``, which has no series, or return "".
+
+        A metric that a ``# TYPE`` line declares (``_families``) is not misspelt. A family is a metric's name
+        without a suffix such as ``_total``. ``selectors`` has the (name, labels) of the query's selectors.
+        """
         name = _legacy_name(name)
         family = family_of(name)
         if name in self._families or (family in self._families and not self._family_matches(family, {})):
@@ -253,15 +272,26 @@ def prometheus(path: str, port: int, facts: Mapping[str, str]) -> Observer:
         reading = read_facts(document, {fact: fact for fact in facts})
         return Reading(reading.facts, wall_s=reading.wall_s, since=reading.since, why=problem or reading.why)
 
-    # The agent returns only the lines that begin with one of these prefixes.
-    keep = {_legacy_name(name) for name in names}
-    if absences:
-        keep |= _absence_prefixes(name for fact, (name, _, _) in parsed_selectors.items() if fact in absences)
-    elif any(selector.lstrip().startswith("{") for selector in facts.values()):
-        keep.add("{")  # the line of a series with a quoted name begins with a brace
+    absent_names = [name for fact, (name, _, _) in parsed_selectors.items() if fact in absences]
+    keep = _line_prefixes(names, absent_names, selector_texts=facts.values())
     return Observer(
         name=path, port=port, path=path, read=read, facts=tuple(facts), request={"keep": sorted(keep)}
     )
+
+
+def _line_prefixes(
+    names: Iterable[str], absent_names: Collection[str], *, selector_texts: Iterable[str]
+) -> set[str]:
+    """Return the prefixes of the lines that the agent must forward from a scrape; it drops all others.
+
+    ``names`` are all selected metrics, and ``absent_names`` those that an ``absent(…)`` selects.
+    """
+    prefixes = {_legacy_name(name) for name in names}
+    if absent_names:
+        prefixes |= _absence_prefixes(absent_names)
+    elif any(text.lstrip().startswith("{") for text in selector_texts):
+        prefixes.add("{")  # the line of a series with a quoted name begins with a brace
+    return prefixes
 
 
 def _format_labels(series: list[tuple[Labels, str]]) -> str:

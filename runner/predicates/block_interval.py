@@ -125,27 +125,17 @@ class IntervalEstimator:
         (first_t, _), (last_t, _) = self.rises[0], self.rises[-1]
         if last_t - first_t < MIN_SPAN_S:
             return None
-        gaps = _gaps(self.rises)
-        # A rare jump of several heights is a catch-up, so prefer the single steps if they are the majority.
-        single_block_gaps = [(length, gain) for length, gain in gaps if gain <= 1]
-        if 2 * len(single_block_gaps) > len(gaps):
-            gaps = single_block_gaps
+        gaps = _without_catch_ups(_gaps(self.rises))
         lengths = sorted(length for length, _ in gaps)
         # Before the faults, drop a single outlier, and require enough other gaps.
         if not self.disturbed and len(lengths) > 1 and lengths[-1] > OUTLIER * lengths[-2]:
             lengths.pop()
             if len(lengths) < MIN_GAPS_BESIDE_OUTLIER or sum(lengths) < MIN_SPAN_S:
                 return None
-        # Average the gaps that are close to the median. Before the faults, the median is weighted by length,
-        # so that bursts do not shorten it. Under faults, that would favour the pauses that they cause.
+        # Before the faults, the median is weighted by length, so that bursts do not shorten it. Under faults,
+        # weighting would favour the pauses that the faults cause.
         median_gap_s = median_high(lengths) if self.disturbed else _weighted_median(lengths)
-        gaps_near_median = [
-            (length, gain)
-            for length, gain in gaps
-            if median_gap_s / SIMILAR <= length <= median_gap_s * SIMILAR
-        ]
-        total_s = sum(length for length, _ in gaps_near_median)
-        return Interval(total_s / len(gaps_near_median), total_s / sum(gain for _, gain in gaps_near_median))
+        return _average_near_median(gaps, median_gap_s)
 
 
 def _gaps(rises: Iterable[tuple[float, float]]) -> list[Gap]:
@@ -154,6 +144,24 @@ def _gaps(rises: Iterable[tuple[float, float]]) -> list[Gap]:
     The first gap is left out, because it is often part of the start-up.
     """
     return [(t - previous_t, gain) for (previous_t, _), (t, gain) in pairwise(rises)][1:]
+
+
+def _without_catch_ups(gaps: list[Gap]) -> list[Gap]:
+    """Drop the gaps in which the height jumped by more than one, if they are a minority.
+
+    A rare jump is a catch-up, which says nothing about the block interval.
+    """
+    single_block_gaps = [(length, gain) for length, gain in gaps if gain <= 1]
+    return single_block_gaps if 2 * len(single_block_gaps) > len(gaps) else gaps
+
+
+def _average_near_median(gaps: Sequence[Gap], median_gap_s: float) -> Interval:
+    """Return the mean time per rise and per unit gained, over the gaps of a length similar to the median."""
+    gaps_near_median = [
+        (length, gain) for length, gain in gaps if median_gap_s / SIMILAR <= length <= median_gap_s * SIMILAR
+    ]
+    total_s = sum(length for length, _ in gaps_near_median)
+    return Interval(total_s / len(gaps_near_median), total_s / sum(gain for _, gain in gaps_near_median))
 
 
 def _mean_s(gaps: Sequence[Gap]) -> float:

@@ -108,10 +108,6 @@ class Log(NodePredicate, name="log", short="text"):
                 gaps.append(line_or_gap)
             else:
                 nodes[node] = Observed.MISMATCH, f"did not log {self.pattern!r}"
-        coverage = [Coverage("logs searched", len(nodes) - len(gaps), len(nodes), minimum=0)]
-        if view.memory.logs.patterns is not None:
-            size = sum(view.memory.logs.bytes_read.get(node, 0) for node in nodes)
-            coverage.append(Coverage("log bytes read in the run", size, minimum=0))
         without_match = [node for node, (outcome, _) in nodes.items() if outcome is Observed.MISMATCH]
         _, earliest_match_text = min(matches, default=(inf, ""))
         # The caveats concern the logs without a match, which are irrelevant once ``share: any`` is met.
@@ -121,7 +117,7 @@ class Log(NodePredicate, name="log", short="text"):
             nodes=nodes,
             share=self.share,
             summary=earliest_match_text,
-            coverage=tuple(coverage),
+            coverage=_coverage(view, list(nodes), gap_count=len(gaps)),
             remedy=gaps[0].remedy if gaps else "",
             caveats=caveats,
         )
@@ -214,6 +210,15 @@ def _losses(view: View, node: str, since: float) -> Iterator[Loss]:
             yield loss
 
 
+def _coverage(view: View, nodes: Sequence[str], *, gap_count: int) -> tuple[Coverage, ...]:
+    """Return how many of the nodes' logs were searched without a gap, and the bytes read if recorded."""
+    coverage = [Coverage("logs searched", len(nodes) - gap_count, len(nodes), minimum=0)]
+    if view.memory.logs.patterns is not None:  # an old journal does not record the bytes read
+        size = sum(view.memory.logs.bytes_read.get(node, 0) for node in nodes)
+        coverage.append(Coverage("log bytes read in the run", size, minimum=0))
+    return tuple(coverage)
+
+
 def _caveats(view: View, pattern: str, without_match: Sequence[str], since: float) -> Iterator[str]:
     """Yield the reasons why the absence of a matching line at these nodes is weak evidence."""
     logs = view.memory.logs
@@ -221,11 +226,12 @@ def _caveats(view: View, pattern: str, without_match: Sequence[str], since: floa
         yield "this journal does not record how much of each log was read"
     elif empty := [node for node in without_match if not logs.bytes_read.get(node)]:
         yield f"{names(empty)} logged nothing at all; check that the output goes to the log that is read"
-    if copied := [
+    copied = [
         node for node in without_match if any(loss.cause == "copied" for loss in _losses(view, node, since))
-    ]:
+    ]
+    if copied:
         yield f"copytruncate on {names(copied)} discards lines written between the copy and the truncation"
-    if view.phase == "always" and (
-        early := [node for node in without_match if any(logs.lines(node, pattern, -inf, since))]
-    ):
-        yield f"{names(early)} logged {pattern!r} before the steady state, which 'always' does not cover"
+    if view.phase == "always":
+        early = [node for node in without_match if any(logs.lines(node, pattern, -inf, since))]
+        if early:
+            yield f"{names(early)} logged {pattern!r} before the steady state, which 'always' does not cover"

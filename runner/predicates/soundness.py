@@ -42,7 +42,8 @@ def decide(evidence: Evidence, view: View, needs: Needs) -> Finding:
     if evidence.nodes is not None:
         finding = _over_nodes(evidence, admissible(evidence.nodes, view, needs), view, needs)
     # An error in custom code makes the result unknown, unless other nodes already refute the expression.
-    is_refuted = evidence.nodes and finding.answer is (Answer.HELD if view.negated else Answer.VIOLATED)
+    refuting_answer = Answer.HELD if view.negated else Answer.VIOLATED
+    is_refuted = evidence.nodes and finding.answer is refuting_answer
     if evidence.error and not is_refuted:
         finding = Finding(Answer.UNKNOWN, evidence.error, nodes=finding.nodes, remedy=FIX_CUSTOM_CODE)
     elif evidence.counterexample:
@@ -175,17 +176,13 @@ def _over_nodes(evidence: Evidence, nodes: Mapping[str, NodeEvidence], view: Vie
     if overdue:
         nodes = {**nodes, **{node: (Observed.MISMATCH, nodes[node][1]) for node in overdue}}
     share, total = parse_share(evidence.share), len(nodes)
-    # A capped share has an upper limit, such as 'exactly 1' leader. If the share is not met, discount the
-    # responses that predate a change at another node (``superseded``), because they may be outdated.
     if share.is_capped and needs.kind == "current" and needs.facts:
-        matching = sum(outcome is Observed.MATCH for outcome, _ in nodes.values())
-        if not share.accepts(matching, total):
-            nodes = {**nodes, **time_alignment.superseded(view, needs.facts[0], nodes.keys() - silent.keys())}
+        nodes = _discount_outdated(nodes, share, view, fact=needs.facts[0], silent=silent)
     counts = Counter(outcome for outcome, _ in nodes.values())
     matching = counts[Observed.MATCH]
     examined = matching + counts[Observed.MISMATCH]
     possible_answers = possible_results(share, matching, unknown=total - examined, total=total)
-    depends_on_unobserved = len(possible_answers) == 2
+    depends_on_unobserved = len(possible_answers) == 2  # both held and violated are possible
     if depends_on_unobserved or not examined:
         finding = _undecided(evidence, nodes, counts)
         finding = finding._replace(
@@ -194,18 +191,42 @@ def _over_nodes(evidence: Evidence, nodes: Mapping[str, NodeEvidence], view: Vie
     else:
         finding = _decided(evidence, nodes, share, matching, holds=True in possible_answers)
         finding = finding._replace(silent_since=max(overdue.values(), default=None))
-    # The result is as recent as the last poll of the nodes that it rests on.
-    deciding_nodes = (
-        node for node, (outcome, _) in nodes.items() if share.is_capped or _ANSWERS[outcome] is finding.answer
-    )
     return finding._replace(
         nodes={node: (_ANSWERS[outcome], text) for node, (outcome, text) in nodes.items()},
         coverage=(Coverage("nodes", examined, total),),
         per_node=share.kind in ("all", "most", "percent"),
-        polled=observations.last_polled(view, needs.facts, deciding_nodes)
-        if needs.kind != "history"
-        else None,
+        polled=_last_deciding_poll(finding.answer, nodes, share, view, needs),
     )
+
+
+def _discount_outdated(
+    nodes: Mapping[str, NodeEvidence], share: Share, view: View, *, fact: str, silent: Mapping[str, float]
+) -> Mapping[str, NodeEvidence]:
+    """Return the node outcomes, discounting outdated responses if a share such as 'exactly 1' is not met.
+
+    A response may be outdated if it predates a change of ``fact`` at another node: a former leader that was
+    polled before an election must not count as a second leader. ``silent`` nodes keep their outcome.
+    """
+    matching = sum(outcome is Observed.MATCH for outcome, _ in nodes.values())
+    if share.accepts(matching, len(nodes)):
+        return nodes
+    return {**nodes, **time_alignment.superseded(view, fact, nodes.keys() - silent.keys())}
+
+
+def _last_deciding_poll(
+    answer: Answer, nodes: Mapping[str, NodeEvidence], share: Share, view: View, needs: Needs
+) -> float | None:
+    """Return how recent a result is: the time of the last poll of the nodes on which its ``answer`` rests.
+
+    It rests on the nodes whose own outcome gives that answer, or on all nodes if the share has an upper
+    limit. A check of the window's whole history has no such time.
+    """
+    if needs.kind == "history":
+        return None
+    deciding_nodes = (
+        node for node, (outcome, _) in nodes.items() if share.is_capped or _ANSWERS[outcome] is answer
+    )
+    return observations.last_polled(view, needs.facts, deciding_nodes)
 
 
 def _decided(
@@ -266,11 +287,14 @@ def _blocking_silence(
 def _slow_polls(view: View, facts: Sequence[str]) -> tuple[str, ...]:
     """Return a caveat for each fact whose polling interval is longer than the resolution."""
     visibility = view.memory.visibility
-    return tuple(
-        f"{fact} was polled every {interval_s:.0f} s, so shorter defects can be missed"
-        for fact in (facts if visibility.polls else ())
-        if exceeds_resolution(interval_s := visibility.poll_interval_s(fact), view.sample_s)
-    )
+    if not visibility.polls:
+        return ()
+    caveats = []
+    for fact in facts:
+        interval_s = visibility.poll_interval_s(fact)
+        if exceeds_resolution(interval_s, view.sample_s):
+            caveats.append(f"{fact} was polled every {interval_s:.0f} s, so shorter defects can be missed")
+    return tuple(caveats)
 
 
 def _allowing_for_lost_host(finding: Finding, view: View, needs: Needs) -> Finding:

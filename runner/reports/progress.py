@@ -175,24 +175,12 @@ class ProgressReporter:
         """
         # ``asked`` is the time for which the change was scheduled, and ``trial`` names a fault occurrence.
         due = float(event.get("asked", event["t"]))
-        starts = [step for step in self.run_state.steps.values() if _is_near(step.get("start"), due)]
-        ends = [
-            step
-            for step in self.run_state.steps.values()
-            if _is_near(step.get("end"), due) and step not in starts
-        ]
-        # Activities and requests report their own end.
-        ends = [step for step in ends if step.get("kind") not in ("activity", "request")]
+        starts, ends = self._steps_changing_at(due)
         at = float(event.get("at") or due)  # the time at which the change was actually made
-        lines = [
-            self._line(
-                f"{step['trial']}: {_describe_step(step, self.run_state)}"
-                f"{_describe_blocked_ports(step, event)}",
-                "warn",
-                at,
-            )
-            for step in starts
-        ]
+        lines = []
+        for step in starts:
+            description = _describe_step(step, self.run_state) + _describe_blocked_ports(step, event)
+            lines.append(self._line(f"{step['trial']}: {description}", "warn", at))
         lines += [self._line(f"{step['trial']} ends", "", at) for step in ends]
         for step in starts:
             lines += self._await_evidence(step, began=True, at=at)
@@ -204,6 +192,14 @@ class ProgressReporter:
             self._line(f"problem: {problem}", "bad", at) for problem in _as_strings(event.get("problems"))
         ]
 
+    def _steps_changing_at(self, due: float) -> tuple[list[Event], list[Event]]:
+        """Return the steps that start at the time ``due``, and the other steps whose end must be reported."""
+        steps = self.run_state.steps.values()
+        starts: list[Event] = [step for step in steps if _is_near(step.get("start"), due)]
+        ends = [step for step in steps if _is_near(step.get("end"), due) and step not in starts]
+        # Activities and requests report their own end.
+        return starts, [step for step in ends if step.get("kind") not in ("activity", "request")]
+
     def _await_evidence(self, step: Event, *, began: bool, at: float) -> list[ProgressLine]:
         """Register the observations needed to confirm that a step is active (``began``), or healed.
 
@@ -213,35 +209,43 @@ class ProgressReporter:
         if step.get("kind") == "churn":  # each join and leave is reported separately
             return lines
         for claim in step.get("claims", ()):
-            # The subjects are the node pairs or nodes whose observations must confirm the claim.
-            if claim == "cut":
-                # Await the pairs that this fault cuts, among those whose heartbeats have ever passed.
-                previous_cuts, current_cuts = self._before, self.run_state.cuts
-                with_fault = current_cuts if began else previous_cuts
-                without_fault = previous_cuts if began else current_cuts
-                subjects: set[Any] = {
-                    pair
-                    for pair, passed in self._passed.items()
-                    if passed and with_fault.severs(*pair) and not without_fault.severs(*pair)
-                }
-            elif claim in ("down", "paused", "clock"):
-                subjects = set(step.get("targets", ()))
-                if not began:  # a node that another fault still affects cannot confirm this heal
-                    subjects = {node for node in subjects if not self._still_faulted(claim, node)}
-            else:
+            subjects = self._subjects_to_await(step, claim, began=began)
+            if not subjects:
                 continue
-            if subjects:
-                pending = _PendingEvidence(
-                    str(step["trial"]), claim, of=len(subjects), waits=subjects, began=began, since=at
-                )
-                self._proofs.append(pending)
-                # Observations made while a change is being applied precede it in the journal, so count
-                # those that have already arrived (``_seen``).
-                for subject in sorted(subjects):
-                    observed_at = self._seen.get((claim, subject, began), float("-inf"))
-                    if observed_at >= at - NEAR_S:
-                        lines += self._record_evidence(claim, subject, began=began, at=observed_at)
+            pending = _PendingEvidence(
+                str(step["trial"]), claim, of=len(subjects), waits=subjects, began=began, since=at
+            )
+            self._proofs.append(pending)
+            # Observations made while a change is being applied precede it in the journal, so count
+            # those that have already arrived (``_seen``).
+            for subject in sorted(subjects):
+                observed_at = self._seen.get((claim, subject, began), float("-inf"))
+                if observed_at >= at - NEAR_S:
+                    lines += self._record_evidence(claim, subject, began=began, at=observed_at)
         return lines
+
+    def _subjects_to_await(self, step: Event, claim: str, *, began: bool) -> set[Any]:
+        """Return the node pairs or nodes that must confirm a step's claim at its start (``began``) or heal.
+
+        The set is empty for a claim that progress lines do not track.
+        """
+        if claim == "cut":
+            # Await the pairs that this fault cuts, among those whose heartbeats have ever passed.
+            previous_cuts, current_cuts = self._before, self.run_state.cuts
+            with_fault = current_cuts if began else previous_cuts
+            without_fault = previous_cuts if began else current_cuts
+            return {
+                pair
+                for pair, passed in self._passed.items()
+                if passed and with_fault.severs(*pair) and not without_fault.severs(*pair)
+            }
+        if claim not in ("down", "paused", "clock"):
+            return set()
+        targets = set(step.get("targets", ()))
+        if began:
+            return targets
+        # A node that another fault still affects cannot confirm this heal.
+        return {node for node in targets if not self._still_faulted(claim, node)}
 
     def _still_faulted(self, claim: str, node: str) -> bool:
         """Return whether another fault keeps the node in the same condition."""
@@ -295,9 +299,9 @@ class ProgressReporter:
 
     def _on_sweep(self, event: Event) -> list[ProgressLine]:
         """Report the first reachability scan after each state change, if any pairs should be cut."""
-        # ``_swept`` is the commanded state of the last reported scan.
         running = [node for node in self.run_state.names if self.run_state.status(node) == "running"]
         confirmed, expected = self.run_state.cuts.agreement(Cuts.read(event.get("reach")), running)
+        # ``_swept`` is the commanded state of the last reported scan.
         if not expected or self._swept is self.run_state.state:
             return []
         self._swept = self.run_state.state
@@ -408,15 +412,6 @@ class ProgressReporter:
         """Report what the steady state still lacks. ``silent`` nodes are running but not responding."""
         responding = sum(responds is True for responds in self.run_state.answers.values())
         total = len(self.run_state.names)
-        first_silent = next(
-            (
-                node
-                for node in self.run_state.names
-                if node in silent and self.run_state.failure_reasons.get(node)
-            ),
-            None,
-        )
-        silence = f" ({first_silent}: {self.run_state.failure_reasons[first_silent]})" if first_silent else ""
         all_respond = responding == total
         if all_respond and self._awaited:
             return []  # the engine has said what it awaits, and announces each new reason itself
@@ -428,13 +423,20 @@ class ProgressReporter:
                 "; ".join(dict.fromkeys(unmet_reasons)) or "its conditions are met and must keep holding"
             )
         else:
-            missing = f"{responding} of {count(total, 'node')} responding{silence}"
+            missing = f"{responding} of {count(total, 'node')} responding{self._silence_note(silent)}"
         # Do not repeat the text that was reported last.
         if missing == self._reported.get("waiting"):
             return []
         if lines := self._throttled_line(f"waiting for the steady state: {missing}"):
             self._reported["waiting"] = missing
         return lines
+
+    def _silence_note(self, silent: set[str]) -> str:
+        """Return " (NODE: REASON)" for the first ``silent`` node with a known reason, or an empty string."""
+        for node in self.run_state.names:
+            if node in silent and (reason := self.run_state.failure_reasons.get(node)):
+                return f" ({node}: {reason})"
+        return ""
 
     def _responsiveness_lines(self, silent: set[str]) -> list[ProgressLine]:
         """Report the nodes that have stopped or resumed responding. ``silent`` ones do not respond now."""
@@ -449,15 +451,11 @@ class ProgressReporter:
         if newly_silent:
             reason = self.run_state.failure_reasons.get(newly_silent[0])
             verb = "is not responding" if len(newly_silent) == 1 else "are not responding"
-            lines.append(
-                self._line(f"{format_names(newly_silent)} {verb}{f' ({reason})' if reason else ''}", "warn")
-            )
+            reason_text = f" ({reason})" if reason else ""
+            lines.append(self._line(f"{format_names(newly_silent)} {verb}{reason_text}", "warn"))
         if recovered:
-            lines.append(
-                self._line(
-                    f"{format_names(recovered)} {'is' if len(recovered) == 1 else 'are'} responding again"
-                )
-            )
+            verb = "is" if len(recovered) == 1 else "are"
+            lines.append(self._line(f"{format_names(recovered)} {verb} responding again"))
         return lines
 
     def _on_crashed(self, event: Event) -> list[ProgressLine]:
@@ -539,13 +537,11 @@ def _describe_step(step: Event, state: RunState) -> str:
     sides = step.get("sides") or {}
     if sides:
         # Targets on none of the partition's sides, such as an isolated node, are named before the colon.
-        sideless = set(step.get("targets", ())).difference(*sides.values())
-        targets = (
-            f" {state.format_nodes(node for node in step['targets'] if node in sideless)}" if sideless else ""
-        )
-        return f"{kind}{targets}: " + ", ".join(
-            f"{side} = {state.format_nodes(values)}" for side, values in sides.items()
-        )
+        nodes_on_sides = {node for nodes in sides.values() for node in nodes}
+        sideless = [node for node in step.get("targets", ()) if node not in nodes_on_sides]
+        heading = f"{kind} {state.format_nodes(sideless)}" if sideless else kind
+        listing = ", ".join(f"{side} = {state.format_nodes(nodes)}" for side, nodes in sides.items())
+        return f"{heading}: {listing}"
     # ``draws`` has each randomly chosen field's value per node. Churn and damage do not show theirs.
     draws = {} if step.get("kind") in ("churn", "damage") else step.get("draws") or {}
     ranges = "".join(f", {field} {_format_range(field, values)}" for field, values in draws.items() if values)

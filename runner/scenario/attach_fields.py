@@ -80,13 +80,22 @@ def check_attach_group(
             text = "a group needs 'find' to locate its nodes, such as find: {netns: lab-$name}"
             context.report.add(loc, text)
         return
-    methods = find.methods()
     ready = raw.get("ready")
     # Waiting for a log line needs a log: the group's ``log`` file, or a container's output.
-    has_log = not {"log", "container"}.isdisjoint({*raw, *methods})
+    has_log = not {"log", "container"}.isdisjoint({*raw, *find.methods()})
     if isinstance(ready, dict) and "log" in ready and not has_log:
         text = "'ready.log' needs the path of the node's log: add log: /path/to/the/log to the group"
         context.report.add((*loc, "ready", "log"), text, key=True)
+    _check_selectors(find, together, loc, context, shortage=shortage)
+
+
+def _check_selectors(find: FindFields, together: int, loc: Loc, context: Context, *, shortage: str) -> None:
+    """Check that ``find`` has exactly one selector, and that it distinguishes nodes that share a host.
+
+    ``together`` is the largest number of the group's nodes on one host. ``shortage``, if not empty, explains
+    why they share it.
+    """
+    methods = find.methods()
     if len(methods) != 1:
         text = f"'find' needs exactly one of {', '.join(FindFields.model_fields)}"
         context.report.add((*loc, "find"), text, key=True)

@@ -73,19 +73,18 @@ def read_observe(
     def item_loc(index: int) -> Loc:
         return (*loc, index) if isinstance(raw, list) else loc
 
+    items = ensure_list(raw)
     # Each item gives a tuple of queries (a preset may have several), or None if it is invalid.
-    parsed = [
-        _read_item(item, item_loc(index), ports, context) for index, item in enumerate(ensure_list(raw))
-    ]
+    parsed = [_read_item(item, item_loc(index), ports, context) for index, item in enumerate(items)]
     all_are_valid = None not in parsed
-    all_queries = _with_layer(
-        tuple(query for queries in parsed for query in queries or ()), ensure_list(raw), loc, context
-    )
+    valid_queries = tuple(query for queries in parsed for query in queries or ())
+    all_queries = _with_layer(valid_queries, items, loc, context)
     # An invalid item may have provided a fact, so check fact parameters only if all items are valid.
     if all_are_valid:
+        earlier: list[Observe] = []
         for index, queries in enumerate(parsed):
-            earlier = [query for previous in parsed[:index] for query in previous or ()]
             _check_fact_parameters(queries or (), earlier, item_loc(index), context)
+            earlier += queries or ()
     context.graphs |= graphs_of(all_queries)
     if all_are_valid and all_queries and all_queries[0].is_derived:
         text = (
@@ -96,7 +95,7 @@ def read_observe(
         context.report.add(item_loc(0), text)
     # Skip this check for the scenario stored with a run (``is_resolved``), which must stay readable.
     if not context.plugins.is_resolved:
-        _check_one_chain(ensure_list(raw), loc, context)
+        _check_one_chain(items, loc, context)
     return all_queries if parsed and all_are_valid else None
 
 
@@ -157,11 +156,12 @@ def _check_fact_parameters(
 
 def _read_item(raw: Any, loc: Loc, ports: Mapping[str, int], context: Context) -> tuple[Observe, ...] | None:
     """Parse one item of ``observe``: a preset, derived facts or a query. None if it is invalid."""
+    # Values in ``command`` and ``env`` keep their spelling in the file, so that 1.10 does not become 1.1.
     verbatim = restore_source_text(raw, loc, ("command", "env"), context) if isinstance(raw, dict) else raw
     fields = validate_model(ObserveFields, verbatim, loc, context.report, what="'observe'")
     if fields is None:
         return None
-    collect(fields, verbatim, loc, context)
+    collect(fields, verbatim, loc, context)  # records the names that it refers to, for checking later
     if fields.use is not None:
         return _read_preset_item(fields, raw, loc, context)
     kind = next((candidate for candidate in QUERY_KINDS if getattr(fields, candidate) is not None), None)
@@ -262,6 +262,21 @@ def _read_preset_item(
     fields: ObserveFields, raw: Any, loc: Loc, context: Context
 ) -> tuple[Observe, ...] | None:
     """Return a preset's queries with the item's overrides, and report keys that a preset cannot take."""
+    _check_preset_keys(fields, loc, context)
+    use = str(fields.use)
+    use_loc = (*loc, "use") if isinstance(raw, dict) else loc  # the item may be only the preset's name
+    queries = _preset_queries(use, use_loc, context)
+    if queries is None:
+        return None
+    for query in queries:
+        if query.command:
+            _record_program(query, loc, context)
+    overrides = _to_observe(fields, raw={})
+    return tuple(replace(apply_overrides(query, queries, overrides), preset=use) for query in queries)
+
+
+def _check_preset_keys(fields: ObserveFields, loc: Loc, context: Context) -> None:
+    """Report the keys that an item with ``use`` cannot have, and its invalid headers."""
     for key in (*QUERY_KINDS, "post", "params", "messages"):
         if key in fields.model_fields_set:
             text = f"'use' and '{key}' cannot be combined in one query: make 'observe' a list of two items"
@@ -277,16 +292,6 @@ def _read_preset_item(
         context.report.add((*loc, *path), message, key=key)
 
     check_headers(fields, report_header)
-    use = str(fields.use)
-    use_loc = (*loc, "use") if isinstance(raw, dict) else loc  # the item may be only the preset's name
-    queries = _preset_queries(use, use_loc, context)
-    if queries is None:
-        return None
-    for query in queries:
-        if query.command:
-            _record_program(query, loc, context)
-    overrides = _to_observe(fields, raw={})
-    return tuple(replace(apply_overrides(query, queries, overrides), preset=use) for query in queries)
 
 
 def _preset_queries(use: str, loc: Loc, context: Context) -> tuple[Observe, ...] | None:
@@ -384,7 +389,10 @@ def all_presets() -> dict[str, Preset]:
 
 
 def queries_of(network: Network, group: Group) -> tuple[Observe, ...]:
-    """Return the queries for a group's nodes. Without any, only kernel-level facts are available."""
+    """Return the queries for a group's nodes. Without any, only kernel-level facts are available.
+
+    A group without ``observe`` inherits the network's, unless it is a ``helper``, such as a proxy.
+    """
     inherits_queries = group.observe is None and not group.helper
     queries = network.observe if inherits_queries else group.observe
     if queries:

@@ -118,20 +118,31 @@ def _results(
             continue
         stored_results = _expectation_results(verdict, expectation.name, expectation_names)
         members = _members(expectation.that)
+        stored_results_apply = len(members) == 1 or stored_results == {"held"}
         for member in members:
-            for name in {part.predicate.name for part in parts_of(member)} & set(never):
-                # The stored result applies to this member only if it is the sole member, or if all held.
-                if len(members) == 1 or stored_results == {"held"}:
+            never_names = {part.predicate.name for part in parts_of(member)} & set(never)
+            for name in never_names:
+                if stored_results_apply:
                     yield from ((name, result) for result in stored_results)
                 else:
                     separate.append(replace(expectation, name=f"{name} {len(separate)}", that=member))
     if separate:
-        new_verdict = judge(replace(scenario, expect=(*scenario.expect, *separate)), Reader(run.journal))
-        for extra in separate:  # each is named "PREDICATE NUMBER"
-            yield from (
-                (extra.name.split()[0], result)
-                for result in _expectation_results(new_verdict, extra.name, expectation_names)
-            )
+        yield from _judge_separately(scenario, run, separate)
+
+
+def _judge_separately(
+    scenario: Scenario, run: RunDirectory, extras: Sequence[Expectation]
+) -> Iterator[tuple[str, str]]:
+    """Judge a trial's journal again with extra expectations, and yield (predicate name, result) for them.
+
+    Each extra expectation is named "PREDICATE NUMBER".
+    """
+    expectation_names = {e.name for e in scenario.expect}
+    verdict = judge(replace(scenario, expect=(*scenario.expect, *extras)), Reader(run.journal))
+    for extra in extras:
+        predicate_name = extra.name.split()[0]
+        for result in _expectation_results(verdict, extra.name, expectation_names):
+            yield predicate_name, result
 
 
 def _expectation_results(verdict: Verdict, name: str, names: set[str]) -> set[str]:

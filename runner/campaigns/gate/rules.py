@@ -63,12 +63,7 @@ def held(gate: Gate, tallies: Sequence[Tally], results: Sequence[Result]) -> Rul
         name = tally.series.name
         conclusive = tally.held + tally.violated
         allowed = gate.rules.allowed_failures(tally.wanted)
-        # The series' inconclusive trials in which a node crashed at start-up.
-        crashed = [
-            result
-            for result in results
-            if result.trial.series == name and result.crashed_at_start and not result.counts
-        ]
+        crashed = _start_up_crashes(results, series_name=name)
         has_failed = tally.passes is False
         if crashed and not has_failed and tally.violated + len(crashed) > allowed:
             # The series would fail if these crashes were violations. Replacing them like other inconclusive
@@ -88,6 +83,15 @@ def held(gate: Gate, tallies: Sequence[Tally], results: Sequence[Result]) -> Rul
                 f"{name}: {tally.violated} of {conclusive} trials violated, {allowed} allowed"
             )
     return rule
+
+
+def _start_up_crashes(results: Sequence[Result], *, series_name: str) -> list[Result]:
+    """Return the inconclusive trials of a series in which a node crashed at start-up."""
+    return [
+        result
+        for result in results
+        if result.trial.series == series_name and result.crashed_at_start and not result.counts
+    ]
 
 
 def undisturbed(gate: Gate, tallies: Sequence[Tally]) -> Rule:
@@ -116,6 +120,7 @@ def never(name: str, tallies: Sequence[Tally], results: Sequence[Result]) -> Rul
     rule = Rule(f"never {name}", caveats=partly_checked(name, (tally.series for tally in tallies)))
     if violating_trials := [str(result.trial) for result in results if name in result.broken]:
         rule.failures.append(f"'{name}' must never be violated, and was in {short_list(violating_trials)}")
+    # A series ``ignores`` the predicates that its scenario does not check.
     unchecked_series = [tally.series.name for tally in tallies if name in tally.series.ignores]
     counted = [result for result in results if result.counts and result.trial.series not in unchecked_series]
     if unchecked := [str(result.trial) for result in counted if name in result.unchecked]:
@@ -123,12 +128,7 @@ def never(name: str, tallies: Sequence[Tally], results: Sequence[Result]) -> Rul
             f"{short_list(unchecked)} did not fully check '{name}': ended early or had observation gaps"
         )
     if name == "no_crash":  # the allowance for inconclusive trials must not excuse a possible crash
-        rule.gaps += [
-            f"a node exited unexpectedly in {result.trial}, or its journal is incomplete: "
-            f"{'; '.join(result.reasons[:1])}"
-            for result in results
-            if result.may_have_crashed and not result.counts and result.trial.series not in unchecked_series
-        ]
+        rule.gaps += _possible_crashes(results, unchecked_series)
     rule.gaps += [_describe_incomplete(tally) for tally in tallies if not tally.is_complete]
     if counted:
         rule.support.append(f"no violation in {count(len(counted), 'trial')}")
@@ -142,8 +142,22 @@ def never(name: str, tallies: Sequence[Tally], results: Sequence[Result]) -> Rul
     return rule
 
 
+def _possible_crashes(results: Sequence[Result], unchecked_series: Sequence[str]) -> list[str]:
+    """Describe the inconclusive trials in which a node may have crashed, except in ``unchecked_series``."""
+    return [
+        f"a node exited unexpectedly in {result.trial}, or its journal is incomplete: "
+        f"{'; '.join(result.reasons[:1])}"
+        for result in results
+        if result.may_have_crashed and not result.counts and result.trial.series not in unchecked_series
+    ]
+
+
 def inconclusive(gate: Gate, results: Sequence[Result]) -> Rule:
-    """Check that few trials were inconclusive. More are a lack of evidence, not a defect of the release."""
+    """Check that few trials were inconclusive. More are a lack of evidence, not a defect of the release.
+
+    A result ``counts`` if it is conclusive. Trials that never reached the steady state (``unhealthy``) are
+    left out.
+    """
     inconclusive_results = [result for result in results if not result.counts and not result.unhealthy]
     allowed = gate.rules.allowed_inconclusive(gate.trials())
     text = f"{count(len(inconclusive_results), 'trial was', 'trials were')} inconclusive, {allowed} allowed"
@@ -175,7 +189,11 @@ def containers(results: Sequence[Result], interrupted: Sequence[Result]) -> Rule
 
 
 def journals(results: Sequence[Result]) -> Rule:
-    """Report the inconclusive trials whose journal cannot be read, which no allowance may excuse."""
+    """Report the inconclusive trials whose journal cannot be read.
+
+    Such a trial is a gap even if the gate allows some inconclusive trials. A result ``counts`` if it is
+    conclusive.
+    """
     text = "its journal is damaged or missing, and may have shown a violation"
     return Rule(
         "journals",
@@ -206,16 +224,19 @@ def slower(limit: float, tallies: Sequence[Tally], baseline: Baseline | None) ->
             _compare(tally, baseline, rule)
     if not (rule.failures or rule.gaps or rule.support):
         rule.gaps.append("no recovery time to compare with the baseline: add an 'after' expectation")
-    baseline_inputs = baseline.identities
-    changes = [
-        text
-        for tally in tallies
-        if tally.comparisons
-        for text in differences(baseline_inputs.get(tally.series.name, Identity()), tally.identity)
-    ]
-    if any(tally.comparisons for tally in tallies):
-        rule.notes.append(f"changed since the baseline: {short_list([*dict.fromkeys(changes)]) or 'nothing'}")
+    if compared := [tally for tally in tallies if tally.comparisons]:
+        changes = _changed_inputs(compared, baseline)
+        rule.notes.append(f"changed since the baseline: {short_list(changes) or 'nothing'}")
     return rule
+
+
+def _changed_inputs(tallies: Sequence[Tally], baseline: Baseline) -> list[str]:
+    """List how the inputs (``identity``) of these series differ from the baseline's, without duplicates."""
+    changes: list[str] = []
+    for tally in tallies:
+        baseline_inputs = baseline.identities.get(tally.series.name, Identity())
+        changes += differences(baseline_inputs, tally.identity)
+    return list(dict.fromkeys(changes))
 
 
 def _compare(tally: Tally, baseline: Baseline, rule: Rule) -> None:
@@ -262,9 +283,7 @@ def inputs(tallies: Sequence[Tally], results: Sequence[Result]) -> Rule:
     for result in counted:
         rule.gaps.extend(_trial_input_gaps(result, reference[result.trial.series]))
     rule.gaps.extend(_series_input_gaps(tallies))
-    # Older runs recorded no inputs (``files`` is None), so their lack of programs is not a gap.
-    unidentified = [result for result in counted if result.held and not result.identity.programs]
-    if missing := [str(result.trial) for result in unidentified if result.identity.files is not None]:
+    if missing := _without_programs(counted):
         rule.gaps.append(f"the node programs of {short_list(missing)} could not be identified")
     # An interpreter's hash does not identify the code that it runs, so the rule cannot pass. It is then
     # "not applicable", unless it has found a gap.
@@ -280,6 +299,15 @@ def inputs(tallies: Sequence[Tally], results: Sequence[Result]) -> Rule:
         release = ", ".join(programs) or "programs not recorded"
         rule.support.append(f"unchanged in {count(len(counted), 'trial')}: {release}")
     return rule
+
+
+def _without_programs(results: Sequence[Result]) -> list[str]:
+    """Name the held trials whose recorded inputs (``identity``) have no node program.
+
+    Older runs recorded no inputs at all (``files`` is None), and are left out.
+    """
+    unidentified = [result for result in results if result.held and not result.identity.programs]
+    return [str(result.trial) for result in unidentified if result.identity.files is not None]
 
 
 def _trial_input_gaps(result: Result, expected: Identity) -> Iterator[str]:

@@ -41,7 +41,8 @@ def export(scenario: Scenario) -> ExportResult:
     exporter = _Export(scenario)
     for kind in ("rollback", "control"):
         for number, part in enumerate(getattr(scenario.chaostoolkit, f"{kind}s"), 1):
-            exporter.foreign_part(f"{kind} '{part.get('name', number)}'", part)
+            label = f"{kind} '{part.get('name', number)}'"
+            exporter.foreign_part(label, part)  # records its unsupported features
     experiment = {
         "title": scenario.name,
         "description": scenario.about or DEFAULT_DESCRIPTION,
@@ -62,7 +63,8 @@ def export(scenario: Scenario) -> ExportResult:
     if exporter.left_out:
         omissions = [{"what": item.what, "why": item.why} for item in exporter.left_out]
         experiment["extensions"] = [{"name": "seatrial", "left_out": omissions}]
-    return ExportResult(json.loads(json.dumps(experiment)), tuple(exporter.left_out))
+    plain_experiment = json.loads(json.dumps(experiment))  # a deep copy that has only JSON types
+    return ExportResult(plain_experiment, tuple(exporter.left_out))
 
 
 def seatrial_activity(
@@ -141,14 +143,8 @@ class _Export:
         if self.shared_sections and providers:
             embedded["chaostoolkit"] = self.shared_sections
         folder = self.scenario.folder
-        is_local = (
-            _local_module_path(probe_provider["module"], folder)
-            if "module" in probe_provider
-            else "/" in probe_provider.get("path", "")
-            for probe_provider in providers
-        )
         # Relative paths and local modules can be resolved only from the scenario's folder.
-        if _keys(embedded["network"]) & _PATH_KEYS or any(is_local):
+        if _keys(embedded["network"]) & _PATH_KEYS or any(_is_local(each, folder) for each in providers):
             embedded["resolved"] = {"folder": folder}
         provider = {"type": "python", "module": f"{MODULES}.controls", "arguments": {"scenario": embedded}}
         return {"name": "seatrial", "provider": provider}
@@ -191,22 +187,27 @@ class _Export:
                 unbounded_step = ""
             else:
                 self.sequential_steps.add(step.name)
-                # Find the activity, if any, whose unknown duration makes this step's start inexact.
-                awaited_step = step.at.name if step.at is not None and step.at.anchor == "end" else ""
-                if awaited_step in self.third_party_steps:
-                    # The method waits for an activity's end only if it is the previous step.
-                    uncertain_step = awaited_step if awaited_step != previous_step else ""
-                else:
-                    # The pause may follow an activity of unknown duration.
-                    uncertain_step = unbounded_step
-                if uncertain_step:
-                    self.omit(
-                        f"exact start time of '{step.name}'", f"the duration of '{uncertain_step}' is unknown"
-                    )
+                self._note_inexact_start(step, previous_step=previous_step, unbounded_step=unbounded_step)
                 yield self._sequential_activity(step, raw[step.name], start_s - previous_start_s)
                 if step.name in self.third_party_steps:
                     unbounded_step = step.name
             previous_start_s, previous_step = start_s, step.name
+
+    def _note_inexact_start(self, step: Step, *, previous_step: str, unbounded_step: str) -> None:
+        """Record an omission if a third-party activity of unknown duration makes a step's start inexact.
+
+        ``previous_step`` names the step before it in the method. ``unbounded_step`` names the last
+        third-party activity since a step that Seatrial schedules, or is empty.
+        """
+        awaited_step = step.at.name if step.at is not None and step.at.anchor == "end" else ""
+        if awaited_step in self.third_party_steps:
+            # The method waits for an activity's end only if it is the previous step.
+            uncertain_step = awaited_step if awaited_step != previous_step else ""
+        else:
+            # The pause before the step may follow an activity of unknown duration.
+            uncertain_step = unbounded_step
+        if uncertain_step:
+            self.omit(f"exact start time of '{step.name}'", f"the duration of '{uncertain_step}' is unknown")
 
     def _schedule_fields(self, step: Step) -> dict[str, Any] | None:
         """Return the fields to override so that Seatrial can schedule a step in advance; None if it cannot.
@@ -248,11 +249,7 @@ class _Export:
             activity = seatrial_activity(
                 "action", step.name, f"actions.{func}", self._escape_dollars(arguments)
             )
-        wait_s = round(wait_s, 3)
-        before_s = int(wait_s) if wait_s.is_integer() else wait_s  # write 5 instead of 5.0
-        pause = {"before": before_s} if wait_s else {}
-        pauses = {**pause, **activity.get("pauses", {})}
-        return {**activity, **({"pauses": pauses} if pauses else {})}
+        return _with_pause_before(activity, wait_s)
 
     def foreign_part(self, label: str, activity: Mapping[str, Any]) -> None:
         """Record the features of an embedded activity that Chaos Toolkit does not support."""
@@ -293,6 +290,23 @@ def _probes(raw: Any) -> Iterator[Mapping[str, Any]]:
     elif isinstance(raw, list | tuple):
         for part in raw:
             yield from _probes(part)
+
+
+def _with_pause_before(activity: Mapping[str, Any], wait_s: float) -> dict[str, Any]:
+    """Return the activity with a ``before`` pause of ``wait_s``, unless that is 0 or it has its own."""
+    wait_s = round(wait_s, 3)
+    pauses: dict[str, Any] = {}
+    if wait_s:
+        pauses["before"] = int(wait_s) if wait_s.is_integer() else wait_s  # write 5 instead of 5.0
+    pauses.update(activity.get("pauses", {}))
+    return {**activity, "pauses": pauses} if pauses else dict(activity)
+
+
+def _is_local(provider: Mapping[str, Any], folder: str) -> bool:
+    """Return whether a provider uses a Python module in ``folder``, or names a program by its path."""
+    if "module" in provider:
+        return bool(_local_module_path(provider["module"], folder))
+    return "/" in provider.get("path", "")
 
 
 def _keys(raw: Any) -> set[str]:

@@ -68,26 +68,32 @@ def _load_folder(folder: str) -> dict[str, Bug]:
         raise BadConfig(f"bugs_path: folder {folder} does not exist")
     bugs: dict[str, Bug] = {}
     for file in sorted(path.glob("*.py")):
-        registered_before = dict(_declared)
-        try:
-            spec = importlib.util.spec_from_file_location(f"devnet_bug_{file.stem}", file)
-            if spec is None or spec.loader is None:
-                raise BadConfig("the file cannot be imported")
-            spec.loader.exec_module(importlib.util.module_from_spec(spec))
-            new_bugs = {
-                name: declared for name, declared in _declared.items() if name not in registered_before
-            }
-            if not new_bugs:
-                raise BadConfig("the file declares no bug: decorate a subclass of Core with @bug(…)")
-        except (Exception, SystemExit) as error:  # a user's file may raise anything
-            kind = "" if isinstance(error, BadConfig) else f"{type(error).__name__}: "
-            text = f"bugs_path: {file}: {kind}{error}"
-            raise BadConfig(" ".join(text.split())) from None
-        finally:
-            _declared.clear()
-            _declared.update(registered_before)
-        bugs.update(new_bugs)
+        bugs.update(_load_file(file))
     return bugs
+
+
+def _load_file(file: Path) -> dict[str, Bug]:
+    """Import one of the user's files and return the bugs that it declares. Raises ``BadConfig``.
+
+    The file's ``@bug`` decorators add to the global registry, ``_declared``, which is restored afterwards.
+    """
+    registered_before = dict(_declared)
+    try:
+        spec = importlib.util.spec_from_file_location(f"devnet_bug_{file.stem}", file)
+        if spec is None or spec.loader is None:
+            raise BadConfig("the file cannot be imported")
+        spec.loader.exec_module(importlib.util.module_from_spec(spec))
+        new_bugs = {name: declared for name, declared in _declared.items() if name not in registered_before}
+        if not new_bugs:
+            raise BadConfig("the file declares no bug: decorate a subclass of Core with @bug(…)")
+    except (Exception, SystemExit) as error:  # a user's file may raise anything
+        kind = "" if isinstance(error, BadConfig) else f"{type(error).__name__}: "
+        text = f"bugs_path: {file}: {kind}{error}"
+        raise BadConfig(" ".join(text.split())) from None
+    finally:
+        _declared.clear()
+        _declared.update(registered_before)
+    return new_bugs
 
 
 def catalogue(path: str | None = None) -> Mapping[str, Bug]:

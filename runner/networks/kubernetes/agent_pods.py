@@ -123,6 +123,7 @@ class AgentPods:
         if new_hosts:
             archive = deployment.archive()
             with ThreadPoolExecutor(min(len(new_hosts), 16)) as pool:
+                # Consuming the results raises the first error.
                 list(pool.map(lambda host: self._upload_and_start(host, archive), new_hosts))
 
     def take_over(self) -> list[str]:
@@ -243,13 +244,7 @@ class AgentPods:
         while waiting:
             if self._removed:
                 raise NetworkError("the run ended while an agent was being deployed")
-            pods, _ = self._cluster.list(PODS, self.namespace, f"{RUN}={self._label}")
-            host_by_job = {name: host for host, name in self._jobs.items()}
-            pods_by_host = {
-                host_by_job.get(pod["metadata"]["ownerReferences"][0]["name"]): pod for pod in pods
-            }
-            # The pod of a Job that has since been replaced maps to no host.
-            scheduled = {host: pod for host, pod in pods_by_host.items() if host is not None}
+            scheduled = self._created_pods()
             for host in waiting & scheduled.keys():
                 if _is_out_of_resources(scheduled[host]):
                     self._recreate_without_cpu_request(host)
@@ -258,21 +253,33 @@ class AgentPods:
                 if scheduled[host]["status"].get("phase") == "Running":
                     self._pods[host] = scheduled[host]["metadata"]["name"]
             waiting -= self._pods.keys()
-            took_s = time.monotonic() - began
-            hosts_without_pod = waiting - scheduled.keys()
-            if hosts_without_pod and took_s > MADE_WITHIN_S:
-                host = min(hosts_without_pod)
-                raise NetworkError(
-                    f"the cluster created no agent pod for {host}; for details, run: kubectl --context "
-                    f"{self._cluster.context} -n {self.namespace} describe job {self._jobs[host]}"
-                )
-            if waiting and took_s > START_WITHIN_S:
-                raise NetworkError(
-                    f"the agent pod did not start within {START_WITHIN_S:g} "
-                    f"s on {join_names(sorted(waiting))}"
-                )
+            self._raise_if_overdue(waiting, waiting - scheduled.keys(), took_s=time.monotonic() - began)
             if waiting:
                 time.sleep(POLL_S)
+
+    def _created_pods(self) -> dict[str, Json]:
+        """List the pods that the cluster has created for this run's current agent Jobs, by host."""
+        pods, _ = self._cluster.list(PODS, self.namespace, f"{RUN}={self._label}")
+        host_by_job = {name: host for host, name in self._jobs.items()}
+        pods_by_host = {host_by_job.get(pod["metadata"]["ownerReferences"][0]["name"]): pod for pod in pods}
+        # The pod of a Job that has since been replaced maps to no host.
+        return {host: pod for host, pod in pods_by_host.items() if host is not None}
+
+    def _raise_if_overdue(self, waiting: set[str], hosts_without_pod: set[str], *, took_s: float) -> None:
+        """Raise NetworkError if, after ``took_s`` seconds, an agent pod should have been created or started.
+
+        ``waiting`` has all hosts whose agent pod is not running yet, including the ``hosts_without_pod``.
+        """
+        if hosts_without_pod and took_s > MADE_WITHIN_S:
+            host = min(hosts_without_pod)
+            raise NetworkError(
+                f"the cluster created no agent pod for {host}; for details, run: kubectl --context "
+                f"{self._cluster.context} -n {self.namespace} describe job {self._jobs[host]}"
+            )
+        if waiting and took_s > START_WITHIN_S:
+            raise NetworkError(
+                f"the agent pod did not start within {START_WITHIN_S:g} s on {join_names(sorted(waiting))}"
+            )
 
     def _raise_if_failed(self, host: str, pod: Json) -> None:
         """Raise NetworkError if an agent's pod has ended, or waits for a reason that will not resolve."""

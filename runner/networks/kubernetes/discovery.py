@@ -59,17 +59,24 @@ def discover(cluster: Cluster, network: Network) -> DiscoveredPods:
     if any(pod.wrong for pod in pods_by_node.values()):
         raise_if_locked(cluster, namespace)
     for problem in problems(network, groups):
-        raise NetworkError(problem)
-    # Listing the hosts needs a cluster-wide permission, so do it only if some pod lacks a label.
-    labels_by_host: dict[str, Json] = {}
-    if any(_labels_from_hosts(node_group, groups[node_group.name].values()) for node_group in network.groups):
-        hosts, _ = cluster.list(NODES)
-        labels_by_host = {host["metadata"]["name"]: host["metadata"].get("labels", {}) for host in hosts}
+        raise NetworkError(problem)  # only the first, most basic problem
+    labels_by_host = _labels_by_host(cluster, network, groups)
     infos = {
         node_group.name: _node_infos(node_group, groups[node_group.name], labels_by_host)
         for node_group in network.groups
     }
     return DiscoveredPods(infos, pods_by_node, version)
+
+
+def _labels_by_host(cluster: Cluster, network: Network, groups: Groups) -> dict[str, Json]:
+    """Return the labels of the cluster's hosts, or nothing if no pod needs a label from its host.
+
+    Listing the hosts needs a cluster-wide permission, so it is avoided where possible.
+    """
+    if not any(_labels_from_hosts(group, groups[group.name].values()) for group in network.groups):
+        return {}
+    hosts, _ = cluster.list(NODES)
+    return {host["metadata"]["name"]: host["metadata"].get("labels", {}) for host in hosts}
 
 
 def _require_opt_in(cluster: Cluster, namespace: str) -> None:

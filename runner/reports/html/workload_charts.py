@@ -10,7 +10,7 @@ from typing import Any
 from runner.reports.formatting import format_duration, format_timestamp
 from runner.reports.html.timeline import Scale
 from runner.reports.workload_summary import PHASES, format_latency
-from runner.workload.history import WorkloadHistory, tally
+from runner.workload.history import Tally, WorkloadHistory, tally
 
 COLUMNS = 300
 HEIGHT = 100.0
@@ -35,18 +35,12 @@ def _lane(load: WorkloadHistory, edges: Sequence[float]) -> dict[str, Any]:
     # Each stream sends one request per ``load.every`` seconds. Round the column width up to a multiple of
     # that, so that a steady rate is drawn as a steady line.
     width_s = load.every * ceil((edges[1] - edges[0]) / load.every)
-    counts = []  # the outcomes of each column's requests
-    for column_end in edges[1:]:
-        periods = []
-        for stream in load.streams.values():
-            # Count only the part of the column in which the stream was sending.
-            sending_start, sending_end = stream.first, stream.due(stream.sent)
-            periods.append((stream, max(column_end - width_s, sending_start), min(column_end, sending_end)))
-        counts.append(tally(periods))
+    counts = [_outcomes(load, column_end - width_s, column_end) for column_end in edges[1:]]
     offered = max(len(load.streams), 1) / load.every  # requests per second
     p50 = [tallied.quantile_ms(0.5) for tallied in counts]
     p95 = [tallied.quantile_ms(0.95) for tallied in counts]
     latencies = [ms for ms in (*p50, *p95) if ms is not None]
+    # The ends of the logarithmic latency axis.
     low = min(latencies, default=1.0)
     high = max([*latencies, low * MIN_RANGE])
     # Fractions of the requests that were scheduled (``due``) in each column.
@@ -65,6 +59,16 @@ def _lane(load: WorkloadHistory, edges: Sequence[float]) -> dict[str, Any]:
         "refused": _area(zeros, refused),
         "unknown": _area(refused, unacked),
     }
+
+
+def _outcomes(load: WorkloadHistory, start: float, end: float) -> Tally:
+    """Count the outcomes of a workload's requests that were scheduled between two run-clock times."""
+    periods = []
+    for stream in load.streams.values():
+        # Count only the part of the period in which the stream was sending.
+        sending_start, sending_end = stream.first, stream.due(stream.sent)
+        periods.append((stream, max(start, sending_start), min(end, sending_end)))
+    return tally(periods)
 
 
 def _log_scaled(values: Sequence[float | None], low: float, high: float) -> list[float | None]:
@@ -102,13 +106,7 @@ def workload_row(name: str, load: Mapping[str, Any]) -> dict[str, Any]:
     # In the verdict, ``whys`` counts requests by failure reason, and ``doubled`` means duplicated.
     reasons = list((load.get("whys") or {}).items())
     latency = load.get("latency") or {}
-    outages = [
-        f"outage of {outage['node'] or 'all nodes'} "
-        f"for {format_duration(outage['to_s'] - outage['from_s'])} from"
-        f" {format_timestamp(outage['from_s'])}"
-        for outage in (load.get("outage"), load.get("node_outage"))
-        if outage
-    ]
+    outages = [_describe_outage(outage) for outage in (load.get("outage"), load.get("node_outage")) if outage]
     return {
         "name": name,
         "about": load.get("about", ""),
@@ -116,13 +114,21 @@ def workload_row(name: str, load: Mapping[str, Any]) -> dict[str, Any]:
         **{key: "unknown" if load.get(key) is None else load[key] for key in ("lost", "doubled")},
         "tone": "violated" if load.get("lost") or load.get("doubled") else "",
         "latency": [
-            f"{phase}: "
-            f"{' / '.join(format_latency(latency[phase][key]) for key in ('p50_ms', 'p95_ms', 'p99_ms'))}"
-            for phase in PHASES
-            if phase in latency
+            f"{phase}: {_format_percentiles(latency[phase])}" for phase in PHASES if phase in latency
         ],
         "outages": outages,
         "whys": [f"{occurrences} × {reason}" for reason, occurrences in reasons[:MAX_REASONS]],
         # The load generator's maximum lag behind its schedule.
         "late": format_duration(load["late_s"]) if load.get("late_s") else "",
     }
+
+
+def _describe_outage(outage: Mapping[str, Any]) -> str:
+    """Describe the node, duration and start of an outage in a workload's verdict."""
+    duration, start = format_duration(outage["to_s"] - outage["from_s"]), format_timestamp(outage["from_s"])
+    return f"outage of {outage['node'] or 'all nodes'} for {duration} from {start}"
+
+
+def _format_percentiles(latency: Mapping[str, Any]) -> str:
+    """Format one phase's latencies as "p50 / p95 / p99"."""
+    return " / ".join(format_latency(latency[key]) for key in ("p50_ms", "p95_ms", "p99_ms"))

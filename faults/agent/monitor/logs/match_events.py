@@ -66,17 +66,26 @@ class Matches:
         self._unbatched_counts[key] += len(unbatched)
         for line in unbatched:
             self._emit_line(node, name, pattern.excerpt(line), written)
-        if len(lines) == len(unbatched):
-            return
+        if len(lines) > len(unbatched):
+            first_batched_line, batched_count = lines[len(unbatched)], len(lines) - len(unbatched)
+            self._add_to_batch(key, pattern, first_batched_line, batched_count, written)
+
+    def _add_to_batch(
+        self, key: tuple[str, str], pattern: Pattern, first_line: str, count: int, written: Interval
+    ) -> None:
+        """Add ``count`` lines, written in the interval ``written``, to the batch of a (node, pattern name).
+
+        A new batch quotes ``first_line``. A batch's ``first`` and ``last`` are the intervals in which its
+        earliest and latest lines were written.
+        """
         # Start a new batch if these lines were written more than ``_BATCH_S`` after the batch's first.
         if key in self._batches and written.start - self._batches[key].first.end > _BATCH_S:
             self._send_batch(key)
         if key not in self._batches:
-            first_batched_line = lines[len(unbatched)]
-            self._batches[key] = _Batch(pattern.excerpt(first_batched_line), first=written, last=written)
+            self._batches[key] = _Batch(pattern.excerpt(first_line), first=written, last=written)
         batch = self._batches[key]
         batch.first, batch.last = min(batch.first, written), max(batch.last, written)
-        batch.count += len(lines) - len(unbatched)
+        batch.count += count
 
     def _add_facts(
         self, node: str, name: str, pattern: Pattern, lines: Sequence[str], written: Interval

@@ -214,11 +214,12 @@ class NodeLog:
             self._orphaned_lines += file.splitter.flush(_END_OF_TIME)
             self._report_loss(unread_interval, "truncated")
         else:
-            copy_size = copy.status.st_size
             # The copy accounts for the lost bytes only if it is recent and holds all that were polled.
             copy_age_s = time.clock_gettime(time.CLOCK_REALTIME) - copy.status.st_mtime
-            is_recent = copy_age_s <= written.end - written.start + _COPY_AGE_S
-            is_complete = is_recent and (not file.unread_parts or copy_size >= file.size)
+            since_last_poll_s = written.end - written.start
+            is_recent = copy_age_s <= since_last_poll_s + _COPY_AGE_S
+            covers_unread_parts = not file.unread_parts or copy.status.st_size >= file.size
+            is_complete = is_recent and covers_unread_parts
             self._report_loss(unread_interval, "copied" if is_complete else "truncated")
             self._continue_in_copy(file, copy, written)
         file.rewind()
@@ -234,12 +235,13 @@ class NodeLog:
             if end_in_copy > copy.size:
                 copy.size = end_in_copy
                 copy.unread_parts.append((copy.size, part_written))
-        self._handled_versions[file.path].add(_version(copy.status))
+        self._handled_versions[file.path].add(_version(copy.status))  # so that it is not opened again
         # A file without a path is closed once it is read. The next rotation may overwrite this one.
         copy.path = ""
         self._files.insert(self._files.index(file), copy)
+        # Another new copy that is at least as recent means several rotations between two polls.
         if any(status.st_mtime_ns >= copy.status.st_mtime_ns for _, status in self._new_siblings(file.path)):
-            self._report_loss(written, "truncated")  # rotated more than once between two polls
+            self._report_loss(written, "truncated")
 
     def _find_copy(self, file: _File, *, truncated: bool) -> _File | None:
         """Open the copytruncate copy that has the bytes already read from ``file``, or return None.
@@ -275,12 +277,17 @@ class NodeLog:
                     file.record_growth(Interval(self._listed_at, self._clock()))
 
     def _open(self, name: str) -> _File | None:
-        """Open a regular file, unless it is already open under any name."""
+        """Open a regular file, unless it is already open under any name; return None if not opened.
+
+        Even if it is already open, record it as the current file at ``name``, and the log as ``found``.
+        """
         if not stat.S_ISREG(os.stat(name).st_mode):
             return None
         file = _File(name)
-        self.found, self._current_files[name] = True, _identity(file.status)
-        if any(_identity(other.status) == self._current_files[name] for other in self._files):
+        identity = _identity(file.status)
+        self.found = True
+        self._current_files[name] = identity
+        if any(_identity(other.status) == identity for other in self._files):
             os.close(file.fd)
             return None
         self._files.append(file)
@@ -310,7 +317,8 @@ class NodeLog:
             for candidate in self._files
             if not candidate.unread_parts and _identity(candidate.status) not in current
         ]
-        for newer_count, file in enumerate(sorted(rotated, key=lambda candidate: -candidate.grew_at)):
+        newest_first = sorted(rotated, key=lambda candidate: -candidate.grew_at)
+        for newer_count, file in enumerate(newest_first):
             is_deleted_and_idle = file.status.st_nlink == 0 and self._polled_at - file.grew_at > _IDLE_S
             # Until the node writes to the new file, it may still have the deleted one open.
             if newer_count >= _KEPT_FILES or (
@@ -321,7 +329,8 @@ class NodeLog:
     def _close(self, file: _File) -> None:
         """Close a file, keeping its unfinished last lines to be searched later."""
         self._orphaned_lines += file.splitter.flush(_END_OF_TIME)
-        self._handled_versions.get(file.path, set()).add(_version(file.status))
+        if file.path in self._handled_versions:  # so that it is not read again as a newly rotated file
+            self._handled_versions[file.path].add(_version(file.status))
         self._files.remove(file)
         os.close(file.fd)
 

@@ -42,7 +42,9 @@ class RouteSurvey:
                 continue
             local_sender = self._nodes.get(sender)
             if ports:
-                self._probe_ports(local_sender, remote_receiver, numbers({}, read_port_references(ports)))
+                # No port names are declared here ({}), so only port numbers are probed.
+                port_numbers = numbers({}, read_port_references(ports))
+                self._probe_ports(local_sender, remote_receiver, port_numbers)
             else:
                 self._send_datagrams(local_sender, remote_receiver)
         return self._arrivals()
@@ -102,13 +104,14 @@ class RouteSurvey:
             (name, data) for (name, _), sock in self._udp_sockets.items() for data in queued_packets(sock)
         ]
         rows = []
+        # ``name`` is the local node at which the packet arrived.
         for name, data in (*datagrams, *self._route_sockets.receive()):
             # A probe is a header followed by the destination address as text. Ignore any other packet.
             address = data[_HEADER.size :].decode(errors="replace")
             if is_address(address):
-                sender, receiver, protocol, port = _HEADER.unpack_from(data)
-                if sender in senders and receiver == _node_id(name):
-                    rows.append([senders[sender], name, protocol, address, port])
+                sender_id, receiver_id, protocol, port = _HEADER.unpack_from(data)
+                if sender_id in senders and receiver_id == _node_id(name):
+                    rows.append([senders[sender_id], name, protocol, address, port])
         return rows
 
 

@@ -103,31 +103,25 @@ class Run(Exchange):
         """Start the command, or complete the query with the reason for the failure."""
         loop, program = self._commands.loop, self.query.argv[0]
         self.started_at = monotonic()  # the timeout counts from the start, not from the time in the queue
-        # The (read end, write end) of stdout and of stderr.
-        pipes = [os.pipe2(os.O_CLOEXEC | os.O_NONBLOCK) for _ in range(2)]
-        for _, write_fd in pipes:
-            os.set_blocking(write_fd, True)
+        stdout_fd, child_stdout_fd = _output_pipe()
+        stderr_fd, child_stderr_fd = _output_pipe()
         try:
-            (_, child_stdout_fd), (_, child_stderr_fd) = pipes
             self._child = spawn(
                 self._commands.nodes, self.query, subprocess.DEVNULL, child_stdout_fd, child_stderr_fd
             )
         except (OSError, Refused) as error:
-            for read_fd, _ in pipes:
-                os.close(read_fd)
-            unreachable = isinstance(error, Refused)  # the node's namespace cannot be entered
-            reason = (
-                "unreachable"
-                if unreachable
-                else f"{program} cannot be run: {getattr(error, 'strerror', error)}"
-            )
-            self.settle(QueryResult(monotonic(), why=reason, start_failed=not unreachable))
+            os.close(stdout_fd)
+            os.close(stderr_fd)
+            if isinstance(error, Refused):  # the node's namespace cannot be entered
+                self.settle(QueryResult(monotonic(), why="unreachable", start_failed=False))
+            else:
+                reason = f"{program} cannot be run: {error.strerror}"
+                self.settle(QueryResult(monotonic(), why=reason, start_failed=True))
             return
         finally:
-            for _, write_fd in pipes:
-                os.close(write_fd)
+            os.close(child_stdout_fd)
+            os.close(child_stderr_fd)
         self._commands.running.add(self)
-        (stdout_fd, _), (stderr_fd, _) = pipes
         self._pipes = {stdout_fd: self._stdout, stderr_fd: self._stderr}
         for fd in self._pipes:
             loop.watch(fd, select.EPOLLIN, partial(self._on_readable, fd))
@@ -217,6 +211,13 @@ def spawn(
     with contextlib.suppress(OSError):  # drop the inherited priority; the child may have exited
         os.setpriority(os.PRIO_PROCESS, child.pid, 0)
     return child
+
+
+def _output_pipe() -> tuple[int, int]:
+    """Return a new pipe's non-blocking read end, and its blocking write end for a child process."""
+    read_fd, write_fd = os.pipe2(os.O_CLOEXEC | os.O_NONBLOCK)
+    os.set_blocking(write_fd, True)
+    return read_fd, write_fd
 
 
 def describe_exit(code: int, errors: bytes | bytearray) -> str:
