@@ -48,6 +48,7 @@ def copy(source: str, target: str, *, skip: Collection[str] = ()) -> None:
     """
     import shutil  # imported lazily, to shorten the agent's start-up
 
+    # copytree creates folders and links without the copy function, so their owners are set afterward.
     folders_and_links: list[str] = []
 
     def copy_if_absent(path: str, destination: str) -> str:
@@ -58,16 +59,10 @@ def copy(source: str, target: str, *, skip: Collection[str] = ()) -> None:
         return destination
 
     def names_to_skip(folder: str, names: list[str]) -> list[str]:
-        """Return the entries of a folder that ``copytree`` must ignore: skipped paths and special files."""
+        """Record a folder and its links, and return the entries that ``copytree`` must leave out."""
         paths = {name: os.path.join(folder, name) for name in names}
-        # copytree creates these without the copy function, so their owners are set afterward.
         folders_and_links.extend([os.path.join(folder, "."), *filter(os.path.islink, paths.values())])
-        return [
-            name
-            for name, entry_path in paths.items()
-            if entry_path in skip
-            or not (os.path.islink(entry_path) or os.path.isfile(entry_path) or os.path.isdir(entry_path))
-        ]
+        return [name for name, entry_path in paths.items() if entry_path in skip or _is_special(entry_path)]
 
     try:
         shutil.copytree(
@@ -84,6 +79,11 @@ def copy(source: str, target: str, *, skip: Collection[str] = ()) -> None:
         failures = problems.args[0]  # each is (source, destination, message)
         first_message = failures[0][-1]
         raise OSError(errno.EIO, str(first_message)) from None
+
+
+def _is_special(path: str) -> bool:
+    """Return whether a path is neither a symbolic link, a regular file nor a directory."""
+    return not (os.path.islink(path) or os.path.isfile(path) or os.path.isdir(path))
 
 
 def clone(source: str, target: str, *, skip: Collection[str] = ()) -> None:

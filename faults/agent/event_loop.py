@@ -124,7 +124,8 @@ class Loop:
     def step(self, most: float = 3600.0) -> None:
         """Poll once, for at most ``most`` seconds, and run the callbacks that are due."""
         for fd, event in self._poll.poll(self._timeout_s(most)):
-            # Errors and hang-ups reach both the reader and the writer.
+            # The reader gets every event except "writable", and the writer every event except "readable",
+            # so errors and hang-ups reach both.
             call = self._readers.get(fd) if event & ~select.EPOLLOUT else None
             if call:
                 call()
@@ -136,7 +137,11 @@ class Loop:
         self._run_due_timers()
 
     def _timeout_s(self, max_s: float) -> float:
-        """Return how long epoll may wait. Sleep instead if an exact timer is almost due."""
+        """Return how long epoll may wait for the next timer, at most ``max_s`` seconds.
+
+        epoll counts whole milliseconds. If an exact timer is due within ``_FINAL_S``, this method therefore
+        sleeps until then itself, and returns 0.
+        """
         wait_s = min(max_s, self._timers[0].due_at - now()) if self._timers else max_s
         # The next timer is approximate, so round up to epoll's resolution of 1 ms.
         if 0 < wait_s < max_s and self._may_overrun():

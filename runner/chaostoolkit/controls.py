@@ -163,7 +163,7 @@ def after_activity_control(
     """End the experiment on Ctrl-C or SIGTERM, and record failed third-party activities.
 
     By itself, Chaos Toolkit treats SIGTERM as a failure of the current activity and continues. It also waits
-    for all background activities.
+    for all background activities. ``context`` is the activity that has ended, and ``state`` its result.
     """
     from chaoslib.exceptions import InterruptExecution
 
@@ -175,11 +175,21 @@ def after_activity_control(
         network.stop("the experiment was interrupted")
     if interrupt_was_swallowed:
         raise InterruptExecution(f"interrupted during '{context.get('name')}'")
-    is_third_party = not func_of(context) and "tolerance" not in context  # excludes hypothesis probes
-    if not (is_third_party and state and "status" in state):
+    _record_third_party_failure(context, state)
+
+
+def _record_third_party_failure(activity: Mapping[str, Any], result: Mapping[str, Any] | None) -> None:
+    """Record an activity's failure on the live network, unless it is Seatrial's own or a hypothesis probe.
+
+    ``result`` is Chaos Toolkit's record of the activity's run, which has a ``status`` once it has finished.
+    """
+    is_seatrial_activity = bool(func_of(activity))
+    if is_seatrial_activity or "tolerance" in activity:  # a tolerance marks a hypothesis probe
+        return
+    if not result or "status" not in result:
         return
     network = network_client.current_or_none()
-    if network is not None and (failure := experiment_results.broken(context, state)):
+    if network is not None and (failure := experiment_results.broken(activity, result)):
         network.third_party_failures.append(failure)
 
 
@@ -210,8 +220,13 @@ def _early_end_reason() -> str:
 
 
 def _end_network(stop_reason: str) -> dict[str, Any]:
-    """Stop or detach from the experiment's network, and return the outcome for the journal."""
+    """Stop or detach from the experiment's network, and return the outcome for the journal.
+
+    ``stop_reason`` says why the experiment ended early, and is empty if it did not.
+    """
     network = network_client.current_or_none()
+    # ``own_process`` runs the network that the control started, and is None for an existing network. There is
+    # no outcome if the control neither started a network nor attached to one.
     if network is None or (network.own_process is None and network.unavailable_reason):
         network_client.use(None)
         return {}
@@ -219,7 +234,8 @@ def _end_network(stop_reason: str) -> dict[str, Any]:
     if network.own_process is None:
         network.detach()
     else:
-        stop_reason = stop_reason or ("" if network.begun else "the experiment's method never started")
+        if not stop_reason and not network.begun:
+            stop_reason = "the experiment's method never started"
         if not stop_reason:
             network.evaluate_remaining()
         network.finish(stop_reason)

@@ -39,6 +39,7 @@ from runner.records import exit_codes
 from runner.reports.formatting import clean
 
 if TYPE_CHECKING:
+    from runner.engine.trial_request import TrialRequest
     from runner.scenario.model import Scenario
 
 
@@ -185,19 +186,13 @@ def run(
         _print_dry_run(zip(files, scenarios, strict=True), seed)
         return
     if in_cluster:
-        from runner.cli.shared import cluster_trial
-        from runner.engine.trial_request import flags_of
-
         if len(files) * repeat > 1 or options.keep != "never" or keep_failed:
             console.fail(
                 "--in-cluster runs a single trial, and cannot be used with --keep, --keep-on-violation "
                 "or --keep-failed"
             )
-        flags = flags_of(options.engine, verbose=verbose)
-        pod = cluster_trial.pod_options(pod_template, pod_timeout)
-        with open_exports(export) as exports:
-            # This call exits with the trial's code, so the local runs below are not reached.
-            cluster_trial.run(scenarios[0], replace(options, exports=exports), flags, image=image, pod=pod)
+        # This call exits with the trial's code, so the local runs below are not reached.
+        _run_in_cluster(scenarios[0], options, export, image, pod_template, pod_timeout)
     if options.keep != "never" and len(files) * repeat > 1:
         console.fail("--keep and --keep-on-violation are for a single trial")
     trials = [
@@ -206,11 +201,9 @@ def run(
     options = replace(options, several=len(trials) > 1)
     interrupted = False
     if jobs > 1 and len(trials) > 1:
-        from runner.campaigns.gate.gate_file import shared_network
-        from runner.cli.shared import parallel_trials
         from runner.engine.trial_request import TrialRequest
 
-        # The request that all trials share; ``run_all`` fills in each one's scenario.
+        # The request that all trials share; each trial fills in its own scenario.
         template = TrialRequest(
             scenario="",
             out=str(out),
@@ -220,12 +213,9 @@ def run(
             sets=inputs.parse_pairs("--set", sets),
             verbose=verbose,
         )
-        shared_networks = [shared_network(scenario.network) for _, scenario in trials]
-        with open_exports(export) as exports:
-            results, interrupted = parallel_trials.run_all(
-                [file for file, _ in trials], options, extra=(), template=template,
-                jobs=jobs, fail_fast=fail_fast, shared=shared_networks, heard=event_callback(exports),
-            )  # fmt: skip
+        results, interrupted = _run_in_parallel(
+            trials, options, template, export, jobs=jobs, fail_fast=fail_fast
+        )
     else:
         with open_exports(export, events) as exports:
             options = replace(options, exports=exports)
@@ -270,3 +260,55 @@ def _run_serially(
         if results[-1].interrupted:
             break
     return results
+
+
+def _run_in_parallel(
+    trials: list[tuple[Path, Scenario]],
+    options: TrialOptions,
+    template: TrialRequest,
+    export: Export,
+    *,
+    jobs: int,
+    fail_fast: bool,
+) -> tuple[list[TrialResult], bool]:
+    """Run up to ``jobs`` trials at a time; return their results and whether a signal stopped them.
+
+    ``template`` has the settings that all trials share, and ``export`` the targets of ``--export``.
+    """
+    from runner.campaigns.gate.gate_file import shared_network
+    from runner.cli.shared import parallel_trials
+
+    # Trials that use the same existing network must run one after another.
+    shared_networks = [shared_network(scenario.network) for _, scenario in trials]
+    with open_exports(export) as exports:
+        return parallel_trials.run_all(
+            [file for file, _ in trials],
+            options,
+            extra=(),
+            template=template,
+            jobs=jobs,
+            fail_fast=fail_fast,
+            shared=shared_networks,
+            heard=event_callback(exports),
+        )
+
+
+def _run_in_cluster(
+    scenario: Scenario,
+    options: TrialOptions,
+    export: Export,
+    image: Image,
+    pod_template: PodTemplate,
+    pod_timeout: PodTimeout,
+) -> None:
+    """Run one trial as a Kubernetes Job, and exit with its code.
+
+    The last four arguments are the values of the command-line options with the same names.
+    """
+    from runner.cli.shared import cluster_trial
+    from runner.engine.trial_request import flags_of
+
+    flags = flags_of(options.engine, verbose=options.verbose)
+    pod = cluster_trial.pod_options(pod_template, pod_timeout)
+    with open_exports(export) as exports:
+        cluster_trial.run(scenario, replace(options, exports=exports), flags, image=image, pod=pod)

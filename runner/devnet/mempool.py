@@ -111,19 +111,8 @@ class Transactions(Peering):
         ledger, line = self.ledger, self.line
         if line and next(reversed(line)) == ledger.head.hash:
             return
-        # Walk back from the new head to the last block that is already in the line.
-        current: Block | None = ledger.head
-        added: list[Block] = []
-        while current is not None and current.hash not in line:
-            added.append(current)
-            if not line and current.height <= ledger.finalized.height:
-                current = None  # on the first call, the walk stops at the finalized block
-            else:
-                current = ledger.get(current.parent)
-        # The blocks above that one were reorganised away.
-        dropped: list[Block] = []
-        while line and (current is None or next(reversed(line)) != current.hash):
-            dropped.append(line.popitem()[1])
+        added, common_ancestor = self._blocks_missing_from_line()
+        dropped = self._truncate_line(common_ancestor)  # the blocks that a reorg has replaced
         for block in dropped:
             self.included.difference_update(block.transactions)
         for block in reversed(added):
@@ -136,6 +125,31 @@ class Transactions(Peering):
         while (oldest := next(iter(line.values()))).height < ledger.finalized.height:
             del line[oldest.hash]
             self.included.difference_update(oldest.transactions)
+
+    def _blocks_missing_from_line(self) -> tuple[list[Block], Block | None]:
+        """Walk back from the ledger's head to the first block that is in ``line``, the chain seen so far.
+
+        Return the blocks above that common ancestor, newest first, and the ancestor (None if not found).
+        """
+        ledger, line = self.ledger, self.line
+        current: Block | None = ledger.head
+        missing: list[Block] = []
+        while current is not None and current.hash not in line:
+            missing.append(current)
+            if not line and current.height <= ledger.finalized.height:
+                current = None  # while the line is empty, the walk stops at the finalized block
+            else:
+                current = ledger.get(current.parent)
+        return missing, current
+
+    def _truncate_line(self, last_kept: Block | None) -> list[Block]:
+        """Remove the blocks above ``last_kept`` from ``line``, or all if None. Return them newest first."""
+        line = self.line
+        removed: list[Block] = []
+        while line and (last_kept is None or next(reversed(line)) != last_kept.hash):
+            _, newest = line.popitem()
+            removed.append(newest)
+        return removed
 
     def _remove_from_pool(self, keys: tuple[str, ...]) -> None:
         """Remove transactions from the pool and from every peer's gossip queue."""

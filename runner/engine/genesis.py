@@ -30,15 +30,16 @@ class Genesis:
 
     def at(self) -> float | None:
         """Return the genesis time on the run clock, or None while it is unknown. It is resolved only once."""
-        if self._source is None:
+        if self._source is None:  # the scenario sets no ``network.genesis``
             at = self._driver.genesis_at
             return None if at is None else self._clock.from_monotonic(at)
-        if self._at is None and (
-            times := [timestamp for timestamp in map(unix_time, self._values(self._source)) if timestamp]
-        ):
-            # The nodes may disagree, so take the median. Subtracting the Unix time of the run's start
-            # converts it to the run clock.
-            self._at = median_low(times) - datetime.fromisoformat(self._clock.wall(0.0)).timestamp()
+        if self._at is not None:
+            return self._at
+        unix_times = [timestamp for timestamp in map(unix_time, self._values(self._source)) if timestamp]
+        if unix_times:
+            genesis_unix_time = median_low(unix_times)  # the nodes may disagree
+            run_start_unix_time = datetime.fromisoformat(self._clock.wall(0.0)).timestamp()
+            self._at = genesis_unix_time - run_start_unix_time
         return self._at
 
     def unknown_reason(self) -> str:
@@ -50,13 +51,18 @@ class Genesis:
         return f"network.genesis '{self._source}' {problem}"
 
     def _values(self, source: str) -> list[Any]:
-        """Return the candidate genesis times: a literal timestamp, or each node's variable or fact."""
+        """Return the candidate genesis times for the ``network.genesis`` setting ``source``.
+
+        The setting is a timestamp, a ``$variable`` that a set-up step saved, or the name of a fact. A
+        variable or a fact gives one candidate for each node that has it.
+        """
         if unix_time(source) is not None:
             return [source]
         if source.startswith("$"):
-            saved: Any = getattr(self._driver, "saved", lambda _: {})  # only drivers that support set-up
-            by_node = [saved(node.name) for node in self._driver.nodes]
+            # A driver that runs no set-up steps has no ``saved`` method, and so no variables.
+            saved_variables: Any = getattr(self._driver, "saved", lambda _node_name: {})
+            values_of_nodes = [saved_variables(node.name) for node in self._driver.nodes]
         else:
-            by_node = list(self._facts().values())
+            values_of_nodes = list(self._facts().values())
         name = source.removeprefix("$")
-        return [values[name] for values in by_node if name in values]
+        return [values[name] for values in values_of_nodes if name in values]

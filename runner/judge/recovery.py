@@ -12,6 +12,7 @@ from math import inf
 from typing import Any
 
 from runner.judge.fault_verification import Proof
+from runner.judge.hold import Hold
 from runner.judge.node_results import NodeResults
 from runner.judge.sample_results import Resolution
 from runner.judge.state.index import JournalIndex
@@ -120,36 +121,47 @@ def _recovery_verdict(
 ) -> NodeVerdict:
     """Return a node's verdict and recovery time in an ``after`` window whose overall result is ``result``.
 
-    The node's own results are replayed through a new ``hold``, as those of the whole expectation were. A hold
-    starts when the condition becomes true, and is complete once it has stayed true for long enough.
+    The node's ``hold`` starts when its condition becomes true, and is complete once the condition has stayed
+    true for long enough. ``node_results.last`` maps each result that occurred to its latest reason.
     """
-    frame, hold = window.frame, window.frame.new_hold()
     window_recovered_at = result.start  # None if the window as a whole did not recover
-    periods = _known_periods(node_results, frame.sample_s)
-    excuses_gaps = window_recovered_at and window.expectation.missing
-    previous_answer = None
-    for start, end, answer in periods:
-        # Two adjacent periods with the same result have a long gap between them. It breaks the hold, unless
-        # the window recovered and ``missing`` allows gaps.
-        if answer is previous_answer and not excuses_gaps:
-            hold.feed(start, _RESULTS[Answer.UNKNOWN])
-        hold.feed(start, _RESULTS[answer])
-        hold.feed(end, _RESULTS[answer])
-        previous_answer = answer
-    # A forbidden event at this node, such as a crash, rules out a recovery.
-    is_refuted = node_results.answer is Answer.VIOLATED and any(
-        track.is_irreversible and track.last and _node_result(track.last, node) is Answer.VIOLATED
-        for track in window.member_tracks
-    )
+    allows_gaps = bool(window_recovered_at and window.expectation.missing)
+    hold = _replay_hold(window.frame, node_results, allows_gaps=allows_gaps)
+    is_refuted = node_results.answer is Answer.VIOLATED and _had_forbidden_event(window, node)
     # An incomplete hold is enough for a node if the window as a whole recovered.
-    # ``node_results.last`` maps each result that occurred to its latest reason.
     if hold.start is not None and not is_refuted and (hold.complete or window_recovered_at is not None):
-        return NodeVerdict("held", node_results.last[Answer.HELD], recovery_s=hold.start - frame.opens)
+        return NodeVerdict("held", node_results.last[Answer.HELD], recovery_s=hold.start - window.frame.opens)
     has_failed = is_refuted or (hold.start is None and Answer.VIOLATED in node_results.last)
     if has_failed and result.answer is not Answer.UNKNOWN:
         reason_at_deadline = None if is_refuted else (window.failing_at_deadline or {}).get(node)
         return NodeVerdict("violated", reason_at_deadline or node_results.last[Answer.VIOLATED])
     return NodeVerdict("unknown", node_results.last.get(Answer.UNKNOWN, node_results.reason))
+
+
+def _replay_hold(frame: Frame, node_results: NodeResults, *, allows_gaps: bool) -> Hold:
+    """Feed one node's results to a new ``Hold``, which tracks since when a condition has stayed true.
+
+    A long gap in the results interrupts the hold, unless ``allows_gaps`` is set.
+    """
+    hold = frame.new_hold()
+    previous_answer = None
+    for start, end, answer in _known_periods(node_results, frame.sample_s):
+        # Periods with the same result are joined across short gaps, so this gap is a long one.
+        if answer is previous_answer and not allows_gaps:
+            hold.feed(start, _RESULTS[Answer.UNKNOWN])
+        hold.feed(start, _RESULTS[answer])
+        hold.feed(end, _RESULTS[answer])
+        previous_answer = answer
+    return hold
+
+
+def _had_forbidden_event(window: Window, node: str) -> bool:
+    """Return whether a node violated a condition from which there is no recovery, such as ``no_crash``."""
+    # Each track follows one condition of the expectation, and ``last`` is its latest finding.
+    return any(
+        track.is_irreversible and track.last and _node_result(track.last, node) is Answer.VIOLATED
+        for track in window.member_tracks
+    )
 
 
 def _node_result(finding: Finding, node: str) -> Answer:

@@ -157,11 +157,7 @@ class SetupRunner:
             try:
                 reply = self._attempt(name, argv, log, left_s, meanwhile)
             except (LinkError, NetworkError) as error:
-                # Only a failure at the deadline is treated as a timeout. Other errors pass through, such as
-                # a LinkError of another ``kind``, which may be a lost connection to the agent.
-                is_command_failure = getattr(error, "kind", "failed") == "failed"
-                is_timeout = is_command_failure and time.monotonic() >= deadline - PAUSE_S
-                if not is_timeout:
+                if not _is_timeout(error, deadline):
                     raise
                 # The deadline cut this attempt short, so an earlier attempt's error is more useful.
                 timeout = f"timed out after {limit_s:g}s{_last_line(log, offset)}"
@@ -214,6 +210,15 @@ def _describe_failure(step: Setup, code: int, last_line: str) -> str:
     if step.after is not None and step.within is None:
         text += " (to retry a temporary failure, add 'within: 30s' to the step)"
     return text
+
+
+def _is_timeout(error: LinkError | NetworkError, deadline: float) -> bool:
+    """Return whether a command's error is a timeout: a failure at about the monotonic time ``deadline``.
+
+    A LinkError of another ``kind`` than ``failed`` is not, because it may be a lost connection to the agent.
+    """
+    is_command_failure = getattr(error, "kind", "failed") == "failed"
+    return is_command_failure and time.monotonic() >= deadline - PAUSE_S
 
 
 def _sleep(seconds: float, meanwhile: Meanwhile = nothing) -> None:

@@ -103,9 +103,13 @@ class _ExtractedFacts:
     def __init__(self) -> None:
         self.facts: dict[str, Any] = {}
         self.points: dict[str, list[list[Any]]] = {}
+        """Fact defined by a list of blocks → the ``[height, hash]`` of each block."""
         self.wall_s: float | None = None
+        """The node's clock, if the response has it."""
         self.since: dict[str, float] = {}
+        """``…_age`` fact → the time from which the age counts."""
         self.why = ""
+        """The first problem with the response."""
 
 
 def _extract(extracted: _ExtractedFacts, name: str, spec: Any, document: Any, height: int | None) -> None:
@@ -120,14 +124,7 @@ def _extract(extracted: _ExtractedFacts, name: str, spec: Any, document: Any, he
         if point is not None:
             extracted.facts[name] = point
     elif isinstance(spec, Mapping) and "each" in spec:
-        items = find(document, spec["each"], height, partial=True)
-        parsed = (
-            [_extract_point(item, spec["point"], height) for item in items] if isinstance(items, list) else []
-        )
-        points = sorted(
-            (point for point in parsed if point is not None),
-            key=lambda point: int(point[0]),  # by height
-        )
+        points = _extract_points(document, spec, height)
         if points:
             extracted.facts[name], extracted.points[name] = points[-1], points
     elif isinstance(spec, Mapping) and spec.get("set"):
@@ -154,13 +151,29 @@ def _encode_set(items: Any) -> str:
 
 
 def _extract_point(document: Any, paths: Any, height: int | None) -> list[Any] | None:
-    """Return ``[height, hash]``, or None if either is missing."""
+    """Return the ``[height, hash]`` at the two JSON ``paths``, or None if either is missing.
+
+    ``height`` is the queried height. Raises InvalidValue.
+    """
     raw_height, digest = (find(document, path, height) for path in paths)
     if raw_height is None or digest is None or digest == "":
         return None
     if isinstance(digest, list | dict):
         raise InvalidValue("has an invalid hash: expected a string, got a list or a mapping")
     return [parse_height(raw_height), str(digest)]
+
+
+def _extract_points(document: Any, spec: Mapping[str, Any], height: int | None) -> list[list[Any]]:
+    """Return the ``[height, hash]`` of each item in a document's list of blocks, lowest first.
+
+    ``spec["each"]`` is the list's path, and ``spec["point"]`` has the paths of an item's height and hash.
+    Items that lack either are skipped. ``height`` is the queried height.
+    """
+    items = find(document, spec["each"], height, partial=True)
+    if not isinstance(items, list):
+        return []
+    points = [_extract_point(item, spec["point"], height) for item in items]
+    return sorted((point for point in points if point is not None), key=lambda point: int(point[0]))
 
 
 def _store_value(extracted: _ExtractedFacts, name: str, value: Any) -> None:
@@ -175,12 +188,15 @@ def _store_value(extracted: _ExtractedFacts, name: str, value: Any) -> None:
         extracted.facts[name] = peer_lists.encode(name, value)
     elif name == CLOCK or name.endswith(AGE):
         timestamp = parse_timestamp(value)
-        if timestamp is not None and name == CLOCK:
+        if timestamp is None:
+            # Any other value is stored as a plain fact, except an age of zero, which means that the event has
+            # not happened yet.
+            if name == CLOCK or to_scalar(value):
+                extracted.facts[name] = to_scalar(value)
+        elif name == CLOCK:
             extracted.wall_s = timestamp
-        elif timestamp is not None:
+        else:
             extracted.since[name] = timestamp
-        elif name == CLOCK or to_scalar(value):  # zero means that the event has not happened yet
-            extracted.facts[name] = to_scalar(value)
     else:
         # A version such as "1.10" must stay text.
         extracted.facts[name] = to_scalar(value, fractions=name != "version")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from math import inf
 from typing import TYPE_CHECKING, ClassVar
 
@@ -36,16 +37,7 @@ class NoCrash(NodePredicate, name="no_crash"):
         """Find each target's first crash in the window, and the targets that were not watched throughout."""
         index, targets = view.memory.processes, view.targets(self)
         nodes: dict[str, NodeEvidence] = dict.fromkeys(targets, (Observed.MATCH, "did not crash"))
-        gaps = {node: gap for node in targets if (gap := _gap(view, node))}
-        # A suspect is an exit that may or may not be a crash, so it makes the node's result unknown.
-        for suspect in index.suspects:
-            if suspect.node in index.ambiguous:
-                continue  # the node's container is not known, which ``_gap`` has already reported
-            if view.since <= suspect.t <= view.until and suspect.node in nodes:
-                gaps[suspect.node] = Gap(
-                    f"may have crashed at {view.at(suspect.t)} ({suspect.how})",
-                    _UNDER_WRAPPER if suspect.program else "check the node's log for a failed start",
-                )
+        gaps = _gaps(view, nodes.keys())
         nodes |= {node: (Observed.GAP, gap.text) for node, gap in gaps.items()}
         crashes = [
             crash for crash in index.crashes if view.since <= crash.t <= view.until and crash.node in nodes
@@ -98,3 +90,19 @@ def _gap(view: View, node: str) -> Gap | None:
             "it was not seen again after a fault stopped it", "check the node's log for a failed start"
         )
     return None
+
+
+def _gaps(view: View, targets: Collection[str]) -> dict[str, Gap]:
+    """Return, for each target that may have crashed unnoticed in the window, why its result is unknown."""
+    index = view.memory.processes
+    gaps = {node: gap for node in targets if (gap := _gap(view, node))}
+    # A suspect is an exit that may or may not be a crash, so it makes the node's result unknown.
+    for suspect in index.suspects:
+        if suspect.node in index.ambiguous:
+            continue  # the node's container is not known, which ``_gap`` has already reported
+        if view.since <= suspect.t <= view.until and suspect.node in targets:
+            gaps[suspect.node] = Gap(
+                f"may have crashed at {view.at(suspect.t)} ({suspect.how})",
+                _UNDER_WRAPPER if suspect.program else "check the node's log for a failed start",
+            )
+    return gaps

@@ -86,8 +86,10 @@ class Layers:
             declaration.layer for declaration in self._declared.values() if declaration.layer
         )
         nodes = self._declared.keys() - self._auxiliary
+        no_layer = ""
         by_layer = {
-            name: frozenset(n for n in nodes if self.of(n).layer in (name, "")) for name in layer_names
+            layer: frozenset(node for node in nodes if self.of(node).layer in (layer, no_layer))
+            for layer in layer_names
         }
         return by_layer if len(by_layer) > 1 or self._auxiliary else {}
 

@@ -73,11 +73,7 @@ class Probe(Predicate, ActivityFields, name="probe"):
             if now - view.since > EVERY_S + timeout_s:
                 return _unanswered(f"{name} has not responded for {now - view.since:.1f} s")
             return Evidence(pending=Gap(f"{name} has not responded yet", "lengthen the window"))
-        # Find the total duration of the call that is pending now. It began at most ``EVERY_S`` after the last
-        # reply, and lasts until the next reply or, without one, for as long as replies were recorded.
-        requested_at = min(last_reply.t + EVERY_S, next_reply.requested_at if next_reply else inf)
-        silent_until = next_reply.t if next_reply else max(now, replies.until)
-        silent_s = silent_until - requested_at
+        requested_at, silent_s = _next_call(last_reply, next_reply, recorded_until=max(now, replies.until))
         if requested_at <= now and silent_s > timeout_s:
             return _unanswered(f"{name} did not respond for {silent_s:.1f} s")
         if last_reply.met is None:
@@ -103,6 +99,17 @@ def _response_timeout_s(previous: Reply | None) -> float:
     if previous.met is None:  # the call failed, so its duration sets no precedent
         return OPEN_S
     return max(OPEN_S, LATE * previous.took_s)
+
+
+def _next_call(last_reply: Reply, next_reply: Reply | None, recorded_until: float) -> tuple[float, float]:
+    """Return when the probe's call after ``last_reply`` began, and for how long it went unanswered.
+
+    The call began at most ``EVERY_S`` after that reply's arrival. Without a ``next_reply``, it counts as
+    unanswered until ``recorded_until``, the time up to which a reply would have been recorded.
+    """
+    requested_at = min(last_reply.t + EVERY_S, next_reply.requested_at if next_reply else inf)
+    silent_until = next_reply.t if next_reply else recorded_until
+    return requested_at, silent_until - requested_at
 
 
 def _unanswered(text: str) -> Evidence:

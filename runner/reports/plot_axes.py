@@ -40,12 +40,7 @@ class Scale:
             multiples = (1, 2, 5) if len(powers) < 4 else (1,)
             candidates = [multiple * 10.0**power for power in powers for multiple in multiples]
         else:
-            # Round a sixth of the range up to 1, 2, 5 or 10 times a power of ten.
-            rough_step = (self.high - self.low) / 6
-            unit = 10.0 ** math.floor(math.log10(rough_step))
-            step = next(
-                unit * multiple for multiple in (1, 2, 5, 10) if unit * multiple >= rough_step * 0.999
-            )
+            step = _round_step((self.high - self.low) / 6)
             candidates = [
                 step * multiple
                 for multiple in range(math.ceil(self.low / step), math.floor(self.high / step) + 1)
@@ -88,16 +83,30 @@ def x_axis(of: Factor, left: float, right: float) -> XAxis:
         return XAxis(positions, {text: text or "–" for text in of.texts}, of.name)
     numbers, unit = of.numbers, of.unit
     low, high = min(numbers.values()), max(numbers.values())
-    margin = min(margin, (right - left) * 0.12)
+    margin = min(margin, (right - left) * 0.12)  # with few values, half a slot would waste the width
     scale = Scale(low, high, left + margin, right - margin, is_log=low > 0 and high / low >= LOG_RATIO_X)
-    unit_size = 1.0
-    # Label long durations in hours or minutes, if even the shortest reaches that unit.
-    if unit == "s":
-        unit, unit_size = next(
-            ((larger_unit, unit_s) for larger_unit, unit_s in _LENGTHS if low >= unit_s), (unit, unit_size)
-        )
+    unit, unit_size = _label_unit(unit, low)
     qualifiers = ", ".join(filter(None, [unit, "log scale" if scale.is_log else ""]))
     name = f"{of.name} ({qualifiers})" if qualifiers else of.name
     positions = {text: scale.at(number) for text, number in numbers.items()}
     labels = {text: f"{number / unit_size:.4g}" if unit else text for text, number in numbers.items()}
     return XAxis(positions, labels, name, is_number=True)
+
+
+def _label_unit(unit: str, lowest: float) -> tuple[str, float]:
+    """Return the unit in which to label values, and its size as a multiple of their own ``unit``.
+
+    Seconds become hours or minutes if even the ``lowest`` value reaches that unit.
+    """
+    if unit == "s":
+        for larger_unit, unit_s in _LENGTHS:
+            if lowest >= unit_s:
+                return larger_unit, unit_s
+    return unit, 1.0
+
+
+def _round_step(rough_step: float) -> float:
+    """Round the distance between ticks up to 1, 2, 5 or 10 times a power of ten."""
+    power_of_ten = 10.0 ** math.floor(math.log10(rough_step))
+    steps = (power_of_ten * multiple for multiple in (1, 2, 5, 10))
+    return next(step for step in steps if step >= rough_step * 0.999)  # tolerate floating-point errors

@@ -55,18 +55,26 @@ def summary(
     path_wraps = len(NEXT_STEPS + clean(directory)) > width
     # The two tables share the lines that the prompt, header and footer leave, but get at least 8.
     max_lines = max(height - 1 - len(header) - len(footer) - path_wraps, 8)
-    # With no room at all, the expectation table has only the rows that it never omits.
-    required_lines = len(
-        _expectation_table(verdict["expectations"], reasons, width, max_lines=0, paint=paint)
-    )
-    # The fault table gets half of the lines, or all that a short expectation table leaves spare. That table
-    # is estimated at one line per expectation, plus 4. It always keeps its required lines.
-    spare_lines = max_lines - 4 - len(verdict["expectations"])
-    wanted_fault_lines = max(max_lines // 2, spare_lines)
-    max_fault_lines = min(max_lines - required_lines, wanted_fault_lines)
+    max_fault_lines = _fault_table_height(verdict, reasons, width, max_lines, paint)
     faults = _fault_table(verdict.get("faults", ()), width, max_fault_lines, paint)
     expectations = _expectation_table(verdict["expectations"], reasons, width, max_lines - len(faults), paint)
     return "\n".join([*header, *_blind_spots(verdict, width), *expectations, *faults, *footer]) + "\n"
+
+
+def _fault_table_height(
+    verdict: Verdict, reasons: Sequence[str], width: int, max_lines: int, paint: Paint
+) -> int:
+    """Return how many lines the fault table gets of the ``max_lines`` that it shares with the expectations.
+
+    It gets half, or more if the expectation table is short, but never the lines that this table requires.
+    ``reasons`` are those in the summary's header, which the expectation table does not repeat.
+    """
+    expectations = verdict["expectations"]
+    # With no room at all, the expectation table has only the rows that it never omits.
+    required_lines = len(_expectation_table(expectations, reasons, width, max_lines=0, paint=paint))
+    estimated_expectation_lines = len(expectations) + 4
+    wanted_lines = max(max_lines // 2, max_lines - estimated_expectation_lines)
+    return min(max_lines - required_lines, wanted_lines)
 
 
 def _header(verdict: Verdict, width: int, paint: Paint) -> tuple[list[str], list[str]]:
@@ -193,11 +201,7 @@ def _fault_table(rows: Sequence[Mapping[str, Any]], width: int, max_lines: int, 
     label_width = min(max(len("fault"), *map(len, labels)), width - 55)
     heading = f"  {'fault':<{label_width}}  {'targets':>8}  {'active':<13} {'healed':<13} injection lag"
     lines = ["", paint(heading, "dim")]
-    # The key is False, which sorts first, for a fault that is unverified or not healed.
-    order = sorted(
-        range(len(rows)),
-        key=lambda i: rows[i].get("effective") is True and rows[i].get("healed") is not False,
-    )
+    order = sorted(range(len(rows)), key=lambda i: _went_as_planned(rows[i]))  # False sorts first
     for shown, i in enumerate(order):
         entry = [_fault_line(rows[i], truncate(labels[i], label_width), label_width, paint)]
         if evidence := _contrary_evidence(rows[i]):
@@ -211,35 +215,47 @@ def _fault_table(rows: Sequence[Mapping[str, Any]], width: int, max_lines: int, 
 
 
 def evidence_cells(row: Mapping[str, Any]) -> tuple[tuple[str, str], tuple[str, str]]:
-    """Return (text, colour) for a fault's verified start and for its verified heal."""
-    intervals = row.get("intervals", ())
-    effective_s = next(
-        (interval["effective_s"] for interval in intervals if interval.get("effective_s") is not None), None
-    )
-    healed_s = max(
-        (interval["healed_s"] for interval in intervals if interval.get("healed_s") is not None), default=None
-    )
-    # ``effective`` and ``healed`` are True if verified, False if disproved, and None if unknown.
-    is_effective = row.get("effective")
-    effect_cell = ("not verified", "yellow")
-    if is_effective is not None:
-        effect_cell = (format_timestamp(effective_s), "green") if is_effective else ("DISPROVED", "red")
-    elif not intervals:
-        effect_cell = ("never began", "yellow")
-    if row.get("kind") in ("activity", "request") and is_effective is None and intervals:
+    """Return (text, colour) for a fault's verified start and for its verified heal.
+
+    ``row`` is the fault's entry in the verdict. Its ``effective`` is None unless the effect was verified or
+    disproved, and it has no ``intervals`` if the fault never began.
+    """
+    is_action = row.get("kind") in ("activity", "request")
+    if is_action and row.get("effective") is None and row.get("intervals"):
         # It began but did not succeed. For these steps, ``healed`` means only that they ended. Their effects
         # are unknown, so that is not shown as a heal.
         return ("failed" if row.get("healed") else "unfinished", "yellow"), ("–", "dim")
-    if row.get("healed") is not None:
-        heal_cell = (format_timestamp(healed_s), "green") if row["healed"] else ("NOT HEALED", "red")
-    elif is_effective is None and not intervals:  # the fault never began
-        heal_cell = ("–", "dim")
-    elif row.get("permanent"):
+    return _effect_cell(row), _heal_cell(row)
+
+
+def _effect_cell(row: Mapping[str, Any]) -> tuple[str, str]:
+    """Return (text, colour) for when the fault of a verdict's row was first verified to be active."""
+    intervals = row.get("intervals", ())
+    if row.get("effective") is None:  # neither verified nor disproved
+        text = "not verified" if intervals else "never began"
+        return text, "yellow"
+    if not row["effective"]:
+        return "DISPROVED", "red"
+    times_s = (interval["effective_s"] for interval in intervals if interval.get("effective_s") is not None)
+    return format_timestamp(next(times_s, None)), "green"
+
+
+def _heal_cell(row: Mapping[str, Any]) -> tuple[str, str]:
+    """Return (text, colour) for when the fault of a verdict's row was last verified to be healed."""
+    intervals = row.get("intervals", ())
+    is_healed = row.get("healed")  # None if neither verified nor disproved
+    if is_healed:
+        times_s = (interval["healed_s"] for interval in intervals if interval.get("healed_s") is not None)
+        return format_timestamp(max(times_s, default=None)), "green"
+    if is_healed is not None:
+        return "NOT HEALED", "red"
+    if row.get("effective") is None and not intervals:  # the fault never began
+        return "–", "dim"
+    if row.get("permanent"):
         # The fault is either permanent by design or was undone only when the run ended.
-        heal_cell = ("stays" if row.get("ended_by", "plan") == "plan" else "not checked", "dim")
-    else:
-        heal_cell = ("not verified", "yellow")
-    return effect_cell, heal_cell
+        text = "stays" if row.get("ended_by", "plan") == "plan" else "not checked"
+        return text, "dim"
+    return "not verified", "yellow"
 
 
 def _fault_line(row: Mapping[str, Any], label: str, label_width: int, paint: Paint) -> str:
@@ -262,7 +278,7 @@ def _contrary_evidence(row: Mapping[str, Any]) -> str:
 
     Return "" if the fault took effect and is not known to be unhealed, or if there is no explanation.
     """
-    if row.get("effective") is True and row.get("healed") is not False:
+    if _went_as_planned(row):
         return ""
     if row.get("reason"):
         return clean(row["reason"])
@@ -270,6 +286,11 @@ def _contrary_evidence(row: Mapping[str, Any]) -> str:
         if not item.get("agrees", item.get("expected") == item.get("seen")):
             return clean(f"{item['what']}: expected {item.get('expected')}, observed {item.get('seen')}")
     return ""
+
+
+def _went_as_planned(row: Mapping[str, Any]) -> bool:
+    """Return whether a fault is verified to have taken effect, and is not known to be unhealed."""
+    return row.get("effective") is True and row.get("healed") is not False
 
 
 def recovery_by_group(verdict: Verdict) -> dict[str, str]:
@@ -304,37 +325,58 @@ def format_recovery(value: Any, *, failed: bool = True) -> str:
 
 def _footer(verdict: Verdict, directory: str, width: int, paint: Paint) -> list[str]:
     """Format the end of the summary: recovery, workloads, peer graphs, propagation and output paths."""
+    lines = [
+        "",
+        *_recovery_lines(verdict, width),
+        *_workload_lines(verdict, width),
+        *_peer_and_propagation_lines(verdict, width),
+    ]
+    run = clean(directory)
+    lines.append(f"  run: {truncate(run, width - len('  run: '))}")
+    files = "  files: report.html, verdict.json, journal.jsonl, logs/"
+    lines.append(paint(truncate(files, width), "dim"))
+    lines.append(paint(NEXT_STEPS + run, "dim"))
+    return lines
+
+
+def _recovery_lines(verdict: Verdict, width: int) -> list[str]:
+    """Format the recovery times of the faulted and the other nodes; no lines if neither was measured."""
     recovery = recovery_by_group(verdict)
-    lines = [""]
     groups = {"faulted nodes": recovery["faulted"], "other nodes": recovery["bystanders"]}
     measured = {label: text for label, text in groups.items() if text != "–"}  # a dash means no value
-    if measured:
-        recovery_text = ", ".join(f"{label} {text}" for label, text in measured.items())
-        lines += [
-            f"  {part}"
-            for part in wrap(f"recovery: {recovery_text}{_resolution(verdict)}", width - 2, lines=2)
-        ]
+    if not measured:
+        return []
+    recovery_text = ", ".join(f"{label} {text}" for label, text in measured.items())
+    wrapped = wrap(f"recovery: {recovery_text}{_resolution(verdict)}", width - 2, lines=2)
+    return [f"  {part}" for part in wrapped]
+
+
+def _workload_lines(verdict: Verdict, width: int) -> list[str]:
+    """Format the request counts and the availability of the first workloads, and count the others."""
+    lines = []
     loads = list((verdict.get("workload") or {}).items())
     for name, load in loads[:MAX_WORKLOADS]:
         lines.append(f"  {truncate(format_counts(name, load), width - 2)}")
         lines += [f"    {part}" for part in wrap(format_availability(load), width - 4, lines=2)]
     if len(loads) > MAX_WORKLOADS:
         lines.append(f"  … and {count(len(loads) - MAX_WORKLOADS, 'more workload')} (verdict.json)")
-    for graph, comparison in list((verdict.get("reported_peers") or {}).items())[:MAX_GRAPHS]:
+    return lines
+
+
+def _peer_and_propagation_lines(verdict: Verdict, width: int) -> list[str]:
+    """Format the first peer graphs and the first propagation tables, and count the others."""
+    lines: list[str] = []
+    graphs = list((verdict.get("reported_peers") or {}).items())
+    for graph, comparison in graphs[:MAX_GRAPHS]:
         lines += [f"  {part}" for part in wrap(format_peer_comparison(graph, comparison), width - 2, lines=2)]
-    for pattern, figures in list((verdict.get("propagation") or {}).items())[:MAX_GRAPHS]:
+    patterns = list((verdict.get("propagation") or {}).items())
+    for pattern, figures in patterns[:MAX_GRAPHS]:
         title = f"propagation of '{clean(pattern)}' ({propagation_note(figures)}):"
         lines += [f"  {part}" for part in wrap(title, width - 2, lines=3)]
         lines += ["".join(f"{cell:>11}" for cell in row) for row in propagation_rows(figures)]
-    # Count the peer graphs and propagation patterns that were left out above.
-    for key, noun in (("reported_peers", "more graph"), ("propagation", "more propagation pattern")):
-        if (omitted := len(verdict.get(key) or ()) - MAX_GRAPHS) > 0:
-            lines.append(f"  … and {count(omitted, noun)} (verdict.json)")
-    run = clean(directory)
-    lines.append(f"  run: {truncate(run, width - 7)}")
-    files = "  files: report.html, verdict.json, journal.jsonl, logs/"
-    lines.append(paint(truncate(files, width), "dim"))
-    lines.append(paint(NEXT_STEPS + run, "dim"))
+    for total, noun in ((len(graphs), "more graph"), (len(patterns), "more propagation pattern")):
+        if total > MAX_GRAPHS:
+            lines.append(f"  … and {count(total - MAX_GRAPHS, noun)} (verdict.json)")
     return lines
 
 
@@ -393,22 +435,33 @@ def runs_table(
         paint(f"  {'run':<{label_width}}  {'verdict':<12}  {'recovered':>10}  {'seed':>10}  exit", "dim")
     ]
     for label, verdict, code, message in verdicts:
-        result = str(verdict["verdict"]) if verdict else "no verdict"
-        slowest = format_duration(slowest_recovery(verdict)) if verdict else "–"
-        seed = verdict.get("seed") if verdict else None
-        verdict_cell = paint.verdict(result) + " " * (12 - len(result))
-        seed_text = "–" if seed is None else str(seed)
-        lines.append(
-            f"  {truncate(clean(label), label_width):<{label_width}}  "
-            f"{verdict_cell}  {slowest:>10}  {seed_text:>10}  {code:>4}"
-        )
-        if code and (reason := _first_reason(verdict, message)):
-            prefix = f"{clean(verdict['run'])}: " if verdict and verdict.get("run") else ""
-            lines += [f"      {part}" for part in wrap(f"{prefix}{reason}", 74)]
-        for text in incident_lines(verdict or {}):
-            lines += [f"      {part}" for part in wrap(f"warning: {text}", 74)]
+        lines.append(_run_row(label, verdict, code, label_width, paint))
+        lines += _run_notes(verdict, code, message)
     lines += ["", "  " + counts([verdict for _, verdict, *_ in verdicts])]
     return "\n".join(lines) + "\n"
+
+
+def _run_row(label: str, verdict: Verdict | None, exit_code: int, label_width: int, paint: Paint) -> str:
+    """Format a run's table row: its label, verdict, slowest recovery, seed and exit code."""
+    result = str(verdict["verdict"]) if verdict else "no verdict"
+    slowest = format_duration(slowest_recovery(verdict)) if verdict else "–"
+    seed = verdict.get("seed") if verdict else None
+    verdict_cell = paint.verdict(result) + " " * (12 - len(result))  # colour codes take no columns
+    seed_text = "–" if seed is None else str(seed)
+    return (
+        f"  {truncate(clean(label), label_width):<{label_width}}  "
+        f"{verdict_cell}  {slowest:>10}  {seed_text:>10}  {exit_code:>4}"
+    )
+
+
+def _run_notes(verdict: Verdict | None, exit_code: int, message: str) -> list[str]:
+    """Format the indented lines below a run's table row: why the run failed, if it did, and any warnings."""
+    notes = []
+    if exit_code and (reason := _first_reason(verdict, message)):
+        directory_prefix = f"{clean(verdict['run'])}: " if verdict and verdict.get("run") else ""
+        notes.append(f"{directory_prefix}{reason}")
+    notes += [f"warning: {text}" for text in incident_lines(verdict or {})]
+    return [f"      {part}" for note in notes for part in wrap(note, 74)]  # 80 columns with the indent
 
 
 def counts(verdicts: Sequence[Verdict | None]) -> str:

@@ -95,16 +95,10 @@ class CommandFiles:
 
         Also record the folders that it names, the files that it sources, and the import paths that it sets.
         """
-        # Each target of ``cd`` becomes a possible working directory.
-        for target in _CD.findall(text):
-            _add_search_paths(
-                self._working_dirs,
-                filter(
-                    os.path.isdir, self._candidate_paths(_path_tokens(target), [self._folder, script_folder])
-                ),
-            )
-        bases = [*self._working_dirs, script_folder]
-        self._sourced.update(self._candidate_paths(_path_tokens(" ".join(_SOURCE.findall(text))), bases))
+        self._add_working_dirs(text, script_folder)
+        bases = [*self._working_dirs, script_folder]  # the folders from which a relative path may start
+        sourced_names = _path_tokens(" ".join(_SOURCE.findall(text)))
+        self._sourced.update(self._candidate_paths(sourced_names, bases))
         self._add_import_paths(text, script_folder)
         tokens = _TOKEN.findall(text)
         names = [*argv, *tokens] if argv else _path_tokens(text)
@@ -116,31 +110,44 @@ class CommandFiles:
             if os.path.isdir(path) and path not in bases and (argv or self._is_local(path))
         )
         files = list(filter(os.path.isfile, paths))
-        if self._search:  # look for programs in PATH too
-            bare_names = {name for name in names if "/" not in name}
-            files += filter(
-                None, (shutil.which(name, path=program_lookup.path()) for name in sorted(bare_names))
-            )
-        # ``python -m MODULE`` runs a local module, or else one that is installed with the interpreter.
-        for module in (name for option, name in pairwise(tokens) if option == "-m"):
-            local_files = self._module_files(f"{module}.__main__", self._import_roots(script_folder))
-            files += local_files or self._module_files(f"{module}.__main__", list(_site_packages(files)))
+        if self._search:
+            files += _programs_on_path(names)
+        for option, module in pairwise(tokens):
+            if option == "-m":
+                files += self._main_module_files(module, script_folder, named_files=files)
         return files
+
+    def _add_working_dirs(self, text: str, script_folder: str) -> None:
+        """Add each target of ``cd`` in a shell script to the possible working directories."""
+        for target in _CD.findall(text):
+            paths = self._candidate_paths(_path_tokens(target), [self._folder, script_folder])
+            _add_search_paths(self._working_dirs, filter(os.path.isdir, paths))
+
+    def _main_module_files(self, module: str, script_folder: str, named_files: Sequence[str]) -> list[str]:
+        """Return the files that ``python -m MODULE`` runs.
+
+        A local module takes precedence over one installed with a Python interpreter among ``named_files``.
+        """
+        main_module = f"{module}.__main__"
+        local_files = self._module_files(main_module, self._import_roots(script_folder))
+        return local_files or self._module_files(main_module, list(_site_packages(named_files)))
 
     def _python_dependencies(self, text: str, script_folder: str) -> list[str]:
         """Return the files of the modules that Python source code imports."""
         self._add_import_paths(text, script_folder)
         files, roots = [], self._import_roots(script_folder)
-        # ``marker`` is empty unless the script belongs to an installed package.
-        site_prefix, marker, package_path = script_folder.partition("/site-packages/")
+        environment, site_packages, path_in_site = script_folder.partition("/site-packages/")
+        is_installed = bool(site_packages)  # the script belongs to an installed package
+        own_package = path_in_site.partition("/")[0]
+        # In ``from ..a import b, c``, the dots are "..", the package is "a", and "b, c" are imported.
         for dots, package, imported in _IMPORT.findall(text):
             for name in re.findall(r"[\w.*]+", imported):
                 module = f"{package}.{name}".strip(".")
                 if dots:  # a relative import, in which each further dot goes up one folder
                     files += self._module_files(module, [script_folder + "/.." * (len(dots) - 1)])
-                # A module of an installed package is followed only within that same package.
-                elif marker and module.partition(".")[0] == package_path.partition("/")[0]:
-                    files += self._module_files(module, [site_prefix + marker])
+                # Within ``site-packages``, only the imports from the script's own package are followed.
+                elif is_installed and module.partition(".")[0] == own_package:
+                    files += self._module_files(module, [environment + site_packages])
                 else:
                     files += self._module_files(module, roots)
         return files
@@ -157,7 +164,10 @@ class CommandFiles:
         return self._candidate_paths([".", script_folder, *self._python_path], self._working_dirs)
 
     def _module_files(self, name: str, roots: Sequence[str]) -> list[str]:
-        """Return the files of a dotted module name, including those of its parent packages."""
+        """Return the files of a dotted module name and its parent packages, below the folders ``roots``.
+
+        Also record them in ``_modules``, which tells imported files from main scripts.
+        """
         parts = name.split(".")
         stems = ["/".join(parts[:end]) for end in range(1, len(parts) + 1)]
         names = [stem + suffix for stem in stems for suffix in (".py", "/__init__.py")]
@@ -190,6 +200,13 @@ def _add_search_paths(search_paths: list[str], paths: Iterable[str]) -> None:
 
 def _site_packages(files: Sequence[str]) -> Iterator[str]:
     """Yield the ``site-packages`` folders of the Python interpreters among ``files``."""
-    for prefix, marker, _ in (file.rpartition("/bin/python") for file in files):
-        if marker:
+    for file in files:
+        prefix, interpreter, _ = file.rpartition("/bin/python")
+        if interpreter:
             yield from glob.glob(f"{glob.escape(prefix)}/lib/python*/site-packages")
+
+
+def _programs_on_path(names: Iterable[str]) -> list[str]:
+    """Return the paths of the programs that PATH provides for those names that have no slash."""
+    bare_names = sorted({name for name in names if "/" not in name})
+    return [path for name in bare_names if (path := shutil.which(name, path=program_lookup.path()))]

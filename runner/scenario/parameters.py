@@ -122,14 +122,7 @@ class Substitution:
         parameter = full_match[3] if full_match else None  # the name, without any ".part" after it
         # The whole string is a single parameter, so the result need not be a string.
         if parameter is not None and parameter in self.values and text == f"${parameter}":
-            self.used.add(parameter)
-            self.came_from[loc] = parameter
-            if not self._within_expansion_limit(parameter, loc):
-                return ""
-            value = self.values[parameter]
-            if is_payload(loc):
-                return value
-            return self._source_text(parameter).replace("$", "$$") if in_command else value
+            return self._expand_lone_parameter(parameter, loc, in_command)
 
         def expand_token(match: re.Match[str]) -> str:
             # A token is "$(expression)", "$$", "${", "$name" or a lone "$".
@@ -149,6 +142,21 @@ class Substitution:
             return self._expand_reference(match[0], name, loc, per_node, in_command)
 
         return _TOKEN.sub(expand_token, text)
+
+    def _expand_lone_parameter(self, parameter: str, loc: Loc, in_command: bool) -> Any:
+        """Return the value that replaces a string consisting only of ``$parameter``, and record its use.
+
+        The value keeps its type. In a command, apart from a JSON payload, it becomes text with escaped dollar
+        signs instead. Beyond the size limit, which is reported, the result is an empty string.
+        """
+        self.used.add(parameter)
+        self.came_from[loc] = parameter
+        if not self._within_expansion_limit(parameter, loc):
+            return ""
+        value = self.values[parameter]
+        if is_payload(loc):
+            return value
+        return self._source_text(parameter).replace("$", "$$") if in_command else value
 
     def _substitute_arithmetic(self, expression: str, loc: Loc, per_node: bool, in_command: bool) -> str:
         """Return ``$(expression)`` with its parameters substituted. It is computed later, for each node.
@@ -210,22 +218,28 @@ class Substitution:
         name is reported, without follow-on errors (``settle``).
         """
         suffix = reference[1 + len(name) :]  # the ".part" of "$name.part", if any
-        # Find the longest parameter that ends at a hyphen: "$size-x" may be "$size" followed by "-x".
-        parameter = name
-        while parameter not in self.values and "-" in parameter:
-            parameter = parameter.rpartition("-")[0]
+        parameter = self._parameter_prefix(name)
         if parameter in self.values:
             self.used.add(parameter)
             self.came_from[loc] = parameter
             value_text = self._source_text(parameter) if self._within_expansion_limit(parameter, loc) else ""
             escaped = value_text.replace("$", "$$") if in_command else value_text
-            return escaped + name[len(parameter) :] + suffix
+            return escaped + name.removeprefix(parameter) + suffix
         if per_node:
             self._check_node_variable(name, suffix, loc)
         else:
             hint = nearest_or_all(name, self.values)
             self.report.add(loc, f"there is no parameter '{name}'{hint}", settle=True)
         return reference
+
+    def _parameter_prefix(self, name: str) -> str:
+        """Remove hyphenated words from the end of ``name`` until it is a parameter or has no hyphen left.
+
+        For example, ``$size-x`` may be the parameter ``size`` followed by the text ``-x``.
+        """
+        while name not in self.values and "-" in name:
+            name = name.rpartition("-")[0]
+        return name
 
     def _check_node_variable(self, name: str, suffix: str, loc: Loc) -> None:
         """Report a name that is not a node variable at ``loc``. ``suffix`` is the ".part" after the name."""
@@ -277,8 +291,17 @@ def names_in_commands(network: Any) -> set[str]:
     for step in ensure_list(network.get("setup")):
         if isinstance(step, dict) and isinstance(step.get("save"), str):
             names.add(step["save"])
+    return names | _names_from_groups(ensure_list(network.get("nodes")))
+
+
+def _names_from_groups(groups: list[Any]) -> set[str]:
+    """Return the variable names that unvalidated node groups define: their ``lists``, and their nodes.
+
+    A group with a ``count`` has numbered nodes, such as ``n1``. Any other group contributes its own name.
+    """
+    names: set[str] = set()
     node_count = 0
-    for group in ensure_list(network.get("nodes")):
+    for group in groups:
         if not isinstance(group, dict):
             continue
         if isinstance(group.get("lists"), dict):

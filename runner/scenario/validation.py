@@ -110,11 +110,8 @@ class Checker:
         limits = self._read_limits(top)
         parameter_values = parameters.recorded_values(self._recorded)
         toolkit = read_toolkit(self.data.get(KEY), parameter_values, self.context)
-        sweep: Mapping[str, tuple[str, ...]] = {}
-        if not self.origin:  # a run's resolved scenario has one value per parameter
-            sweep = read_sweep(
-                self.data.get("sweep"), self.values, self.assembly.document.scalar_texts, self.report
-            )
+        sweep = self._read_sweep()
+
         check_definitions(self.context, report_unused=not self.origin)
         check_mentions(names, self.context)
         check_times(parsed_steps, names, limits, self.context)
@@ -122,15 +119,10 @@ class Checker:
         check_workload_predicates(workload, self.context)
         check_availability(expectations, workload, self.context)
         check_waiting(parsed_steps, expectations, aborts, self.context)
-        check_choices(parsed_steps, parsed_network, names, self.context)
-        if parsed_network.network is not None:
-            check_twins(parsed_steps, parsed_network.network, self.context)
-            check_upgrades(parsed_steps, parsed_network.network.groups, self.context)
-            if not self.origin:  # stored runs stay readable
-                check_protocol_times(parsed_network.network, self.context)
-                check_templates(parsed_network.network, parsed_network.groups, self.context)
-        self._check_links(parsed_network)
+        self._check_against_network(parsed_steps, parsed_network, names)
+
         self.report.notes += self.context.plugins.warnings
+        # ``found`` lists the reported problems. Never fail without reporting one.
         if not self.report.found and (parsed_network.network is None or top is None):
             self.report.add(("network",), "the 'network' section is invalid: see 'seatrial explain network'")
         if self.report.found or parsed_network.network is None:
@@ -241,6 +233,27 @@ class Checker:
                 self.context.mention("duration", value, ("limits", key))
         return limits
 
+    def _read_sweep(self) -> Mapping[str, tuple[str, ...]]:
+        """Parse the ``sweep`` section into the values of each swept parameter."""
+        if self.origin:  # a run's stored scenario has one value per parameter
+            return {}
+        return read_sweep(
+            self.data.get("sweep"), self.values, self.assembly.document.scalar_texts, self.report
+        )
+
+    def _check_against_network(
+        self, parsed_steps: list[ParsedStep], parsed_network: ParsedNetwork, names: Names
+    ) -> None:
+        """Check the steps' targets, twins and upgrades against the network, then the network's settings."""
+        check_choices(parsed_steps, parsed_network, names, self.context)
+        if parsed_network.network is not None:
+            check_twins(parsed_steps, parsed_network.network, self.context)
+            check_upgrades(parsed_steps, parsed_network.network.groups, self.context)
+            if not self.origin:  # a run's stored scenario is exempt, so that it stays readable
+                check_protocol_times(parsed_network.network, self.context)
+                check_templates(parsed_network.network, parsed_network.groups, self.context)
+        self._check_links(parsed_network)
+
     def _build_scenario(
         self,
         top: TopFields | None,
@@ -266,21 +279,8 @@ class Checker:
         values = dict(parameters.recorded_values(self._recorded))
         folder, home = str(self.assembly.folder.absolute()), str(self.assembly.home.absolute())
         sha256 = str(self.origin.get("sha256", self.sha256))
-        # The stored document has its parameters substituted, so it omits the sections that define them.
-        data = {
-            section: content
-            for section, content in self.data.items()
-            if section not in ("parameters", "sweep")
-        }
-        # Keep command arguments as strings, exactly as written, even if YAML reads them as numbers.
-        for key in ("network", "workload"):
-            if key in data:
-                data[key] = parameters.with_verbatim_scalars(
-                    data[key], (key,), self.assembly.document.scalar_texts
-                )
-        # Dollar signs are escaped, so that loading the stored document does not substitute them again.
         resolved = {
-            **{section: parameters.escape_dollars(content, (section,)) for section, content in data.items()},
+            **self._sections_to_store(),
             "name": name,
             RESOLVED: {
                 "file": file,
@@ -319,6 +319,20 @@ class Checker:
             plugins=self.context.plugins.used(),
             unavailable=tuple(gap.text for gap in self.context.unavailable.values()),
         )
+
+    def _sections_to_store(self) -> dict[str, Any]:
+        """Return the document's sections in the form that a run stores, with parameters substituted."""
+        sections = {
+            name: content for name, content in self.data.items() if name not in ("parameters", "sweep")
+        }
+        # Keep command arguments as strings, exactly as written, even if YAML reads them as numbers.
+        for name in ("network", "workload"):
+            if name in sections:
+                sections[name] = parameters.with_verbatim_scalars(
+                    sections[name], (name,), self.assembly.document.scalar_texts
+                )
+        # Dollar signs are escaped, so that loading the stored document does not substitute them again.
+        return {name: parameters.escape_dollars(content, (name,)) for name, content in sections.items()}
 
 
 def _title(file: str) -> str:

@@ -36,8 +36,8 @@ def json_path(text: str) -> tuple[str | int, ...]:
 def _value(value: Any) -> Any:
     """Parse an expected value, such as ``$word`` or ``data.value == $word``."""
     match = re.fullmatch(_VALUE, value) if isinstance(value, str) else None
-    # Group 1 is the optional JSON path, and group 2 the text, which must not be another comparison.
-    if match is None or re.match(r"[^$]*(?:!=|[<>]=?| =) ", match[2]):
+    # Group 1 is the optional JSON path, and group 2 the expected text.
+    if match is None or _starts_with_comparison(match[2]):
         text = "invalid 'value' {v}: expected the text that 'send' writes, as in $word or data.value == $word"
         raise problem("value", text, v=format_value(value))
     path, expected = match[1], match[2]
@@ -47,6 +47,11 @@ def _value(value: Any) -> Any:
             "value", "'value' cannot use {v}: use $key, $word or $number", v=format_value(variable[0])
         )
     return ExpectedValue(json_path(path) if path else (), expected.strip("'\""))
+
+
+def _starts_with_comparison(text: str) -> bool:
+    """Return whether an operator other than ``==`` precedes the text's first variable: ``a != $word``."""
+    return re.match(r"[^$]*(?:!=|[<>]=?| =) ", text) is not None
 
 
 def _parse_success_condition(value: Any) -> Any:

@@ -55,7 +55,7 @@ class LeasedTable:
         owner = self.nft.table_comment(self._name, family=FAMILY)
         if owner in (None, self._owner_comment):  # there is no such table, or it is this owner's
             return None
-        return owner or "unknown owner"
+        return owner or "unknown owner"  # the table has no comment
 
     def make(self, commands: Sequence[bytes], left_s: float) -> None:
         """Recreate the table from these commands, with ``left_s`` seconds of lease remaining."""

@@ -100,17 +100,16 @@ class Nodes:
         shared_locations = {node.name: location for node in node_list if (location := _shared_location(node))}
         inodes = [node.location.inode for node in node_list if node.name not in shared_locations]
         members_by_inode = members(inodes, self._excluded) if inodes else {}
-        process_table = cache(partial(all_processes, self._excluded))
-        listed_members = {
-            name: location.members(self._excluded, process_table)
-            for name, location in shared_locations.items()
-        }
-        return {
-            node.name: listed_members[node.name]
-            if node.name in listed_members
-            else members_by_inode[node.location.inode]
-            for node in node_list
-        }
+        process_table = cache(partial(all_processes, self._excluded))  # read at most once, on demand
+        members_by_node: dict[str, list[Member]] = {}
+        for node in node_list:
+            if node.name in shared_locations:
+                members_by_node[node.name] = shared_locations[node.name].members(
+                    self._excluded, process_table
+                )
+            else:
+                members_by_node[node.name] = members_by_inode[node.location.inode]
+        return members_by_node
 
     def listed_pids(self, node: Node) -> list[int] | None:
         """Return a node's PIDs, or None if its network namespace suffices to identify them."""
@@ -143,13 +142,18 @@ class Nodes:
             callback(name, None, text)
         elif node.must_stop:
             callback(name, None, None)
+        # ``on_external_start`` is set while the agent waits for a supervisor or a command to start the node.
         elif _is_running(node) or node.starting or node.on_external_start:
             callback(name, node.pid, f"{name} is already running")
         elif self.storage.is_busy(name):
-            self.storage.when_idle(
-                name,
-                lambda: self.start(name, why, done) if node.start_requested else callback(name, None, None),
-            )
+
+            def start_unless_stopped() -> None:
+                if node.start_requested:
+                    self.start(name, why, done)
+                else:
+                    callback(name, None, None)
+
+            self.storage.when_idle(name, start_unless_stopped)  # after the node's disk operations
         # ``back`` is the host command that restarts an attached node.
         elif node.spec.back:
             self._start_by_command(node, why, callback)
@@ -302,12 +306,19 @@ class Nodes:
                 "exited", node=name, pid=pid, code=code, expected=node.is_exit_expected, **log_size_field
             )
         if node.start_requested and not node.must_stop and node.spec.restarts == "always":
-            # Restart with a growing delay, which is reset once a process has run for ``_SETTLED_S``.
-            lived_s = now() - node.started_at
-            node.back_off = 0 if lived_s > _SETTLED_S else node.back_off
-            delay_s = _BACK_OFF_S[min(node.back_off, len(_BACK_OFF_S) - 1)]
-            node.back_off += 1
-            node.timer = self._loop.after(delay_s, partial(self._auto_restart, node))
+            self._schedule_auto_restart(node)
+
+    def _schedule_auto_restart(self, node: Node) -> None:
+        """Restart an exited node after a delay that grows with each short-lived process in a row.
+
+        ``node.back_off`` is the index of the next delay. A process that outlives ``_SETTLED_S`` resets it.
+        """
+        lived_s = now() - node.started_at
+        if lived_s > _SETTLED_S:
+            node.back_off = 0
+        delay_s = _BACK_OFF_S[min(node.back_off, len(_BACK_OFF_S) - 1)]
+        node.back_off += 1
+        node.timer = self._loop.after(delay_s, partial(self._auto_restart, node))
 
     def _auto_restart(self, node: Node) -> None:
         """Restart a node under its restart policy, unless it was stopped for good or is already started."""
@@ -347,16 +358,8 @@ class Nodes:
             if new_state == old_state:
                 continue
             node.desired = new_state
-            # Queue the new disk operations. If the node is already down, they can run at once.
-            self.storage.request(
-                node, [operation for operation in new_state.disk if operation not in old_state.disk]
-            )
-            if old_state.status == DOWN and node.task is None:
-                self.storage.perform(node)
-            stays_down = new_state.status == old_state.status == DOWN
-            is_wipe_added = new_state.wipe and not old_state.wipe
-            # A wipe runs at the end of a ``down`` task, so start one unless a task is still in progress.
-            if stays_down and is_wipe_added and node.task is None:
+            self._queue_disk_operations(node, old_state, new_state)
+            if _needs_wipe_task(node, old_state, new_state):
                 self._begin_task(node, self._down_task(node, since))
                 continue
             if (new_state.status, new_state.version) == (old_state.status, old_state.version):
@@ -364,23 +367,20 @@ class Nodes:
             changed_count += 1
             if new_state.status != old_state.status:
                 self._change_status(node, old_state.status, since)
-            # A node whose container the runner replaces (``replaceable``) may already run the desired
-            # version, if it was upgraded before it moved to this host.
-            if node.spec.replaceable and (new_state.version or node.spec.version) == node.version:
-                continue
-            # Restart a started node for its new version. One that is or was down gets it at its next start.
-            if (
-                new_state.version != old_state.version
-                and old_state.status != DOWN
-                and node.start_requested
-                and not node.must_stop
-            ):
+            if _needs_upgrade_restart(node, old_state, new_state):
                 self._restart_for_upgrade(node, since)
         return changed_count
 
+    def _queue_disk_operations(self, node: Node, old_state: DesiredState, new_state: DesiredState) -> None:
+        """Queue the disk operations that the new state adds. If the node is already down, run them now."""
+        added_operations = [operation for operation in new_state.disk if operation not in old_state.disk]
+        self.storage.request(node, added_operations)
+        if old_state.status == DOWN and node.task is None:
+            self.storage.perform(node)
+
     def _restart_for_upgrade(self, node: Node, since: float) -> None:
         """Stop a node gracefully and start its desired version. The upgrade was due at ``since``."""
-        wipes = False
+        wipes = False  # an upgrade keeps the node's data
         on_stopped = partial(self._restart_after_stop, "upgrade", node, wipes)
         self._begin_task(node, TerminateTask(since, on_stopped, signal.SIGTERM, force_at=now() + _ESCALATE_S))
 
@@ -454,6 +454,15 @@ class Nodes:
         # If the runner must replace the node's container first, this method is called again afterwards.
         if request_replacement(self._emit, node, partial(self._bring_up, node, reason)):
             return
+        self._start_or_await(node, reason, is_attached=is_attached, needs_supervisor=needs_supervisor)
+
+    def _start_or_await(self, node: Node, reason: str, *, is_attached: bool, needs_supervisor: bool) -> None:
+        """Wait for a terminated node's supervisor to restart it, or start it if no supervisor is expected.
+
+        A supervisor is an external process manager, such as systemd. ``reason`` is the cause of the start.
+        ``is_attached`` means that the node is part of an existing network, and ``needs_supervisor`` that the
+        agent has no command to start it.
+        """
         # A supervisor is declared, is the only option, or has been seen to restart the node before.
         has_seen_supervisor = node.supervisor_s is not None
         expects_supervisor = node.spec.supervised or needs_supervisor or has_seen_supervisor
@@ -556,7 +565,8 @@ class Nodes:
         self.storage.perform(node)
         if wipes:
             self.storage.when_idle(node.name, partial(self.disks.wipe, node))
-            if node.location.is_discovered and self.members([node])[node.name]:
+            is_attached = node.location.is_discovered
+            if is_attached and self.members([node])[node.name]:
                 # The supervisor restarted the node before the wipe finished. Kill that process too: it may
                 # have read the old data or lost files while running.
                 retry = partial(self._restart_after_stop, reason, node, wipes)
@@ -583,28 +593,15 @@ class Nodes:
     def _begin_task(self, node: Node, task: Task) -> None:
         """Assign a task to a node, send an immediate SIGKILL or SIGSTOP to its main process, and poll.
 
+        A task terminates, pauses or resumes the node's processes; ``_step_tasks`` polls until it is done.
         A termination is refused if the undo record for restarting the node cannot be written.
         """
-        # Record how to restart an attached node, in case the agent dies.
-        if isinstance(task, TerminateTask) and node.restart_record:
-            try:
-                node.restart_record.record_undo()
-            except OSError as problem:
-                text = (
-                    f"{node.name} was not killed: the undo record for restarting it cannot be written: "
-                    f"{problem}"
-                )
-                self._emit("problem", text=text, node=node.name)
-                return
+        if isinstance(task, TerminateTask) and not self._record_restart_undo(node):
+            return
         node.task = task
         if isinstance(task, TerminateTask):
-            # Cancel any pending start, and mark the coming exits as caused by the agent.
-            finish_wait(node, None)
-            node.is_start_interrupted = True
-            self.audit.stopping(node)
-            self._stop_timer(node)
-            node.is_exit_expected, node.released_at = True, now()
-            if task.number == signal.SIGKILL:
+            self._prepare_termination(node)
+            if task.number == signal.SIGKILL:  # ``number`` is the task's signal
                 self._signal_main(node, signal.SIGKILL, task)
         elif isinstance(task, PauseTask):
             main = self._unstopped_main(node)
@@ -613,6 +610,31 @@ class Nodes:
         self._poll_s = _MIN_POLL_S
         if self._check_timer is None:
             self._check_timer = self._loop.after(0, self._step_tasks)
+
+    def _record_restart_undo(self, node: Node) -> bool:
+        """Record how to restart an attached node, in case the agent dies while the node is down.
+
+        If the node needs such an undo record and it cannot be written, report that and return False.
+        """
+        if not node.restart_record:
+            return True
+        try:
+            node.restart_record.record_undo()
+        except OSError as problem:
+            text = (
+                f"{node.name} was not killed: the undo record for restarting it cannot be written: {problem}"
+            )
+            self._emit("problem", text=text, node=node.name)
+            return False
+        return True
+
+    def _prepare_termination(self, node: Node) -> None:
+        """Cancel any pending start of a node, and mark its coming exits as caused by the agent."""
+        finish_wait(node, None)  # stop waiting for a new main process to appear
+        node.is_start_interrupted = True
+        self.audit.stopping(node)  # watch for failed starts until the node runs again
+        self._stop_timer(node)
+        node.is_exit_expected, node.released_at = True, now()
 
     def _unstopped_main(self, node: Node) -> Member | None:
         """Return the main process, unless it is already stopped."""
@@ -646,19 +668,24 @@ class Nodes:
             awaits_main_exit = isinstance(task, TerminateTask) and task.latest is None
             if awaits_main_exit and (node.pid is not None or node.starting):
                 continue  # the process is dead, but its exit has not been handled yet
-            node.task = None
-            node.settled_at = scanned_at  # when the node reached its desired state
-            # After a termination or a resume, no process of the node may remain paused.
-            if not isinstance(task, PauseTask):
-                self._paused_processes.resume(node.name)
-            self.audit.explain(*task.pids)  # so that their exits are not reported as failed starts
-            task.done(task)
-            # A ``down`` condition that began during this task still has to be applied.
-            if node.task is None and node.desired.status == DOWN and not node.down_reported:
-                self._begin_task(node, self._down_task(node, task.since))
+            self._finish_task(node, task, scanned_at)
         if self._check_timer is None and any(candidate.task for candidate in self.all.values()):
             self._check_timer = self._loop.after(self._poll_s, self._step_tasks)
             self._poll_s = min(self._poll_s * 1.5, _MAX_POLL_S)
+
+    def _finish_task(self, node: Node, task: Task, finished_at: float) -> None:
+        """Remove a node's completed termination, pause or resume task, and run its ``done`` callback."""
+        node.task = None
+        node.settled_at = finished_at  # when the node reached its desired state
+        # After a termination or a resume, no process of the node may remain paused.
+        if not isinstance(task, PauseTask):
+            self._paused_processes.resume(node.name)
+        self.audit.explain(*task.pids)  # so that their exits are not reported as failed starts
+        task.done(task)
+        # A ``down`` condition that began during this task still has to be applied, unless the callback has
+        # begun another task.
+        if node.task is None and node.desired.status == DOWN and not node.down_reported:
+            self._begin_task(node, self._down_task(node, task.since))
 
     def _report_containers(self, name: str, location: NodeLocation, task: Task) -> None:
         """Emit ``signalled`` once for each container of a pod whose processes the task has signalled.
@@ -679,6 +706,28 @@ def _shared_location(node: Node) -> NodeLocation | None:
     if isinstance(location, NodeLocation) and (location.shared or location.contained):
         return location
     return None
+
+
+def _needs_wipe_task(node: Node, old_state: DesiredState, new_state: DesiredState) -> bool:
+    """Return whether a node that stays down needs another ``down`` task, for a newly requested wipe.
+
+    A wipe runs at the end of a ``down`` task, so a task that is still in progress suffices.
+    """
+    stays_down = new_state.status == old_state.status == DOWN
+    is_wipe_added = new_state.wipe and not old_state.wipe
+    return stays_down and is_wipe_added and node.task is None
+
+
+def _needs_upgrade_restart(node: Node, old_state: DesiredState, new_state: DesiredState) -> bool:
+    """Return whether a node must be restarted now because its desired version has changed."""
+    # A node whose container the runner replaces (``replaceable``) may already run the desired version, if it
+    # was upgraded before it moved to this host.
+    if node.spec.replaceable and (new_state.version or node.spec.version) == node.version:
+        return False
+    if new_state.version == old_state.version:
+        return False
+    # A node that was down, is not started or must stop gets the new version at its next start.
+    return old_state.status != DOWN and node.start_requested and not node.must_stop
 
 
 def _boot_ticks() -> int:
@@ -702,11 +751,13 @@ def _count_stopped(name: str, remaining: set[str], done: Callable[[], None], tas
 
 
 def _is_running(node: Node) -> bool:
-    """Return whether the node has a main process that a host command need not replace.
+    """Return whether the node counts as running, so that starting it would be an error.
 
     A container's last processes may be gone before the exit of its main process is reported.
     """
     if node.pid is None:
         return False
-    # With a restart command (``back``), a process that is being terminated or stopped no longer counts.
-    return not (node.spec.back and (node.is_exit_expected or is_stopping(node)))
+    if not node.spec.back:  # the node has no restart command
+        return True
+    # A restart command can replace a process that is being terminated, so that process no longer counts.
+    return not (node.is_exit_expected or is_stopping(node))

@@ -202,27 +202,15 @@ class StartAudit:
     def _check_children(self, restart: _Restart) -> None:
         """Report a crash if a process that was forked during a node's restart looks like a failed start.
 
-        The supervisor is the nearest common ancestor of the old and the new main process. The crash is
-        certain if a child of the supervisor ran the node's or its launcher's command and exited with an
-        error. A lineage is a process followed by its ancestors.
+        The crash is certain if a child of the supervisor ran the command of the node or of its launcher, and
+        exited with an error. A lineage is a process followed by its ancestors.
         """
         node, new_lineage = restart.node, _lineage(restart.node.pid)
-        # The node counts as supervised unless the agent restarted it: by the host command ``spec.back``, as
-        # its own descendant, or by any other start since it released the old processes.
-        is_supervised = not (
-            node.spec.back or os.getpid() in new_lineage or node.started_at > node.released_at
-        )
-        supervisor = next((pid for pid in new_lineage[1:] if pid in restart.lineage), None)
-        # The launcher is the supervisor's child from which the new main process descends.
-        launcher: _Child | None = None
-        if supervisor:
-            launcher_pid = new_lineage[new_lineage.index(supervisor) - 1]
-            launcher = restart.children.get(launcher_pid)
+        is_supervised = not _was_restarted_by_agent(node, new_lineage)
+        supervisor, launcher = _supervisor_and_launcher(restart, new_lineage)
         start_commands = {restart.command, *(launcher.commands if launcher else ())}
         suspect_codes: list[int | None] = []
-        for pid, child in restart.children.items():
-            if child.code is None or pid in self._explained:  # still running, or its exit is accounted for
-                continue
+        for child in self._unexplained_exits(restart):
             if is_supervised and child.parent != supervisor:
                 continue
             # Certainty needs a supervisor, because the command may otherwise be another node's. It also needs
@@ -232,14 +220,25 @@ class StartAudit:
                 return
             if restart.command in child.commands or (is_supervised and _may_be_node(child)):
                 suspect_codes.append(child.code)
-        # If events were lost or the successful start went unseen, a failed start may have been missed too.
-        saw_all_events = self._events is not None and self._events.overflows == restart.overflows
-        may_have_missed_start = launcher is None or not saw_all_events
+        # If the successful start went unseen or events were lost, a failed start may have been missed too.
+        may_have_missed_start = launcher is None or not self._saw_all_events(restart)
         if is_supervised and new_lineage and restart.lineage and may_have_missed_start:
             self._emit("problem", text=_UNOBSERVED.format(node.name), node=node.name)
-            suspect_codes.append(None)
+            suspect_codes.append(None)  # an unknown exit code
         if suspect_codes:
             self._report_crash(node, suspect_codes[0], certain=False)
+
+    def _unexplained_exits(self, restart: _Restart) -> list[_Child]:
+        """Return the children that exited during a restart, unless the agent caused or reported that."""
+        return [
+            child
+            for pid, child in restart.children.items()
+            if child.code is not None and pid not in self._explained
+        ]
+
+    def _saw_all_events(self, restart: _Restart) -> bool:
+        """Return whether kernel process events are received, and none was lost since the restart began."""
+        return self._events is not None and self._events.overflows == restart.overflows
 
 
 def _lineage(pid: int | None) -> list[int]:
@@ -253,6 +252,30 @@ def _lineage(pid: int | None) -> list[int]:
             lineage.append(pid)
             pid = parent
     return lineage
+
+
+def _was_restarted_by_agent(node: Node, new_lineage: list[int]) -> bool:
+    """Return whether the agent, rather than a supervisor, started a node's new main process.
+
+    ``new_lineage`` has the PIDs of that process and its ancestors.
+    """
+    has_restart_command = bool(node.spec.back)
+    # ``released_at`` is when the agent gave up the old processes, and ``started_at`` its latest own start.
+    return has_restart_command or os.getpid() in new_lineage or node.started_at > node.released_at
+
+
+def _supervisor_and_launcher(restart: _Restart, new_lineage: list[int]) -> tuple[int | None, _Child | None]:
+    """Return the PID of the supervisor that restarted a node, and the launcher; each is None if unknown.
+
+    ``new_lineage`` has the PIDs of the new main process and its ancestors, nearest first. The supervisor is
+    the nearest common ancestor of the old and the new main process. The launcher is the supervisor's child
+    from which the new main process descends.
+    """
+    supervisor = next((pid for pid in new_lineage[1:] if pid in restart.lineage), None)
+    if not supervisor:
+        return supervisor, None
+    launcher_pid = new_lineage[new_lineage.index(supervisor) - 1]
+    return supervisor, restart.children.get(launcher_pid)
 
 
 def _may_be_node(child: _Child) -> bool:

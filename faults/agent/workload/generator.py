@@ -126,22 +126,14 @@ class Workload:
         return KeyFinder(self._prefix, encoding, lambda key: self._transports.fill(key, value.text).encode())
 
     def _create_stream(self, spec: Mapping[str, Any], at: float, interval_s: float) -> Stream:
-        """Validate a stream's settings, and create the stream with its transport. Raises Refused.
+        """Create the stream that sends one node's requests, with its transport. Raises Refused.
 
-        The stream's request 0 is due ``phase`` seconds after the workload's start time ``at``.
+        The stream's request 0 is due ``phase`` seconds after the workload's start time ``at``. It begins with
+        the request ``number``, which is above 0 if it continues another host's stream.
         """
         node, stream_id, phase = str(spec["node"]), spec["stream"], spec.get("phase", 0.0)
-        if isinstance(stream_id, bool) or not isinstance(stream_id, int) or not 0 <= stream_id <= 9999:
-            raise Refused(
-                f"node {node}: a request stream's 'place' must be an index up to 9999, not {stream_id!r:.50}"
-            )
-        if any(stream.node == node for stream in self._streams):
-            raise Refused(f"node {node} has two request streams in one workload")
         first_number = spec.get("number", 0)
-        if isinstance(first_number, bool) or not isinstance(first_number, int) or first_number < 0:
-            raise Refused(
-                f"node {node}: a stream must start at a valid request number, not {first_number!r:.50}"
-            )
+        self._validate_stream(node, stream_id, first_number)
         stream = Stream(
             node,
             stream_id,
@@ -164,6 +156,19 @@ class Workload:
         else:
             stream.transport = RegisterClient(self._transports, spec, self._seed, record_outcome)
         return stream
+
+    def _validate_stream(self, node: str, stream_id: object, first_number: object) -> None:
+        """Raise Refused if a new stream's ID or first request number is invalid, or its node has a stream."""
+        if isinstance(stream_id, bool) or not isinstance(stream_id, int) or not 0 <= stream_id <= 9999:
+            raise Refused(
+                f"node {node}: a request stream's 'place' must be an index up to 9999, not {stream_id!r:.50}"
+            )
+        if any(stream.node == node for stream in self._streams):
+            raise Refused(f"node {node} has two request streams in one workload")
+        if isinstance(first_number, bool) or not isinstance(first_number, int) or first_number < 0:
+            raise Refused(
+                f"node {node}: a stream must start at a valid request number, not {first_number!r:.50}"
+            )
 
     def _look_up(self, key: Key, writer: str, fanout: int) -> None:
         """Read an acknowledged key at ``fanout`` nodes, and offer it to the lookup self-tests."""
@@ -228,21 +233,7 @@ class Workload:
     def report(self) -> None:
         """Emit events for the results since the last report."""
         at = monotonic()
-        by_node = {stream.node: update for stream in self._streams if (update := stream.report()) is not None}
-        # The transport of a register workload also records the operations.
-        for stream in self._streams:
-            if isinstance(stream.transport, RegisterClient) and (operations := stream.transport.report()):
-                by_node[stream.node]["operations"] = operations
-        if by_node:
-            fields = {
-                "load": self.name,
-                "late_s": round(self._scheduler.max_lag(self.name), 4),
-                "nodes": by_node,
-            }
-            cpu_pressure = self._pressure.fraction()
-            if cpu_pressure is not None:
-                fields["busy"] = round(cpu_pressure, 3)
-            self._emit({"event": "load", "at": at, **fields})
+        self._report_streams(at)
         for reader in self._reads.readers:
             if read_results := reader.report():
                 self._emit({"event": "read", "at": at, "load": self.name, **read_results})
@@ -252,6 +243,28 @@ class Workload:
         for chain_reader in self._chain_readers:
             for report in chain_reader.report(at):
                 self._emit({"event": "found", "at": at, "load": self.name, **report})
+
+    def _report_streams(self, at: float) -> None:
+        """Emit a ``load`` event with the streams' new request outcomes, if any. ``at`` is the current time.
+
+        The event also has the largest scheduling lag (``late_s``) and this host's CPU pressure (``busy``).
+        """
+        by_node = {stream.node: update for stream in self._streams if (update := stream.report()) is not None}
+        # The transport of a register workload also records the operations.
+        for stream in self._streams:
+            if isinstance(stream.transport, RegisterClient) and (operations := stream.transport.report()):
+                by_node[stream.node]["operations"] = operations
+        if not by_node:
+            return
+        fields = {
+            "load": self.name,
+            "late_s": round(self._scheduler.max_lag(self.name), 4),
+            "nodes": by_node,
+        }
+        cpu_pressure = self._pressure.fraction()
+        if cpu_pressure is not None:
+            fields["busy"] = round(cpu_pressure, 3)
+        self._emit({"event": "load", "at": at, **fields})
 
     def hand_over(self, of: Mapping[str, Any]) -> None:
         """Hand nodes over to another host's load generator, which also takes over reading their blocks.
@@ -319,31 +332,41 @@ class Workload:
                 self.report()
                 done({"nodes": results})
 
-        read_backs = []
-        for spec in lookup_specs:
-            node = str(spec["node"])
-            found_keys = FoundKeys(node)
-
-            def on_result(result: bool | str, node: str = node) -> None:
-                results[node] = result
-
-            read_back = KeyReadBack(
-                self._loop,
-                self._prefix,
-                written_keys,
-                found_keys,
-                until=deadline,
-                timeout=self._timeout,
-                done=on_result,
-            )
-            # Give the read-back its transport, which reports each lookup's outcome to it.
-            read_back.transport = self._find_lookup.open_transport(spec, read_back.settled)
-            read_backs.append(read_back)
-            self._found_keys.append(found_keys)
+        read_backs = [
+            self._open_key_read_back(spec, written_keys, deadline, results) for spec in lookup_specs
+        ]
         self._key_read_backs = read_backs
         self._poll_read_back = collect_results
         for read_back in read_backs:
             read_back.advance()
+
+    def _open_key_read_back(
+        self, spec: Mapping[str, Any], written_keys: Ranges, deadline: float, results: dict[str, bool | str]
+    ) -> KeyReadBack:
+        """Prepare to look up ``written_keys`` at the node of the key lookup ``spec``. Raises Refused.
+
+        Missing keys may appear until the monotonic time ``deadline``. The read-back stores its final result
+        in ``results``, under the node's name.
+        """
+        node = str(spec["node"])
+        found_keys = FoundKeys(node)
+
+        def on_result(result: bool | str) -> None:
+            results[node] = result
+
+        read_back = KeyReadBack(
+            self._loop,
+            self._prefix,
+            written_keys,
+            found_keys,
+            until=deadline,
+            timeout=self._timeout,
+            done=on_result,
+        )
+        # Give the read-back its transport, which reports each lookup's outcome to it.
+        read_back.transport = self._find_lookup.open_transport(spec, read_back.settled)
+        self._found_keys.append(found_keys)  # for the periodic reports
+        return read_back
 
     def moved(self, names: frozenset[str]) -> None:
         """Reset the transports to the nodes whose network namespace was replaced or removed."""

@@ -26,7 +26,7 @@ def masked_step(plan: Plan, may_share_target: MayShareTarget) -> str:
     """Return the name of a step that the other steps leave no time to verify, or "" if there is none.
 
     ``may_share_target`` tells whether two steps may hit the same node at run time, although they do not in
-    the plan. A phase in which that may happen does not count as time to verify a node fault.
+    the plan.
     """
     if len(plan.occurrences) < 2:
         return ""
@@ -38,18 +38,33 @@ def masked_step(plan: Plan, may_share_target: MayShareTarget) -> str:
             return occurrence.step
         # Fsync faults and crash points show only when the node writes to its disk.
         needs_writes = bool(claims & {"fsync", "crash_point"})
-        if needs_writes or claims & {"clock", "starved", "paused"}:
-            observable_s = sum(
-                _length_s(phase)
-                for phase in predicted
-                if occurrence.name in phase.active
-                and not any(may_share_target(occurrence.name, other) for other in phase.active)
-                and all(_is_observable(node, phase, needs_writes) for node in occurrence.chosen.targets)
-            )
+        needs_sample = bool(claims & {"clock", "starved", "paused"})  # "starved" is a resource limit
+        if needs_writes or needs_sample:
+            observable_s = _observable_s(occurrence, predicted, may_share_target, needs_writes)
             required_s = SYSCALL_S if needs_writes else SAMPLE_S
             if observable_s < required_s:
                 return occurrence.step
     return ""
+
+
+def _observable_s(
+    occurrence: PlannedOccurrence,
+    predicted: Sequence[PlannedPhase],
+    may_share_target: MayShareTarget,
+    needs_writes: bool,
+) -> float:
+    """Return the total time in which a node fault is active and its effect can be measured on all targets.
+
+    A phase, the period between two changes of the faults, does not count if another of its faults may hit
+    the same node at run time. ``needs_writes`` means that the effect shows only when a node writes to disk.
+    """
+    return sum(
+        _length_s(phase)
+        for phase in predicted
+        if occurrence.name in phase.active
+        and not any(may_share_target(occurrence.name, other) for other in phase.active)
+        and all(_is_observable(node, phase, needs_writes) for node in occurrence.chosen.targets)
+    )
 
 
 def _is_observable(node: str, phase: PlannedPhase, needs_writes: bool) -> bool:
@@ -74,6 +89,7 @@ def _can_measure_links(plan: Plan, occurrence: PlannedOccurrence, predicted: Seq
     others = link_faults - {occurrence.name}
 
     def is_usable(phase: PlannedPhase) -> bool:
+        """Return whether a phase has no cut or other link fault, and is long enough for a measurement."""
         _, cuts = phase.model.cut_blocks()
         _, conditions = phase.model.on_links(LinkCondition)
         delay_s = max((link.delay_s + link.jitter_s for link in conditions.values()), default=0.0)

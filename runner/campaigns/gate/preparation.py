@@ -60,6 +60,17 @@ def choose_baseline(
             named = stored.gate.baseline  # read the figures again from the baseline's path
     if not named and not stored:  # only a new gate takes the baseline that its file names
         named = gate.baseline
+    return _load_baseline(named, gate, out, own, note)
+
+
+def _load_baseline(
+    named: str, gate: Gate, out: Path, own: Path | None, note: Callable[[str], None]
+) -> tuple[Gate, Baseline | None]:
+    """Find and read the baseline ``named``; return the gate with the baseline's path, and the baseline.
+
+    Earlier gates are sought beside a resumed gate's folder ``own``, or else in ``out``. Warnings about the
+    baseline go to ``note``.
+    """
     try:
         gates_folder = own.absolute().parent if own else out
         path = baselines.locate(named, gate, gates_folder, own)

@@ -77,7 +77,7 @@ def load(wanted: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def resolve_dynamic_configuration(world: ActivityContext) -> dict[str, Any]:
-    """Resolve dynamic configuration values by running their probes.
+    """Run the probes that define dynamic configuration values; return ``{"configuration": all values}``.
 
     Raises ActivityError if a probe fails; chaoslib would continue without the value.
 
@@ -173,8 +173,7 @@ def run(activity: dict[str, Any], world: ActivityContext) -> dict[str, Any]:
     finally:
         cleanup_controls(experiment)
     if result["status"] != "succeeded":
-        message = world.hide("".join(result.get("exception", ()))).partition("ActivityFailed: ")[2]
-        reason = root_cause(" ".join(message.split())) or "the activity failed without an error message"
+        reason = _failure_reason(result, world.hide)
         return {"status": "failed", "why": reason[:MAX_REASON_CHARS]}
     output = format_output(result["output"], world.hide)
     status_error = _status_error(activity, result["output"], world.hide)
@@ -201,6 +200,13 @@ def _status_error(activity: Mapping[str, Any], output: Any, hide: Callable[[str]
         return f"the response has HTTP status {output['status']}"
     stderr = " ".join(hide(str(output["stderr"])).split())[-200:]
     return f"its program ended with status {output['status']}{': ' if stderr else ''}{stderr}"
+
+
+def _failure_reason(result: Mapping[str, Any], hide: Callable[[str], str]) -> str:
+    """Extract the root cause from the traceback in a failed activity's result; ``hide`` removes secrets."""
+    traceback_text = hide("".join(result.get("exception", ())))
+    _, _, message = traceback_text.partition("ActivityFailed: ")
+    return root_cause(" ".join(message.split())) or "the activity failed without an error message"
 
 
 def is_error(kind: str, status: int) -> bool:

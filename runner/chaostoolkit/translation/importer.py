@@ -126,6 +126,7 @@ def _control_scenario(experiment: Mapping[str, Any]) -> dict[str, Any]:
     if loaded.scenario is None:
         raise ExperimentError(str(loaded.problems[0]))
     sections = {k: v for k, v in loaded.scenario.resolved.items() if k not in ("timeline", "expect", "about")}
+    # Keep the file's folder, from which its relative paths start.
     return {**sections, RESOLVED: {"folder": loaded.scenario.folder}}
 
 
@@ -142,8 +143,11 @@ def _reserved_names(network: Any, file: str) -> set[str]:
         problem = loaded.problems[0]
         raise ExperimentError(problem.message if problem.file == file else str(problem))
     loaded_network = loaded.scenario.network
-    units = {word for unit in loaded_network.units for word in (unit, f"{unit}s")}
-    return reserved.union(units, *({group.name, *group.members} for group in loaded_network.groups))
+    for unit in loaded_network.units:
+        reserved |= {unit, f"{unit}s"}  # a unit of time, such as "block", and its plural
+    for group in loaded_network.groups:
+        reserved |= {group.name, *group.members}
+    return reserved
 
 
 def _import_title(state: _Import) -> None:
@@ -198,22 +202,11 @@ def _import_timeline(state: _Import, reserved_names: set[str]) -> None:
     _index_activities(state, probes)
     arguments = seatrial_activities.Arguments.of(state.experiment)
     names = third_party.Names(reserved_names | seatrial_activities.names(state.experiment["method"]))
-    # These two builders convert each activity that is passed to ``take``, and record what they leave out.
+    # These two builders collect the converted steps and expectations, and record what they leave out.
     method = Method(names, state.activities, state.left_out, arguments)
     hypothesis = Hypothesis(state.activities, state.left_out, arguments)
-    for number, raw in enumerate(probes, 1):
-        hypothesis.take(raw, number)
-    for number, raw in enumerate(state.experiment["method"], 1):
-        # Seatrial's own probes become expectations, even if they are in the method.
-        if seatrial_activities.func_of(raw).startswith("probes."):
-            hypothesis.take(raw, number)
-        else:
-            method.take(raw, number)
-    strategy = _strategy(state, "hypothesis")
-    if strategy not in _STRATEGIES:
-        reason = f"treated as 'default'; the known strategies are {', '.join(_STRATEGIES)}"
-        state.omit(f"the strategy '{strategy}' of the hypothesis", reason)
-    hypothesis.add_expectations(strategy, method.steps, method.pause_s)
+    _convert_activities(state, probes, hypothesis, method)
+    hypothesis.add_expectations(_hypothesis_strategy(state), method.steps, method.pause_s)
     _add_probe_notes(state, hypothesis, method)
     for key in hypothesis_fields:
         if key not in ("title", "probes"):
@@ -224,6 +217,27 @@ def _import_timeline(state: _Import, reserved_names: set[str]) -> None:
         state.data["timeline"] = method.steps
     if hypothesis.expect:
         state.data["expect"] = hypothesis.expect
+
+
+def _convert_activities(state: _Import, probes: list[Any], hypothesis: Hypothesis, method: Method) -> None:
+    """Pass the hypothesis's ``probes`` and the method's activities to the builders that convert them."""
+    for number, raw in enumerate(probes, 1):
+        hypothesis.take(raw, number)
+    for number, raw in enumerate(state.experiment["method"], 1):
+        # Seatrial's own probes become expectations, even if they are in the method.
+        if seatrial_activities.func_of(raw).startswith("probes."):
+            hypothesis.take(raw, number)
+        else:
+            method.take(raw, number)
+
+
+def _hypothesis_strategy(state: _Import) -> str:
+    """Return the strategy that says when the hypothesis is checked. Record an unknown one as omitted."""
+    strategy = _strategy(state, "hypothesis")
+    if strategy not in _STRATEGIES:
+        reason = f"treated as 'default'; the known strategies are {', '.join(_STRATEGIES)}"
+        state.omit(f"the strategy '{strategy}' of the hypothesis", reason)
+    return strategy
 
 
 def _strategy(state: _Import, section: str) -> str:
@@ -334,9 +348,9 @@ def _validate(text: str, file: str, has_network: bool) -> None:
     problems = load(text.encode(), file=file).problems
     if problems:
         more = f" (and {len(problems) - 1} more)" if len(problems) > 1 else ""
-        line = text.splitlines()[problems[0].line - 1].strip() if problems[0].line else ""
-        message = re.sub(r"\s+", " ", problems[0].message)
-        message += "" if has_network else " (define the nodes with --network FILE)"
-        raise ExperimentError(
-            f"cannot convert the experiment to a scenario: {message}{more}{f', in: {line}' if line else ''}"
-        )
+        first = problems[0]
+        source_line = text.splitlines()[first.line - 1].strip() if first.line else ""
+        location = f", in: {source_line}" if source_line else ""
+        message = re.sub(r"\s+", " ", first.message)
+        hint = "" if has_network else " (define the nodes with --network FILE)"
+        raise ExperimentError(f"cannot convert the experiment to a scenario: {message}{hint}{more}{location}")

@@ -20,6 +20,7 @@ class ReorgTracer:
 
     def __init__(self) -> None:
         self._blocks: dict[int, str] = {}
+        """Height → the hash that the node last reported for it."""
         self._first_seen: dict[int, float] = {}
         """Height → the time of the sample that first showed its current block."""
         self._now = -inf
@@ -35,6 +36,7 @@ class ReorgTracer:
         self._step = 0
         """How many suspects the next query skips. It grows while replaced blocks are found."""
         self._searched_from = inf
+        """When the running search for a fork began."""
         self._old_chain_seen = inf
         """When the replaced block was first seen. A block first seen later may be on the new chain."""
         self._attempts = (-1, 0)
@@ -43,19 +45,15 @@ class ReorgTracer:
     def saw_tip(self, tip: Point, t: float) -> None:
         """Record the node's chain tip in the sample at ``t``, and queue the re-reads that can reveal a reorg.
 
-        ``tip`` is (height, hash). Call this before ``check`` gets the sample's other blocks. ``_former_tips``
-        is the queue of heights to read again, each with the time at which it was queued.
+        ``tip`` is (height, hash). Call this before ``check`` gets the sample's other blocks.
         """
         self._now = t
         if tip == self._tip:
             return
         tip_height, tip_hash = tip
         previous_height = None if self._tip is None else self._tip[0]
-        # Queue the former tip for a re-read. If the queue is full, drop an entry from its middle.
         if previous_height is not None and previous_height != tip_height:
-            self._former_tips.setdefault(previous_height, t)
-            while len(self._former_tips) > BACKLOG:
-                del self._former_tips[list(self._former_tips)[BACKLOG // 2]]
+            self._queue_former_tip(previous_height, t)
         # If the tip replaces a known block, this is when that block was first seen. Otherwise it is None.
         replaced_seen_at = self._store(tip_height, tip_hash)
         # A falling tip is a reorg. The known blocks above it are re-read once the node reaches them again.
@@ -64,10 +62,7 @@ class ReorgTracer:
             self._heights_above_tip = sorted(
                 height for height, digest in self._blocks.items() if height > tip_height and digest != EMPTY
             )
-        # Of the blocks above a fallen tip that the node has reached again, queue the highest for a re-read.
-        if reached_count := bisect_right(self._heights_above_tip, tip_height):
-            self._former_tips.setdefault(self._heights_above_tip[reached_count - 1], t)
-            del self._heights_above_tip[:reached_count]
+        self._queue_regained_height(tip_height, t)
         # A block was replaced or abandoned: search below the tip for the fork.
         if replaced_seen_at is not None:
             self._search_below(tip_height, t, replaced_seen_at)
@@ -75,6 +70,23 @@ class ReorgTracer:
         if len(self._blocks) > BLOCKS_KEPT:
             oldest = next(iter(self._blocks))
             del self._blocks[oldest], self._first_seen[oldest]
+
+    def _queue_former_tip(self, height: int, t: float) -> None:
+        """Queue the tip that the node had left at ``t`` for a re-read. A full queue drops a middle entry."""
+        self._former_tips.setdefault(height, t)
+        while len(self._former_tips) > BACKLOG:
+            middle_height = list(self._former_tips)[BACKLOG // 2]
+            del self._former_tips[middle_height]
+
+    def _queue_regained_height(self, tip_height: int, t: float) -> None:
+        """Queue a re-read, at time ``t``, once a node whose tip fell has reached abandoned heights again.
+
+        ``_heights_above_tip`` has the abandoned heights, lowest first. Those up to ``tip_height`` are removed
+        from it, and the highest of them is queued like a former tip.
+        """
+        if reached_count := bisect_right(self._heights_above_tip, tip_height):
+            self._former_tips.setdefault(self._heights_above_tip[reached_count - 1], t)
+            del self._heights_above_tip[:reached_count]
 
     def check(self, points: Iterable[Point], sent: float, *, rereads: bool = False) -> list[Point]:
         """Process the (height, hash) blocks of a response; return those that were re-read and are unchanged.
@@ -92,24 +104,32 @@ class ReorgTracer:
             if is_former_tip:
                 del self._former_tips[height]
             is_reread = rereads and height in self._blocks
-            # A replaced block moves the search further down; an unchanged one bounds the fork from below.
-            if (replaced_seen_at := self._store(height, digest)) is not None:
+            replaced_seen_at = self._store(height, digest)  # None unless it replaces a known block
+            if replaced_seen_at is not None:
                 if is_suspect:
-                    # The fork is below this block. Skip more suspects with the next query.
-                    self._suspects = [other for other in self._suspects if other < height]
-                    self._step = GALLOP * (self._step + 1)
-                elif not self._suspects or height > self._suspects[0]:
+                    self._narrow_below(height)
+                elif not self._suspects or height > self._suspects[0]:  # no running search covers it
                     self._search_below(height, sent, replaced_seen_at)
             elif (is_suspect or is_former_tip or is_reread) and digest != EMPTY:
                 confirmed.append((height, digest))
-                if is_suspect and self._first_seen[height] > self._old_chain_seen:
-                    # The block was first seen after the replaced one, so it may be on the new chain already.
-                    # The fork may still be below it.
-                    self._suspects.remove(height)
-                elif is_suspect:
-                    # Both chains have this block, so the fork is above it.
-                    self._suspects = [other for other in self._suspects if other > height]
+                if is_suspect:
+                    self._clear_suspect(height)
         return confirmed
+
+    def _narrow_below(self, height: int) -> None:
+        """Continue the search for the fork below a height whose block was replaced, in larger steps."""
+        self._suspects = [suspect for suspect in self._suspects if suspect < height]
+        self._step = GALLOP * (self._step + 1)  # how many suspects the next query skips
+
+    def _clear_suspect(self, height: int) -> None:
+        """Narrow the search for the fork, given that the block at a suspected height is unchanged."""
+        if self._first_seen[height] > self._old_chain_seen:
+            # The block was first seen after the replaced one, so it may be on the new chain already. The fork
+            # may still be below it.
+            self._suspects.remove(height)
+        else:
+            # Both chains have this block, so the fork is above it.
+            self._suspects = [suspect for suspect in self._suspects if suspect > height]
 
     def next_height(self, tip: int) -> int | None:
         """Choose the next height to query at a node whose chain reaches ``tip``; None if there is none.
@@ -123,21 +143,24 @@ class ReorgTracer:
             search_start, replaced_seen_at = self._postponed.pop(lowest)
             self._search_below(lowest, search_start, replaced_seen_at)
         if self._suspects:
-            # Skip further down after each replaced block, but at most to the middle of the suspects.
+            # The suspects are ordered highest first. Skip ``_step`` of them, but at most half.
             height = self._suspects[min(self._step, len(self._suspects) // 2)]
         else:
             # Take the oldest former tip that the node's chain reaches.
             height = next((former_tip for former_tip in self._former_tips if former_tip <= tip), -1)
             if height < 0:
                 return None
-        # Count consecutive queries of the same height.
+        self._count_attempt(height)
+        return height
+
+    def _count_attempt(self, height: int) -> None:
+        """Count a query of ``height``. After ``MAX_ATTEMPTS`` in a row, give up on it and those below."""
         previous_height, previous_attempts = self._attempts
         attempts = previous_attempts + 1 if previous_height == height else 1
         self._attempts = height, attempts
-        if attempts >= MAX_ATTEMPTS:  # this is the last attempt; lower suspects are given up too
+        if attempts >= MAX_ATTEMPTS:
             self._former_tips.pop(height, None)
             self._suspects = [suspect for suspect in self._suspects if suspect > height]
-        return height
 
     def _store(self, height: int, digest: str) -> float | None:
         """Store a block. If it replaces another, return when that one was first seen."""

@@ -70,7 +70,8 @@ class TrafficMeasurement(Measurement):
         if search.is_pending or search.is_done:
             return
         search.is_pending = True
-        callback = partial(self._received, search, search.is_over)
+        is_last_poll = search.is_over  # the fault has ended
+        callback = partial(self._received, search, is_last_poll)
         fields = {"key": search.occurrence, "of": search.links, "each": bool(search.required)}
         # ``eye`` addresses the monitor process. A failed request counts as an empty reply.
         self._run.ask("traffic", callback, otherwise=partial(callback, {}), eye=True, **fields)

@@ -103,17 +103,20 @@ class ComposeStorage:
         for source in outermost:
             self._copies.copy(source, self._skipped)
         # Redirect read-only mounts too if their source was copied, so that they see the trial's writes.
-        all_binds = (
-            bind for service in services for bind in service.get("volumes", ()) if bind["type"] == "bind"
-        )
-        for mount in all_binds:
-            source = host_path(mount).resolve()
-            if any(map(source.is_relative_to, outermost)):
-                # Compose reads ``$$`` as a literal dollar sign.
-                mount["source"] = str(self._copies.of(source)).replace("$", "$$")
-            if source in outermost and not mount.get("bind", {}).get("selinux"):
-                # An engine that cannot see the copy must fail, instead of mounting an empty folder.
-                mount["bind"] = {**mount.get("bind", {}), "create_host_path": False}
+        for service in services:
+            for mount in service.get("volumes", ()):
+                if mount["type"] == "bind":
+                    self._redirect_to_copy(mount, copied_sources=outermost)
+
+    def _redirect_to_copy(self, mount: Model, copied_sources: Sequence[Path]) -> None:
+        """Change a Compose bind mount to use the trial's copy, if it is within one of ``copied_sources``."""
+        source = host_path(mount).resolve()
+        if any(map(source.is_relative_to, copied_sources)):
+            # Compose reads ``$$`` as a literal dollar sign.
+            mount["source"] = str(self._copies.of(source)).replace("$", "$$")
+        if source in copied_sources and not mount.get("bind", {}).get("selinux"):
+            # An engine that cannot see the copy must fail, instead of mounting an empty folder.
+            mount["bind"] = {**mount.get("bind", {}), "create_host_path": False}
 
     def wipe(self, removed: Container, others: Iterable[Container]) -> Replacement:
         """Reset the storage of a removed container, unless other containers mount it. Raises OSError."""
@@ -127,9 +130,7 @@ class ComposeStorage:
                 continue
             if not is_owned and not source.is_dir():  # a host's file or socket is not a data directory
                 continue
-            if not is_owned or any(
-                source.is_relative_to(other) or other.is_relative_to(source) for other in other_sources
-            ):
+            if not is_owned or _overlaps_any(source, other_sources):
                 shared.append(mount.target)
             else:
                 self._reset(mount)
@@ -149,6 +150,7 @@ class ComposeStorage:
         copy = Path(mount.source)
         if not copy.resolve().is_relative_to(self._copies.folder.resolve()):
             raise NetworkError(f"{mount.target} was replaced by a link that leads out of the deployment")
+        # A copy's path below the copies' folder is its original's absolute path.
         original = "/" / copy.relative_to(self._copies.folder)
         if os.path.isdir(copy):
             self._copies.clear(copy)
@@ -159,3 +161,8 @@ def holds_data(source: Path) -> bool:
     """Return whether a bind mount's source is an ordinary file or folder, or does not exist yet."""
     special = os.path.exists(source) and not (os.path.isdir(source) or os.path.isfile(source))
     return not special and not any(map(source.is_relative_to, SYSTEM_FOLDERS))
+
+
+def _overlaps_any(path: Path, others: Iterable[Path]) -> bool:
+    """Return whether a path equals, contains or lies inside one of the other paths."""
+    return any(path.is_relative_to(other) or other.is_relative_to(path) for other in others)

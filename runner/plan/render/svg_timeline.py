@@ -9,7 +9,7 @@ from runner.plan import descriptions
 from runner.plan.changes import phases
 from runner.plan.model import Plan, PlannedOccurrence
 from runner.plan.render.estimate import estimate
-from runner.plan.windows import occurrence_windows
+from runner.plan.windows import PlannedWindow, occurrence_windows
 
 Columns = Callable[[float], float]
 """A function from a time in seconds to an x coordinate."""
@@ -40,22 +40,8 @@ def svg(plan: Plan) -> str:
     estimated = estimate(plan)
     plan = estimated.plan
     note = "; ~ marks estimated times" if estimated.steps else ""
-    expectations = [
-        (expectation.name, [window for window in occurrence_windows(plan, expectation) if not window.empty])
-        for expectation in plan.scenario.expect
-        if expectation.phase in ("during", "after")
-    ]
-    expectations = [(name, windows) for name, windows in expectations if windows]
-    ends = [
-        time_s
-        for occurrence in plan.occurrences
-        for time_s in (occurrence.start_s, occurrence.end_s)
-        if time_s is not None
-    ]
-    ends += [
-        window.closes_s for _, windows in expectations for window in windows if window.closes_s is not None
-    ]
-    horizon = max([1.0, *ends]) * 1.03  # the time at the right edge, with a margin of 3%
+    expectations = _expectation_windows(plan)
+    horizon = _horizon(plan, expectations)
     steps = [
         step.name
         for step in plan.scenario.timeline
@@ -65,6 +51,7 @@ def svg(plan: Plan) -> str:
     height = 64 + lanes * LANE + 12  # in pixels: header, lanes and bottom margin
 
     def x_of(at_s: float) -> float:
+        """Convert a time to an x coordinate between the lane labels and the right margin."""
         return round(LABEL + min(at_s, horizon) / horizon * (WIDTH - LABEL - 16), 1)
 
     parts = [
@@ -77,7 +64,7 @@ def svg(plan: Plan) -> str:
         f'<text class="soft" x="{LABEL}" y="22">{len(plan.nodes)} nodes, seed {plan.seed}{note}</text>',
         *_grid(horizon, height, x_of),
     ]
-    y = 56
+    y = 56  # the top of the next lane
     for name in steps:
         parts.append(_label(f"~{name}" if name in estimated.steps else name, y))
         for occurrence in plan.occurrences:
@@ -86,16 +73,45 @@ def svg(plan: Plan) -> str:
         y += LANE
     for name, windows in expectations:
         parts.append(_label(name, y, soft=True))
-        for window in windows:
-            left, right = x_of(window.opens_s), x_of(horizon if window.closes_s is None else window.closes_s)
-            middle = y + BAR / 2
-            # A horizontal line with a vertical tick at each end.
-            bracket = f"M{left} {y + 3}v{BAR - 6}M{left} {middle}H{right}M{right} {y + 3}v{BAR - 6}"
-            parts.append(f'<path class="window" d="{bracket}"/>')
+        parts += [_window_bracket(window, y, horizon, x_of) for window in windows]
         y += LANE
     parts.append(_label("network components", y, soft=True))
     parts += _component_lane(plan, y, horizon, x_of)
     return "\n".join([*parts, "</svg>"]) + "\n"
+
+
+def _expectation_windows(plan: Plan) -> list[tuple[str, list[PlannedWindow]]]:
+    """Return the name and the non-empty windows of each ``during`` or ``after`` expectation that has any."""
+    named_windows = []
+    for expectation in plan.scenario.expect:
+        if expectation.phase not in ("during", "after"):
+            continue
+        windows = [window for window in occurrence_windows(plan, expectation) if not window.empty]
+        if windows:
+            named_windows.append((expectation.name, windows))
+    return named_windows
+
+
+def _horizon(plan: Plan, expectations: list[tuple[str, list[PlannedWindow]]]) -> float:
+    """Return the time at the right edge: just after the last start or end of a fault, or end of a window."""
+    times_s: list[float | None] = []
+    for occurrence in plan.occurrences:
+        times_s += [occurrence.start_s, occurrence.end_s]
+    for _, windows in expectations:
+        times_s += [window.closes_s for window in windows]
+    known_times_s = [time_s for time_s in times_s if time_s is not None]
+    return max([1.0, *known_times_s]) * 1.03  # at least one second, with a margin of 3%
+
+
+def _window_bracket(window: PlannedWindow, y: int, horizon: float, x_of: Columns) -> str:
+    """Draw an expectation's window as a horizontal line with a vertical tick at each end.
+
+    ``y`` is the top of the lane, ``horizon`` the time at the right edge, and ``x_of`` converts a time to x.
+    """
+    left, right = x_of(window.opens_s), x_of(horizon if window.closes_s is None else window.closes_s)
+    middle = y + BAR / 2
+    bracket = f"M{left} {y + 3}v{BAR - 6}M{left} {middle}H{right}M{right} {y + 3}v{BAR - 6}"
+    return f'<path class="window" d="{bracket}"/>'
 
 
 def _grid(horizon: float, height: int, x_of: Columns) -> Iterator[str]:
@@ -133,6 +149,7 @@ def _bars(occurrence: PlannedOccurrence, y: int, horizon: float, x_of: Columns) 
     colour = next(
         (claim_colour for claim, claim_colour in COLOURS.items() if claim in occurrence.fault.claims()), OTHER
     )
+    # A unit is one of the fault's nodes or links. A span without ``units`` covers all of them.
     unit_count = (
         len(occurrence.fault.units(occurrence.chosen))
         if any(span.units is not None for span in occurrence.spans)

@@ -9,7 +9,7 @@ such write, or to the first fault if that is later.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from math import inf
 from typing import Any, cast
@@ -29,6 +29,7 @@ from runner.reports.html.timeline import Scale, failure_time
 from runner.reports.html.tracks import Track
 from runner.reports.run_chart import window
 from runner.scenario.model import Is, Named, Not, Scenario
+from runner.workload.history import WorkloadHistory
 
 MAX_VIOLATIONS = 8
 MAX_NODE_GROUPS = 4
@@ -82,8 +83,11 @@ class Violation:
         for node, deviation in self.nodes.items():
             groups.setdefault(deviation, []).append(node)
         rows = [(format_names(nodes), deviation) for deviation, nodes in groups.items()]
-        other_nodes = [node for nodes in list(groups.values())[MAX_NODE_GROUPS:] for node in nodes]
-        return rows[:MAX_NODE_GROUPS] + ([(format_names(other_nodes), "also failed")] if other_nodes else [])
+        shown_rows = rows[:MAX_NODE_GROUPS]
+        other_groups = list(groups.values())[MAX_NODE_GROUPS:]
+        if other_nodes := [node for nodes in other_groups for node in nodes]:
+            shown_rows.append((format_names(other_nodes), "also failed"))
+        return shown_rows
 
 
 def violated_facts(scenario: Scenario, verdict: Mapping[str, Any]) -> list[str]:
@@ -168,11 +172,10 @@ class Explainer:
         """
         fact = subject(leaf).fact
         prefix = "not " if negated else ""
-        track = "height" if fact == "head" else fact
+        track = "height" if fact == "head" else fact  # a head block is plotted by its height
         if isinstance(leaf, Is):
-            expected = f"{prefix}{leaf.bound}" + (
-                "" if leaf.share == "all" else f" on {leaf.share} of the nodes"
-            )
+            share_text = "" if leaf.share == "all" else f" on {leaf.share} of the nodes"
+            expected = f"{prefix}{leaf.bound}{share_text}"
             if fact in GRAPH_FACTS:
                 return [Chart("degree", expected)]
             return [Chart(track, expected, bound=self._limit(leaf.bound))]
@@ -229,12 +232,11 @@ class Explainer:
     ) -> Iterator[Chart]:
         """Yield a chart per workload, and add the affected nodes and first request to the violation.
 
-        Also add each chart's data to ``self.tracks``, and move the violation's time (``at_s``) to that of a
+        Also add each chart's data to ``self.tracks``. The violation's time (``at_s``) moves to that of a
         register anomaly, or of the first lost or duplicated write.
         """
         # The kind of anomaly that the predicate looks for: lost, duplicated or stale requests, or None.
         kind = _ANOMALIES.get(predicate.name)
-        faults = self.verdict.get("faults", ())
         # For a register workload, show the operations that cannot be linearized.
         if predicate.registers and (history := unordered_operations(self.index, causes)):
             anomaly_s, _ = history["steps"][-1]
@@ -251,25 +253,43 @@ class Explainer:
                     self.tracks[key] = success_track(key, load, self._run_times)
                 yield Chart(key, predicate.name)
             elif request_keys and (affected := Anomalies(load, kind).by_node()):
-                # ``affected`` maps each node to the send times of its anomalous requests. Also include the
-                # unaffected readers, whose count stays 0.
-                counts = {
-                    reader: affected.get(reader, [])
-                    for reader in (*load.running_readers, *load.reads.readers, *affected)
-                }
-                label = f"{LABELS[kind]} by time sent ({load.name})"
-                self.tracks[key] = count_track(key, label, counts, self._run_times)
+                # ``affected`` maps each node to the send times of its anomalous requests.
+                self.tracks[key] = self._anomaly_track(key, load, kind, affected)
                 for node, times in affected.items():
                     violation.nodes.setdefault(node, f"{LABELS[kind].lower()}: {len(times)}")
-                # Show the history of a request that the verdict blames, or else of the first anomaly.
-                histories = Anomalies(load, kind).histories(faults, self.index.start)
-                violation.request = next(
-                    (history for history in histories if history["key"] in request_keys), histories[0]
-                )
+                violation.request = self._blamed_request(load, kind, request_keys)
                 if kind != "stale":  # the loss is discovered at the end, but a fault caused it earlier
-                    first_sent = min(times[0] for times in affected.values()) - self.index.start
-                    violation.at_s = min(violation.at_s, max(first_sent, first_fault_s(self.verdict)))
+                    violation.at_s = min(violation.at_s, self._first_anomaly_s(affected))
                 yield Chart(key, expected="none", bound=0)
+
+    def _anomaly_track(
+        self, key: str, load: WorkloadHistory, kind: str, affected: Mapping[str, list[float]]
+    ) -> Track:
+        """Build the track ``key``, which counts each node's lost, duplicated or stale requests (``kind``).
+
+        ``affected`` maps nodes to the send times of those requests. Unaffected readers get a count of 0.
+        """
+        nodes = (*load.running_readers, *load.reads.readers, *affected)
+        send_times = {node: affected.get(node, []) for node in nodes}
+        return count_track(key, f"{LABELS[kind]} by time sent ({load.name})", send_times, self._run_times)
+
+    def _blamed_request(
+        self, load: WorkloadHistory, kind: str, request_keys: Collection[object]
+    ) -> Mapping[str, Any]:
+        """Return the history of a lost, duplicated or stale request (``kind``) to show in the report.
+
+        Prefer one of the ``request_keys`` that the verdict blames, and otherwise take the first anomaly.
+        """
+        histories = Anomalies(load, kind).histories(self.verdict.get("faults", ()), self.index.start)
+        return next((history for history in histories if history["key"] in request_keys), histories[0])
+
+    def _first_anomaly_s(self, affected: Mapping[str, list[float]]) -> float:
+        """Return when the first anomalous request was sent, or the first fault's time if that is later.
+
+        ``affected`` maps nodes to the send times of such requests. The result counts from the steady state.
+        """
+        first_sent_s = min(times[0] for times in affected.values()) - self.index.start
+        return max(first_sent_s, first_fault_s(self.verdict))
 
 
 def first_fault_s(verdict: Mapping[str, Any]) -> float:

@@ -48,21 +48,35 @@ class Volume:
         self.device = _loop_device(name, folder, size) if slow else None
         """The descriptor of the loop device. While it is open, the device cannot be reassigned."""
         if slow:
-            # The node sees only a subdirectory, so the canary in the root is not among its data.
-            self.mount_root()
-            os.mkdir(os.path.join(folder, _DATA))
-            with open(os.path.join(folder, SYNCED_CANARY), "wb", buffering=0) as canary:
-                canary.write(CANARY_TEXT)
-                os.fsync(canary.fileno())
-            self.mount_data()
-            os.chmod(folder, os.stat(self._hidden_folder_fd).st_mode & 0o7777)
+            self._mount_new_ext4()
         else:
-            mode_option = f"mode={os.stat(self._hidden_folder_fd).st_mode & 0o7777:o}"
-            mount("seatrial", folder, "tmpfs", MS_NOSUID | MS_NODEV, f"size={size},{mode_option}")
-            # A tmpfs cannot be shrunk to size 0, so keep one block in use.
-            self._placeholder_fd = os.open(folder, os.O_TMPFILE | os.O_WRONLY | os.O_CLOEXEC, 0o600)
-            os.write(self._placeholder_fd, b"1")
+            self._mount_new_tmpfs()
         copy(self.hidden_folder_link, folder)
+
+    def _mount_new_ext4(self) -> None:
+        """Mount the loop device's empty file system, with a synced canary file for verifying power losses.
+
+        The node sees only a subdirectory, so the canary in the root is not among its data.
+        """
+        self.mount_root()
+        os.mkdir(os.path.join(self.folder, _DATA))
+        with open(os.path.join(self.folder, SYNCED_CANARY), "wb", buffering=0) as canary:
+            canary.write(CANARY_TEXT)
+            os.fsync(canary.fileno())
+        self.mount_data()
+        os.chmod(self.folder, self._original_permissions())
+
+    def _mount_new_tmpfs(self) -> None:
+        """Mount an empty tmpfs over the folder."""
+        options = f"size={self.size},mode={self._original_permissions():o}"
+        mount("seatrial", self.folder, "tmpfs", MS_NOSUID | MS_NODEV, options)
+        # A tmpfs cannot be shrunk to size 0, so keep one block in use.
+        self._placeholder_fd = os.open(self.folder, os.O_TMPFILE | os.O_WRONLY | os.O_CLOEXEC, 0o600)
+        os.write(self._placeholder_fd, b"1")
+
+    def _original_permissions(self) -> int:
+        """Return the permission bits of the folder that the mount hides."""
+        return os.stat(self._hidden_folder_fd).st_mode & 0o7777
 
     def mount_root(self) -> None:
         """Mount the whole ext4 file system over the folder. Raises OSError."""

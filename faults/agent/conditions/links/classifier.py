@@ -35,6 +35,8 @@ _NEEDS_WHOLE = ("whole", 6)
 _CHAIN, _QUEUE_CHAIN = "shape", "queue"
 _LAST_GROUP = 0x7FFF_0000
 _LOOPBACK = 1
+_MARK_TYPE = (nft.TYPE_MARK, 4)
+"""The data type of a packet's mark, and its size in bytes."""
 
 _SetRef = tuple[str, int]
 """A set's name and number."""
@@ -131,11 +133,7 @@ class Rules:
         to a traffic class. With the delay engine, a further set lists the classes in ``per_packet``, for
         which it needs whole packets.
         """
-        group_count = max(layout.groups.values(), default=0) + 1
-        if self._next_group + group_count > _LAST_GROUP:
-            self._next_group = 1
-        first_group = self._next_group
-        self._next_group += group_count
+        first_group = self._allocate_groups(layout)
         sets: Sets = {}
         if self._hook.queue:  # packets go to the delay engine
             set_name, _ = _NEEDS_WHOLE
@@ -159,6 +157,18 @@ class Rules:
                 if len(address) == ip_version.address_size
             }
         return sets
+
+    def _allocate_groups(self, layout: Layout) -> int:
+        """Reserve consecutive numbers for the layout's groups of nodes, and return the first.
+
+        Each layout gets new numbers, so that a packet marked before a commit matches no class after it.
+        """
+        group_count = max(layout.groups.values(), default=0) + 1
+        if self._next_group + group_count > _LAST_GROUP:
+            self._next_group = 1  # wrap around
+        first_group = self._next_group
+        self._next_group += group_count
+        return first_group
 
     def renew(self, seconds: float, now: float) -> None:
         """Extend the lease to ``seconds`` from ``now``. Raises OSError."""
@@ -240,7 +250,7 @@ class Rules:
 
     def _install_commands(self, now: float) -> list[bytes]:
         """Build the commands that recreate the table, empty except for the remaining lease."""
-        hook, family, register = self._hook, self._hook.family, nft.REG32_00
+        hook, family = self._hook, self._hook.family
         table_exists = self._sets is not None and self._nft.has_table(TABLE, family=family)
         commands = [nft.delete_table(TABLE, family=family)] if table_exists else []
         commands += [
@@ -248,83 +258,64 @@ class Rules:
             nft.new_set(TABLE, *_ALIVE, (nft.TYPE_NFPROTO, 1), flags=nft.SET_TIMEOUT, family=family),
             nft.chain(TABLE, _CHAIN, hook.hook, hook.priority, family=family),
         ]
-        accept_if_lease_expired = (
-            nft.load_protocol(register),
-            nft.lookup(*_ALIVE, register, missing=True),
-            nft.verdict(nft.ACCEPT),
-        )
-        commands.append(nft.rule(TABLE, _CHAIN, *accept_if_lease_expired, family=family))
+        commands.append(nft.rule(TABLE, _CHAIN, *_accept_if_lease_expired(), family=family))
         if not hook.grouped:  # in a node's own namespace, loopback traffic is exempt
-            interface_key = nft.META_IIF if hook.hook == nft.HOOK_PREROUTING else nft.META_OIF
-            accept_loopback = (
-                nft.load_meta(interface_key, register),
-                nft.same(register, _pack_u32(_LOOPBACK)),
-                nft.verdict(nft.ACCEPT),
-            )
-            commands.append(nft.rule(TABLE, _CHAIN, *accept_loopback, family=family))
+            commands.append(nft.rule(TABLE, _CHAIN, *_accept_loopback(hook), family=family))
         if hook.queue:  # the delay engine is used, rather than netem
             commands += self._queue_commands()
         for ip_version in _IP_VERSIONS:
-            commands += self._classification_rules(*ip_version)
+            commands += self._classification_rules(ip_version)
         return commands + self._lease_commands(now)
 
-    def _classification_rules(
-        self,
-        ether_type: int,
-        address_type: int,
-        address_size: int,
-        source_offset: int,
-        destination_offset: int,
-        group_map: _SetRef,
-        class_map: _SetRef,
-    ) -> list[bytes]:
-        """Build the sets and rules for one IP version.
+    def _classification_rules(self, ip_version: _IpVersion) -> list[bytes]:
+        """Build the class map of one IP version, and the rule that looks up a packet's traffic class in it.
 
-        ``class_map`` gives a packet's traffic class by its source and its destination address. If the hook is
-        ``grouped``, the source is a group of nodes: a first rule looks up the source address in ``group_map``
-        and stores the group in the packet's mark. Otherwise the source is the address itself. The offsets
-        locate the two addresses in the IP header.
+        The map's key is the packet's source followed by its destination address. If the hook is ``grouped``,
+        the source is a group of nodes, which an earlier rule stores in the packet's mark. Otherwise it is the
+        source address.
         """
         hook, family = self._hook, self._hook.family
-        mark_type = (nft.TYPE_MARK, 4)  # a data type and its size in bytes
+        address_type, address_size = ip_version.address_type, ip_version.address_size
         source_register = nft.REG32_00
-        match_protocol = (
-            nft.load_meta(nft.META_PROTOCOL, source_register),
-            nft.same(source_register, struct.pack(">H", ether_type)),
-        )
         commands: list[bytes] = []
         if hook.grouped:
-            source_type, source_size = mark_type
-            destination_register = source_register + 1
-            mark_source_group = (
-                nft.load_network(source_offset, address_size, source_register),
-                nft.lookup(*group_map, source_register, into=source_register),
-                nft.set_mark(source_register),
-            )
-            commands += [
-                nft.new_set(TABLE, *group_map, (address_type, address_size), data=mark_type, family=family),
-                nft.rule(TABLE, _CHAIN, *match_protocol, *mark_source_group, family=family),
-            ]
+            commands += self._source_group_rules(ip_version)
+            source_type, source_size = _MARK_TYPE
             load_source = nft.load_mark(source_register)
         else:
             source_type, source_size = address_type, address_size
-            destination_register = source_register + address_size // 4  # a register holds 4 bytes
-            load_source = nft.load_network(source_offset, address_size, source_register)
+            load_source = nft.load_network(ip_version.source_offset, address_size, source_register)
+        # The destination directly follows the source in the registers, which hold 4 bytes each.
+        destination_register = source_register + source_size // 4
         # The key is (type, size in bytes). A concatenated type has 6 bits for each component.
         key_type = (source_type << 6 | address_type, source_size + address_size)
         # The delay engine (``hook.queue``) reads the class from the packet's mark, and HTB from its priority.
         assign_class = (
             load_source,
-            nft.load_network(destination_offset, address_size, destination_register),
-            nft.lookup(*class_map, source_register, into=source_register),
+            nft.load_network(ip_version.destination_offset, address_size, destination_register),
+            nft.lookup(*ip_version.class_map, source_register, into=source_register),
             nft.set_meta(nft.META_MARK if hook.queue else nft.META_PRIORITY, source_register),
             nft.go_to(_QUEUE_CHAIN) if hook.queue else nft.verdict(nft.ACCEPT),
         )
         commands += [
-            nft.new_set(TABLE, *class_map, key_type, data=mark_type, family=family),
-            nft.rule(TABLE, _CHAIN, *match_protocol, *assign_class, family=family),
+            nft.new_set(TABLE, *ip_version.class_map, key_type, data=_MARK_TYPE, family=family),
+            nft.rule(TABLE, _CHAIN, *_match_protocol(ip_version), *assign_class, family=family),
         ]
         return commands
+
+    def _source_group_rules(self, ip_version: _IpVersion) -> list[bytes]:
+        """Build the map from source addresses to groups, and the rule that marks a packet with its group."""
+        family, register = self._hook.family, nft.REG32_00
+        key_type = (ip_version.address_type, ip_version.address_size)
+        mark_source_group = (
+            nft.load_network(ip_version.source_offset, ip_version.address_size, register),
+            nft.lookup(*ip_version.group_map, register, into=register),
+            nft.set_mark(register),
+        )
+        return [
+            nft.new_set(TABLE, *ip_version.group_map, key_type, data=_MARK_TYPE, family=family),
+            nft.rule(TABLE, _CHAIN, *_match_protocol(ip_version), *mark_source_group, family=family),
+        ]
 
     def _queue_commands(self) -> list[bytes]:
         """Build the chain that sends a classified packet to the WHOLE or the BULK queue.
@@ -335,7 +326,7 @@ class Rules:
         native = self._hook.queue == "native"
         register = nft.REG32_00
         return [
-            nft.new_set(TABLE, *_NEEDS_WHOLE, (nft.TYPE_MARK, 4), family=family),
+            nft.new_set(TABLE, *_NEEDS_WHOLE, _MARK_TYPE, family=family),
             nft.plain_chain(TABLE, _QUEUE_CHAIN, family=family),
             nft.rule(
                 TABLE,
@@ -351,3 +342,31 @@ class Rules:
 
 def _pack_u32(value: int) -> bytes:
     return struct.pack("=I", value)
+
+
+def _match_protocol(ip_version: _IpVersion) -> tuple[bytes, bytes]:
+    """Build the expressions that restrict a rule to the packets of one IP version."""
+    return (
+        nft.load_meta(nft.META_PROTOCOL, nft.REG32_00),
+        nft.same(nft.REG32_00, struct.pack(">H", ip_version.ether_type)),
+    )
+
+
+def _accept_if_lease_expired() -> tuple[bytes, ...]:
+    """Build the expressions that pass a packet unshaped once the ``alive`` set's elements have timed out."""
+    return (
+        nft.load_protocol(nft.REG32_00),
+        nft.lookup(*_ALIVE, nft.REG32_00, missing=True),
+        nft.verdict(nft.ACCEPT),
+    )
+
+
+def _accept_loopback(hook: NetfilterHook) -> tuple[bytes, ...]:
+    """Build the expressions that pass a packet unshaped if it uses the loopback interface."""
+    # Before routing, only the input interface (IIF) is known. Otherwise use the output interface (OIF).
+    interface_key = nft.META_IIF if hook.hook == nft.HOOK_PREROUTING else nft.META_OIF
+    return (
+        nft.load_meta(interface_key, nft.REG32_00),
+        nft.same(nft.REG32_00, _pack_u32(_LOOPBACK)),
+        nft.verdict(nft.ACCEPT),
+    )

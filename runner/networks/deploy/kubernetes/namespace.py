@@ -129,14 +129,19 @@ class Namespace:
                 if not container_id or container_id in self._saved_container_ids:
                     continue
                 self._saved_container_ids.add(container_id)
-                with file.open("ab") as stream:
-                    stream.write(f"\n==> {name}/{container['name']} <==\n".encode())
-                    try:
-                        stream.writelines(
-                            self.cluster.log(self.name, name, container["name"], previous=is_previous)
-                        )
-                    except ApiError as error:
-                        stream.write(f"seatrial: {error}\n".encode())
+                self._append_log(file, name, container["name"], is_previous=is_previous)
+
+    def _append_log(self, file: Path, pod_name: str, container_name: str, *, is_previous: bool) -> None:
+        """Append a heading and a container's output to a file, or the error if the output is unavailable.
+
+        With ``is_previous``, take the output of the instance that ran before the container's last restart.
+        """
+        with file.open("ab") as stream:
+            stream.write(f"\n==> {pod_name}/{container_name} <==\n".encode())
+            try:
+                stream.writelines(self.cluster.log(self.name, pod_name, container_name, previous=is_previous))
+            except ApiError as error:
+                stream.write(f"seatrial: {error}\n".encode())
 
     def remove(self, agents: str) -> None:
         """Delete the namespace, and its agents in the namespace ``agents``; wait until they are gone."""
@@ -155,9 +160,12 @@ class Namespace:
             for pod in self.pods():
                 self.cluster.delete(PODS, pod["metadata"]["name"], self.name, gracePeriodSeconds=1)
         self.wait(self._termination_status)
-        self.wait(
-            lambda: "its agents are still running" if self.cluster.list(PODS, agents, selector)[0] else ""
-        )
+
+        def agents_status() -> str:
+            agent_pods, _ = self.cluster.list(PODS, agents, selector)
+            return "its agents are still running" if agent_pods else ""
+
+        self.wait(agents_status)
 
     def _termination_status(self) -> str:
         """Describe why the namespace still exists, or return an empty string once it is gone."""
