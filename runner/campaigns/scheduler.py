@@ -115,13 +115,13 @@ class CampaignScheduler:
         self._series = {s.name: s for s in gate.series}
         self._clock = RunClock()
         self._pool = TrialPool(
-            Processes(),
-            parallel,
-            folder.path,
-            gate.rules.never,
-            resume.Sources(gate),
-            gate.reset,
-            gate.folder,
+            processes=Processes(),
+            parallel=parallel,
+            folder=folder.path,
+            never=gate.rules.never,
+            sources=resume.Sources(gate),
+            reset=gate.reset,
+            reset_folder=gate.folder,
             arguments=words,
             note=note,
             on_result=self._on_result,
@@ -161,12 +161,14 @@ class CampaignScheduler:
         self._folder.write(self._gate, self._decision, self.results, is_over=False)
 
     def _step(self, processes: TrialProcesses) -> bool:
-        """Start or stop trials as the decision requires. Return whether there is anything to wait for."""
+        """Start or stop trials as the decision requires. Return whether there is anything to wait for.
+
+        ``processes.stopped`` is why the trials were stopped, and ``ended_by`` why the session ends before all
+        required trials have run. Each is empty until that happens.
+        """
         pool = self._pool
         is_settled = self._decision.is_settled
         waiting = self._pending_trials()
-        # ``processes.stopped`` is why the trials were stopped, and ``ended_by`` why the session ends before
-        # all required trials have run. Each is empty until that happens.
         was_interrupted = processes.stopped and processes.stopped != DECISION_FINAL
         if was_interrupted:
             # Once the cancelled trials have exited, they are pending again. If none is pending, the
@@ -230,9 +232,12 @@ class CampaignScheduler:
         self._update_decision()
         if result.exit_code == BAD_INPUT and not result.counts:
             self.ended_by = f"{result.trial} cannot be run: {result.reasons[0]}"
-        elif result.unhealthy:
-            entries = self._pool.history.entries.values()
-            same_network = [e.result for e in entries if e.attempt.network == entry.attempt.network]
-            if all(r.unhealthy for r in same_network[-2:]):  # unhealthy from the start, or twice in a row
-                remedy = "" if self._gate.reset else ", or add a reset command: {reset: {run: […]}}"
-                self.ended_by = f"the network remains unhealthy: {result.reasons[0]}; repair it{remedy}"
+        elif result.unhealthy and self._remains_unhealthy(entry):
+            remedy = "" if self._gate.reset else ", or add a reset command: {reset: {run: […]}}"
+            self.ended_by = f"the network remains unhealthy: {result.reasons[0]}; repair it{remedy}"
+
+    def _remains_unhealthy(self, entry: Entry) -> bool:
+        """Return whether a trial's network was unhealthy in its last two trials, or in its only one."""
+        entries = self._pool.history.entries.values()
+        results = [other.result for other in entries if other.attempt.network == entry.attempt.network]
+        return all(result.unhealthy for result in results[-2:])

@@ -63,22 +63,40 @@ def scenario_of(
     # Probes inside the method are validated too, but are not part of the scenario.
     problems = _problems(network, timed_steps, [*expectations, *_expectations(method)])
     schedulable = schedulable_steps(method)
-    step_names = {step["name"] for _, step in timeline if "name" in step}
-    unscheduled_names = step_names - {step["name"] for step in schedulable}
-    definitions = network.get("define") or {}
-    unavailable_names = unscheduled_names if schedulable else {*unscheduled_names, "faults"}
     document = {
         **{key: value for key, value in network.items() if key not in ("timeline", "expect")},
         RESOLVED: {"folder": ".", **network.get(RESOLVED, {})},
         "timeline": schedulable,
-        # Omit expectations that refer to an omitted step, or to "faults" if no step remains.
-        "expect": [
-            expectation
-            for _, expectation in expectations
-            if not names_in_expectation(expectation, definitions) & unavailable_names
-        ],
+        "expect": _checkable_expectations(
+            [expectation for _, expectation in expectations],
+            steps=[step for _, step in timeline],
+            schedulable=schedulable,
+            definitions=network.get("define") or {},
+        ),
     }
     return document, problems
+
+
+def _checkable_expectations(
+    expectations: list[dict[str, Any]],
+    *,
+    steps: list[dict[str, Any]],
+    schedulable: list[dict[str, Any]],
+    definitions: Mapping[str, Any],
+) -> list[dict[str, Any]]:
+    """Return the expectations that remain valid when only the ``schedulable`` ones of the ``steps`` are kept.
+
+    An expectation is dropped if it refers to an omitted step, directly or through ``definitions``.
+    """
+    step_names = {step["name"] for step in steps if "name" in step}
+    unavailable_names = step_names - {step["name"] for step in schedulable}
+    if not schedulable:
+        unavailable_names.add("faults")  # this name stands for all steps, and none remains
+    return [
+        expectation
+        for expectation in expectations
+        if not names_in_expectation(expectation, definitions) & unavailable_names
+    ]
 
 
 def _steps(activities: Iterable[Activity]) -> Iterator[tuple[str, dict[str, Any]]]:
@@ -116,8 +134,27 @@ def _problems(
 ) -> list[str]:
     """Validate a scenario, and return its errors, each prefixed with the activity or section at fault.
 
-    ``timeline`` and ``expected`` hold (activity name, step or expectation). The scenario is written as JSON
-    with one item per line, and ``owners`` names the source of each line.
+    ``timeline`` and ``expected`` hold (activity name, step or expectation).
+    """
+    lines, owners = _json_lines(network, timeline, expected)
+    messages = []
+    for problem in load("\n".join(lines), file="the experiment").problems:
+        if 0 < problem.line <= len(owners):
+            messages.append(f"{owners[problem.line - 1]}: {problem.message}")
+        else:
+            messages.append(problem.message)
+    return messages
+
+
+def _json_lines(
+    network: Mapping[str, Any],
+    timeline: list[tuple[str, dict[str, Any]]],
+    expected: list[tuple[str, dict[str, Any]]],
+) -> tuple[list[str], list[str]]:
+    """Write a scenario as JSON with one item per line, so that an error's line identifies its source.
+
+    Return the lines, and the owner of each line: the name of an activity or a section. ``timeline`` and
+    ``expected`` hold (activity name, step or expectation), and ``network`` has the other sections.
     """
     other_sections = {k: v for k, v in network.items() if k not in ("timeline", "expect")}
     other_sections.setdefault(RESOLVED, {"folder": "."})
@@ -133,10 +170,4 @@ def _problems(
             owners.append(name)
         lines.append("]," if key == "timeline" else "]}")
         owners.append(key)
-    problems = load("\n".join(lines), file="the experiment").problems
-    return [
-        f"{owners[problem.line - 1]}: {problem.message}"
-        if 0 < problem.line <= len(owners)
-        else problem.message
-        for problem in problems
-    ]
+    return lines, owners

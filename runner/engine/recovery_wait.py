@@ -34,6 +34,7 @@ class RecoveryWait:
     """Follows the ``after: faults`` expectations from ``ended_s`` on. Times are timeline seconds."""
 
     def __init__(self, plan: Plan, watch: LiveJudge, began_s: float, ended_s: float) -> None:
+        """Start following the recovery from faults that were active from ``began_s`` to ``ended_s``."""
         self._timeline_start = watch.history.zero or 0.0
         self.unmet = ""
         """Why a condition did not hold at the latest sample; empty if all did."""
@@ -57,11 +58,11 @@ class RecoveryWait:
         for recovery in waiting:
             # Give up only ``LATE_WINDOW_S`` after the deadline, because slow restarts may postpone the
             # window.
-            if recovery.is_closed(self._timeline_start + now - LATE_WINDOW_S):
-                if recovery.hold.complete:
-                    # The expectation was met in time. It was failing when its window closed, but too briefly
-                    # to undo that, so stop waiting for it.
-                    self._recoveries.remove(recovery)
-                    continue
+            if not recovery.is_closed(self._timeline_start + now - LATE_WINDOW_S):
+                continue
+            if not recovery.hold.complete:
                 return False, f"'{recovery.expectation.name}' was not met in time ({recovery.last.reason})"
+            # The expectation was met in time. It was failing when its window closed, but too briefly to undo
+            # that, so stop waiting for it.
+            self._recoveries.remove(recovery)
         return not waiting, ""

@@ -72,7 +72,11 @@ class Webhook:
         return None
 
     def close(self) -> None:
-        """Post all pending notices. Raises RetryableError, PermanentError."""
+        """Post all pending notices. Raises RetryableError, PermanentError.
+
+        A payload leaves the queue only once it is posted, so a retry continues with it. Payloads that the
+        server refused are reported together at the end, with the first one's reason.
+        """
         self._unsent_bodies += self._bodies(self._pending_notices)
         self._pending_notices = []
         while self._unsent_bodies:

@@ -70,37 +70,24 @@ class LocalDriver:
         log_path = self._run / "logs" / "agent.log"
         self._state = state_directories.lab_folder(run, folder)
         self._agent, read_fd, write_fd = _start_agent(self._state, log_path)
-
-        def connect(event_callback: OnEvent) -> AgentLink:
-            link = AgentLink(read_fd, write_fd, event_callback)
-            try:
-                link.handshake()
-            except LinkError:
-                link.close()
-                raise
-            return link
-
         # A fleet connects the runner to its agents. Here, one agent on this host has all nodes.
         self.link = Fleet(on_event)
         self.link.place({node.name: HOST for node in self.nodes})
         try:
-            self.link.join(HOST, connect)
-            addresses = self.link.request(
-                "create", nodes=[self._described(node, argv=[]) for node in self.nodes], within_s=60
-            )["addresses"]
+            self.link.join(HOST, lambda callback: _connect(read_fd, write_fd, callback))
+            descriptions = [self._described(node, argv=[]) for node in self.nodes]
+            addresses = self.link.request("create", nodes=descriptions, within_s=60)["addresses"]
         except LinkError as error:
-            # Give a failing agent time to exit, so that its last log line has the cause.
-            with contextlib.suppress(subprocess.TimeoutExpired):
-                self._agent.wait(2)
-            log_lines = log_path.read_text(errors="replace").strip().splitlines()
-            raise NetworkError(
-                log_lines[-1] if log_lines else f"cannot create the local network: {error}"
-            ) from None
+            raise NetworkError(_creation_failure(self._agent, log_path, error)) from None
         self.nodes = tuple(replace(node, address=addresses[node.name]) for node in self.nodes)
+        self._setup_runner = self._create_setup_runner()
+
+    def _create_setup_runner(self) -> SetupRunner:
+        """Create the runner of the network's set-up steps, and a home folder for them if there are any."""
         home = self._run / ".home"  # for set-up commands that belong to no node
         if self.network.setup:
             home.mkdir(exist_ok=True)
-        self._setup_runner = SetupRunner(
+        return SetupRunner(
             self.network,
             base=self._base,
             run=self._run,
@@ -236,6 +223,15 @@ class LocalDriver:
             )
             for node in self.nodes
         }
+        self._add_shared_lists(all_nodes, early=early)
+        self._add_neighbours(all_nodes, early=early)
+        return self._with_node_lists(all_nodes)
+
+    def _add_shared_lists(self, all_nodes: dict[str, dict[str, str]], *, early: bool) -> None:
+        """Expand each group's ``lists``, and add them to its members' variables in ``all_nodes``.
+
+        Raises UnknownVariable, except during set-up (``early``), when that group's lists are left out.
+        """
         for group in self.network.groups:
             try:
                 lists = command_variables.expand_lists(group, all_nodes, self._select)
@@ -245,16 +241,25 @@ class LocalDriver:
                 lists = {}
             for name in group.members:
                 all_nodes[name] |= lists
-        if self.network.topology is not None:
-            item_template = self.network.topology.each
-            try:
-                neighbours = command_variables.expand_neighbours(item_template, self._neighbours, all_nodes)
-                for name, text in neighbours.items():
-                    all_nodes[name][topology.VARIABLE] = text
-            except command_variables.UnknownVariable:
-                if not early:
-                    raise
-        # Lists that differ by node are expanded only on use. Groups without such lists are skipped.
+
+    def _add_neighbours(self, all_nodes: dict[str, dict[str, str]], *, early: bool) -> None:
+        """Add the list of each node's neighbours in the topology, if any, to its variables in ``all_nodes``.
+
+        Raises UnknownVariable, except during set-up (``early``), when the neighbours are left out.
+        """
+        if self.network.topology is None:
+            return
+        item_template = self.network.topology.each
+        try:
+            neighbours = command_variables.expand_neighbours(item_template, self._neighbours, all_nodes)
+            for name, text in neighbours.items():
+                all_nodes[name][topology.VARIABLE] = text
+        except command_variables.UnknownVariable:
+            if not early:
+                raise
+
+    def _with_node_lists(self, all_nodes: dict[str, dict[str, str]]) -> dict[str, Mapping[str, str]]:
+        """Return the nodes' variables plus the ``lists`` that differ by node, which are expanded on use."""
         variables: dict[str, Mapping[str, str]] = dict(all_nodes)
         for group in self.network.groups:
             if not any(map(command_variables.differs_by_node, group.lists.values())):
@@ -277,14 +282,9 @@ class LocalDriver:
         fields that need those stay empty until it is described again, after set-up.
         """
         group = group_of(self.network, node.name)
+        is_devnet = group.use == "devnet"
         # Variables can be expanded only once the agent has assigned the nodes' addresses.
-        env: dict[str, str] = {}
-        if node.address:
-            all_nodes = self._variables()
-            env = {
-                variable: command_variables.substitute(value, all_nodes[node.name], all_nodes)
-                for variable, value in group.env.items()
-            }
+        env = self._expanded_env(node, group) if node.address else {}
         return {
             "name": node.name,
             "run": list(argv),
@@ -294,9 +294,9 @@ class LocalDriver:
             "data": str(self.data_of(node.name)),
             "restarts": group.restarts,
             "ports": dict(group.known_ports),
-            "spawner": "devnet" if group.use == "devnet" else None,
+            "spawner": "devnet" if is_devnet else None,
             "files": self._expanded_files(node, group) if argv else {},
-            "config": self._devnet_config(node, group) if group.use == "devnet" and node.address else {},
+            "config": self._devnet_config(node, group) if is_devnet and node.address else {},
             "disk": self._disk_spec(node.name),
             "intercept": node.name in self.network.intercepted,
             # The snapshot of the data directory after set-up, which a wipe restores.
@@ -305,6 +305,14 @@ class LocalDriver:
             "versions": self._version_overrides(node, group)
             if node.address
             else {version: {} for version in group.versions},
+        }
+
+    def _expanded_env(self, node: NodeInfo, group: Group) -> dict[str, str]:
+        """Return the group's environment variables, with the node's values substituted into them."""
+        all_nodes = self._variables()
+        return {
+            variable: command_variables.substitute(value, all_nodes[node.name], all_nodes)
+            for variable, value in group.env.items()
         }
 
     def _disk_spec(self, name: str) -> dict[str, Any] | None:
@@ -335,6 +343,8 @@ class LocalDriver:
             if group.use is not None:  # a built-in network, which Seatrial's version identifies
                 yield fingerprints.NodeProgram(group.name, f"{group.use} of Seatrial {runner.__version__}")
                 continue
+            # The first member stands for the group. ``run`` is its command, and ``versions`` has the command
+            # and the extra environment of each alternative version.
             node = next(member for member in self.nodes if member.name == group.members[0])
             spec = self._described(node, self._argv(node))
             folder = spec["cwd"]
@@ -363,20 +373,9 @@ class LocalDriver:
         return files
 
     def _devnet_config(self, node: NodeInfo, group: Group) -> dict[str, Any]:
-        """Return the configuration of a node of the built-in network.
-
-        The node's peers are its neighbours in the topology. Otherwise they are the members of the first
-        group that uses the built-in network.
-        """
+        """Return the configuration of a node of the built-in network."""
         devnet_nodes = [other for other in self.nodes if group_of(self.network, other.name).use == "devnet"]
-        boot_group = group_of(self.network, devnet_nodes[0].name)
-        peers = (
-            [other for other in devnet_nodes if other.name in boot_group.members]
-            if len(self.network.groups) > 1
-            else devnet_nodes
-        )
-        if node.name in self._neighbours:
-            peers = [other for other in devnet_nodes if other.name in self._neighbours[node.name]]
+        peers = self._devnet_peers(node, devnet_nodes)
         layer_duration = group.options.get("layer")  # the block interval
         return {
             "name": node.name,
@@ -393,6 +392,19 @@ class LocalDriver:
             "bugs_path": str((self._base / group.bugs_path).resolve()) if group.bugs_path else None,
             "data": str(self.data_of(node.name)),
         }
+
+    def _devnet_peers(self, node: NodeInfo, devnet_nodes: list[NodeInfo]) -> list[NodeInfo]:
+        """Return those of the built-in network's nodes that ``node`` connects to, possibly including itself.
+
+        They are its neighbours in the topology. Without a topology, they are the members of the first group
+        that uses the built-in network.
+        """
+        if node.name in self._neighbours:
+            return [other for other in devnet_nodes if other.name in self._neighbours[node.name]]
+        if len(self.network.groups) <= 1:
+            return devnet_nodes
+        boot_group = group_of(self.network, devnet_nodes[0].name)
+        return [other for other in devnet_nodes if other.name in boot_group.members]
 
     @property
     def genesis_at(self) -> float | None:
@@ -447,6 +459,26 @@ def _start_agent(state_folder: Path | None, log_path: Path) -> tuple[subprocess.
     os.close(agent_stdin)
     os.close(agent_stdout)
     return agent, read_fd, write_fd
+
+
+def _connect(read_fd: int, write_fd: int, on_event: OnEvent) -> AgentLink:
+    """Open a link to the agent over its pipes. If the handshake fails, close the link and raise LinkError."""
+    link = AgentLink(read_fd, write_fd, on_event)
+    try:
+        link.handshake()
+    except LinkError:
+        link.close()
+        raise
+    return link
+
+
+def _creation_failure(agent: subprocess.Popen[bytes], log_path: Path, error: LinkError) -> str:
+    """Return why the agent could not create the network: its last log line, or else the link's error."""
+    # Give a failing agent time to exit, so that its last log line has the cause.
+    with contextlib.suppress(subprocess.TimeoutExpired):
+        agent.wait(2)
+    log_lines = log_path.read_text(errors="replace").strip().splitlines()
+    return log_lines[-1] if log_lines else f"cannot create the local network: {error}"
 
 
 def _base_environment() -> dict[str, str]:

@@ -104,16 +104,20 @@ class Ledger:
         tip_fell = bool(old_tip and tip and tip[0] < old_tip[0])
         is_reorg = lowest_replaced is not None or tip_fell
         self._update_current_chain(t, node, points, tip, old_tip, reorganised=is_reorg)
-        # After a reorg, record its range of heights and forget the blocks above the new tip.
         if tip and is_reorg:
-            tip_height, _ = tip
-            # If no block was replaced, the tip fell, and the blocks above it were abandoned.
-            lowest_changed = tip_height + 1 if lowest_replaced is None else lowest_replaced
-            self.rewrites.setdefault(node, []).append((lowest_changed, tip_height))
-            latest = self.latest[node]
-            for height in [block_height for block_height in latest if block_height > tip_height]:
-                del latest[height]
+            self._record_reorg(node, tip_height=tip[0], lowest_replaced=lowest_replaced)
         return replaced or None
+
+    def _record_reorg(self, node: str, *, tip_height: int, lowest_replaced: int | None) -> None:
+        """Add a reorg's range of heights to ``rewrites``, and forget the node's blocks above its new tip.
+
+        ``lowest_replaced`` is None if no block was replaced: the tip only fell, abandoning those above it.
+        """
+        lowest_changed = tip_height + 1 if lowest_replaced is None else lowest_replaced
+        self.rewrites.setdefault(node, []).append((lowest_changed, tip_height))
+        hashes = self.latest[node]
+        for abandoned_height in [height for height in hashes if height > tip_height]:
+            del hashes[abandoned_height]
 
     def record_all(
         self, t: float, nodes: Sequence[str], points: list[Point], tip: Point | None
@@ -154,16 +158,14 @@ class Ledger:
 
         The report has blocks from the height ``lowest`` up to ``tip``, a (height, hash) pair. The returned
         nodes can be updated in one batch; the others must be recorded one by one.
-
-        ``_possibly_diverged`` has the nodes with earlier blocks that may no longer be on their chain.
-        ``forked`` has the heights with more than one hash, in order of discovery.
         """
         old_tips = set(map(self.tip.get, nodes))
         all_tips_are_lower = all(old_tip is not None and old_tip[0] < lowest for old_tip in old_tips)
         tip_height, tip_hash = tip
         known_hashes = self.reports.get(tip_height, ())
         tip_opens_fork = bool(known_hashes) and tip_hash not in known_hashes
-        # Without any fork, it is enough that a node's old tip is below the new blocks.
+        # Without any fork, a node qualifies if its old tip is below the new blocks, and none of its earlier
+        # blocks may have left its chain (``_possibly_diverged``).
         if not self.forked and not tip_opens_fork:
             if all_tips_are_lower and self._possibly_diverged.isdisjoint(nodes):
                 return nodes
@@ -176,31 +178,39 @@ class Ledger:
         # the nodes, so return either all of them or none.
         if not all_tips_are_lower or self._is_disputed(nodes, tip):
             return ()
-        # Only a node that skipped heights is suspected of having switched forks.
-        if all(old_tip is not None and old_tip[0] + 1 == lowest for old_tip in old_tips):
+        no_height_skipped = all(old_tip is not None and old_tip[0] + 1 == lowest for old_tip in old_tips)
+        if no_height_skipped:
             return nodes
+        return () if self._may_skip_to_other_fork(nodes, lowest, tip_opens_fork=tip_opens_fork) else nodes
+
+    def _may_skip_to_other_fork(self, nodes: Sequence[str], lowest: int, *, tip_opens_fork: bool) -> bool:
+        """Return whether any of the nodes may have switched forks in heights that it did not report.
+
+        The nodes have just reported blocks from the height ``lowest`` up. A node that skipped heights to get
+        there is suspected if the reported tip is itself a new fork (``tip_opens_fork``), or if the most
+        recently discovered fork is not below the node's known chain.
+        """
         self.flush()
         for node in nodes:
             chain, (old_height, _) = self.chain[node], self.tip[node]
             skipped_heights = old_height + 1 < lowest
             if skipped_heights and chain:
-                # The node may have switched sides at a fork within its known chain.
                 first_known_height = next(iter(chain))
                 if tip_opens_fork or self.forked[-1] >= first_known_height:
-                    return ()
-        return nodes
+                    return True
+        return False
 
     def _is_disputed(self, nodes: Sequence[str], tip: Point) -> bool:
-        """Check whether the reporters of this tip may have reported different ancestors.
+        """Check whether ``nodes`` and the tip's earlier reporters may disagree on the tip's ancestors.
 
-        Nodes on one side have the same hashes at recent forks, so one node per side is compared. With too
-        many sides to compare, the tip counts as disputed.
+        A side is a set of nodes with the same hashes at recent forks, so only one node per side is compared.
+        With more than ``FEW_SIDES`` sides, the tip counts as disputed without a comparison.
         """
         if tip in self.disputed:
             return True
         tip_height, tip_hash = tip
         earlier_reporters = self.reports.get(tip_height, {}).get(tip_hash, ())
-        # Try the cached side IDs first; None stands for a node without one.
+        # Fast path: the cached IDs show that all are on one side. None stands for a node without an ID.
         sides = {*map(self._sides.get, nodes), *map(self._sides.get, earlier_reporters)}
         if len(sides) == 1 and None not in sides:
             return False
@@ -208,12 +218,16 @@ class Ledger:
         one_node_per_side = {
             self._side(node): node for node in (*earlier_reporters, *nodes) if node in self.chain
         }.values()
-        return len(one_node_per_side) > FEW_SIDES or any(
-            self._differ(a, b, below=tip_height) for a, b in combinations(one_node_per_side, 2)
-        )
+        if len(one_node_per_side) > FEW_SIDES:
+            return True
+        return any(self._differ(a, b, below=tip_height) for a, b in combinations(one_node_per_side, 2))
 
     def _side(self, node: str) -> int:
-        """Return an ID that nodes share if they have the same hashes at the most recently forked heights."""
+        """Return an ID that nodes share if they have the same hashes at the most recently forked heights.
+
+        The ID starts at 0, and each of the node's blocks at such a height derives a new ID from the previous
+        one. The result is cached.
+        """
         side = self._sides.get(node)
         if side is None:
             side, chain = 0, self.chain[node]
@@ -239,8 +253,8 @@ class Ledger:
     def _extend(self, t: float, nodes: Sequence[str], points: list[Point], tip: Point) -> None:
         """Record blocks that only extend the nodes' chains, replacing and invalidating nothing.
 
-        The blocks are queued in ``_fresh`` until ``flush``. ``before`` gets each node's (time of this report,
-        previous height).
+        The ``nodes`` reported the (height, hash) blocks ``points``, up to ``tip``, at time ``t``. The blocks
+        reach each node's own table of hashes only at the next ``flush``.
         """
         report_times = dict.fromkeys(nodes, t)
         for height, digest in points:
@@ -253,6 +267,12 @@ class Ledger:
             for node in self._reported_after_wipe.keys() & report_times.keys():
                 self._reported_after_wipe[node].add(height)
         self._fresh.append((nodes, dict(points)))
+        self._move_tips(t, nodes, tip)
+        highest, _ = max(points)
+        self.max_height = max(self.max_height, highest)
+
+    def _move_tips(self, t: float, nodes: Sequence[str], tip: Point) -> None:
+        """Set the nodes' tip, and store the time ``t`` with each node's previous height in ``before``."""
         # For speed, nodes with the same previous height share one entry. Usually that is all of them.
         entry_by_old_height = {height: (t, height) for height, _ in {self.tip[node] for node in nodes}}
         if len(entry_by_old_height) == 1:
@@ -261,8 +281,6 @@ class Ledger:
         else:
             self.before.update({node: entry_by_old_height[self.tip[node][0]] for node in nodes})
         self.tip.update(dict.fromkeys(nodes, tip))
-        highest, _ = max(points)
-        self.max_height = max(self.max_height, highest)
 
     def _reporters(self, by_hash: dict[str, dict[str, float]], height: int, digest: str) -> dict[str, float]:
         """Return the mutable map of node → first report time for one block, creating it if the block is new.
@@ -288,7 +306,7 @@ class Ledger:
         hashes = self.latest.get(node)
         if hashes is None:
             hashes = self.latest[node] = {}
-            self.chain.setdefault(node, hashes)
+            self.chain.setdefault(node, hashes)  # at first, all of a node's blocks are on its current chain
         for height, digest in points:
             by_hash = self.reports.get(height)
             if by_hash is None:
@@ -303,13 +321,13 @@ class Ledger:
         return replaced
 
     def shared_heights(self, among: set[str]) -> tuple[dict[str, int], dict[str, list[int]]]:
-        """Return two maps by node: its greatest shared height, and its unshared heights above.
+        """Return node → its greatest shared height, and node → the greater heights that only it reported.
 
-        A height is shared if another node in ``among`` also reported a hash for it.
+        A height is shared if at least two nodes in ``among`` reported a hash for it, equal or not.
         """
         shared: dict[str, int] = {}
         unshared: dict[str, list[int]] = {}
-        remaining = among & self.latest.keys()
+        remaining = among & self.latest.keys()  # the nodes for which no shared height is found yet
         for height in sorted(self.reports, reverse=True):
             reporters = among & set().union(*self.reports[height].values())
             # A wiped node counts only at the heights that it has reported since the wipe.
@@ -435,8 +453,11 @@ class Ledger:
         """
         self.flush()
         chain = self.chain.get(node, {}) if node in self.tip else {}
-        for height in sorted(fork_height for fork_height in self.forked if fork_height in chain):
-            for digest in sorted(self.reports[height].keys() - {chain[height]}):
+        fork_heights = sorted(height for height in self.forked if height in chain)
+        for height in fork_heights:
+            rival_hashes = self.reports[height].keys() - {chain[height]}
+            for digest in sorted(rival_hashes):
+                # A reporter of this hash is a rival only if the hash is still on its current chain.
                 reporters = (
                     peer for peer in self.reports[height][digest] if peer in among and peer in self.tip
                 )
@@ -526,10 +547,17 @@ class Ledger:
         tip_changed_at, _ = self.before.get(first_reporter, (since, 0))
         if tip_changed_at <= since or self.tip[first_reporter][0] <= height:
             return False
-        # A conflict whose second hash was reported by ``since`` shows that the fork is not new.
-        recent_conflicts = (self._conflict(a, b, fork_height) for fork_height in self.forked[-FORKS:])
-        later_reports = (conflict[1] for conflict in recent_conflicts if conflict)  # each is (time, node)
-        return not any(reported_at <= since for reported_at, _ in later_reports)
+        # Nodes that already differed at the previous sample are on a lasting fork.
+        return not self._had_conflict_by(a, b, since)
+
+    def _had_conflict_by(self, a: str, b: str, t: float) -> bool:
+        """Return whether two nodes had both reported their different blocks of a recent fork by ``t``."""
+        for fork_height in self.forked[-FORKS:]:
+            if conflict := self._conflict(a, b, fork_height):
+                _, (second_report_time, _) = conflict
+                if second_report_time <= t:
+                    return True
+        return False
 
     def _conflict(self, a: str, b: str, height: int) -> list[tuple[float, str]]:
         """Return (report time, node) for two nodes with different blocks at a height, earliest first.

@@ -65,19 +65,8 @@ class ChainComparison:
             disagreement = self._compare_with_highest(rival_tips, needs_all=needs_all)
             rival_group_size = len(rival_tips) - len(disagreement.nodes)
             if rival_group_size > best_group_size:
-                # The rivals' chain becomes the reference, so all nodes outside the rivals now disagree.
-                outlier = Observed.MISMATCH, f"is on another chain than the others at height {best.fork}"
-                outliers = {node: outlier for node in tips if node not in rival_tips}
-                nodes = outliers | disagreement.nodes
-                best = replace(
-                    disagreement,
-                    nodes=nodes,
-                    rivals=outliers | disagreement.rivals,
-                    reason=best.reason,
-                    fork=best.fork,
-                    distance=float(len(nodes)),
-                    unit="nodes",
-                )
+                outliers = [node for node in tips if node not in rival_tips]
+                best = _with_outliers(disagreement, outliers, previous=best)
         self._compare_older_blocks(tips, best)
         if best.behind:
             best.reason = "; ".join(filter(None, (best.reason, grouped(best.behind))))
@@ -92,17 +81,10 @@ class ChainComparison:
         disagreement = Disagreement()
         if len(set(tips.values())) == 1:
             return disagreement
-        highest = max(height for height, _ in tips.values())
-        # A node with an older response is measured against the highest tip at the time of that response.
-        highest_when_polled = time_alignment.earlier_tops(self.view, self.counter, tips)
-        lags = {
-            node: int(min(highest, highest_when_polled.get(node, highest))) - height
-            for node, (height, _) in tips.items()
-        }
+        lags = self._lags(tips)
         lagging = {node: tips[node] for node, lag in lags.items() if lag > self.lag}
-        main_branch = self._compare_branches(
-            {node: tip for node, tip in tips.items() if node not in lagging}, disagreement
-        )
+        near_highest = {node: tip for node, tip in tips.items() if node not in lagging}
+        main_branch = self._compare_branches(near_highest, disagreement)
         disagreement.distance = float(len(disagreement.rivals))
         if lagging:
             disagreement.behind = {
@@ -120,16 +102,28 @@ class ChainComparison:
                 self._compare_lagging_nodes(lagging, main_nodes_by_height, disagreement, needs_all)
         return disagreement
 
+    def _lags(self, tips: Mapping[str, Point]) -> dict[str, int]:
+        """Return by how many heights each node's (height, hash) tip is behind the highest tip."""
+        highest = max(height for height, _ in tips.values())
+        # A node with an older response is measured against the highest tip at the time of that response.
+        highest_when_polled = time_alignment.earlier_tops(self.view, self.counter, tips)
+        return {
+            node: int(min(highest, highest_when_polled.get(node, highest))) - height
+            for node, (height, _) in tips.items()
+        }
+
     def _compare_branches(self, tips: Mapping[str, Point], disagreement: Disagreement) -> Branch:
-        """Mark forked and incomparable nodes among those near the highest tip. Return the largest branch."""
+        """Mark forked and incomparable nodes among those near the highest tip. Return the largest branch.
+
+        A branch is a group of nodes on the same chain. Each smaller branch is compared with the largest.
+        """
         ledger = self.ledger
         previous_sample_t, _ = self.view.memory.last_two_sample_times
-        main_branch, *other_branches = branches(
-            {
-                node: ledger.reported_chain(node, tip, self.lag, previous_sample_t)
-                for node, tip in tips.items()
-            }
-        )
+        chains = {
+            node: ledger.reported_chain(node, tip, self.lag, previous_sample_t) for node, tip in tips.items()
+        }
+        all_branches = branches(chains)
+        main_branch, *other_branches = all_branches
         lowest_comparable = min(height for height, _ in tips.values()) - self.lag
         for branch in other_branches:
             height = main_branch.fork(branch)
@@ -142,12 +136,7 @@ class ChainComparison:
                 reason = f"cannot be compared yet: a reorg may have replaced the block at height {height}"
                 disagreement.nodes |= dict.fromkeys(branch.nodes, (Observed.GAP, reason))
             else:
-                hashes = {
-                    node: any_branch.chain[height]
-                    for any_branch in (main_branch, *other_branches)
-                    if height in any_branch.chain
-                    for node in any_branch.nodes
-                }
+                hashes = _hashes_at(height, all_branches)
                 self._add_fork(disagreement, height, branch.nodes, hashes, main_branch.chain.get(height))
         return main_branch
 
@@ -165,22 +154,23 @@ class ChainComparison:
             by_tip.setdefault(tip, []).append(node)
         ledger = self.ledger
         leader = main[-1]
-        unlinked = []
+        incomparable: list[str] = []  # the nodes without a recent height in common with the leader
         largest_groups_first = sorted(by_tip.items(), key=lambda group: -len(group[1]))
         for (tip_height, _), nodes in largest_groups_first:
             height = ledger.last_common_height(leader, nodes[0])
-            own_block = None if height is None else ledger.chain[nodes[0]][height]
-            leader_block = None if height is None else ledger.chain[leader][height]
-            if height is not None and own_block and leader_block and own_block != leader_block:
-                hashes = dict.fromkeys(main, leader_block) | dict.fromkeys(nodes, own_block)
-                self._add_fork(disagreement, height, nodes, hashes, main_hash=leader_block)
-            elif height is None or height < tip_height - self.lag:
-                # They have no recent height in common with the leader, so they may be on another chain.
-                unlinked += nodes
-        # If these nodes outnumber the leading group, its tip may be an outlier's, so their lag proves
-        # nothing.
-        if len(unlinked) > len(main) and not needs_all:
-            disagreement.nodes |= dict.fromkeys(unlinked, self._incomparable())
+            if height is None:
+                incomparable += nodes
+                continue
+            own_hash, leader_hash = ledger.chain[nodes[0]][height], ledger.chain[leader][height]
+            if own_hash and leader_hash and own_hash != leader_hash:
+                hashes = dict.fromkeys(main, leader_hash) | dict.fromkeys(nodes, own_hash)
+                self._add_fork(disagreement, height, nodes, hashes, main_hash=leader_hash)
+            elif height < tip_height - self.lag:  # too old to show which chain they are on now
+                incomparable += nodes
+        # If the incomparable nodes outnumber the leading group, its tip may be an outlier's, so their lag
+        # proves nothing.
+        if len(incomparable) > len(main) and not needs_all:
+            disagreement.nodes |= dict.fromkeys(incomparable, self._incomparable())
 
     def _compare_older_blocks(self, tips: Mapping[str, Point], disagreement: Disagreement) -> None:
         """Mark nodes that agree on the tip but have different older blocks.
@@ -199,22 +189,35 @@ class ChainComparison:
                 if node not in disagreement.nodes
             )
             hashes = {node: digest for node, digest in reported if digest}
-            if len(set(hashes.values())) < 2:
-                continue
-            retention = {node: self._retention(node, height) for node in hashes}
-            retained = {node: digest for node, digest in hashes.items() if retention[node] == "kept"}
-            counts = Counter(retained.values())
-            if len(counts) > 1:  # nodes that certainly kept their blocks differ
-                majority_hash = max(counts, key=counts.__getitem__)
-                differing = [node for node, digest in retained.items() if digest != majority_hash]
-                self._add_fork(disagreement, height, differing, retained, majority_hash)
-                if disagreement.unit == "nodes":
-                    disagreement.distance += len(differing)
-            elif len({digest for node, digest in hashes.items() if retention[node] != "replaced"}) > 1:
-                # The nodes differ only if the blocks of unknown retention were kept.
-                reason = f"differed in {self.fact} at height {height}, which it no longer listed at a reorg"
-                uncertain |= {node: (Observed.GAP, reason) for node in hashes if retention[node] == "unknown"}
+            if len(set(hashes.values())) > 1:
+                uncertain |= self._judge_older_block(height, hashes, disagreement)
+        # A node that is marked already keeps its mark.
         disagreement.nodes = uncertain | disagreement.nodes
+
+    def _judge_older_block(
+        self, height: int, hashes: Mapping[str, str], disagreement: Disagreement
+    ) -> dict[str, NodeEvidence]:
+        """Decide whether the nodes' different ``hashes`` at a height below their tips prove a fork.
+
+        They do if nodes that certainly still have their block differ. Those outside the majority are then
+        marked in ``disagreement``. If instead the difference depends on blocks that a reorg may have
+        replaced, return a gap for each node with such a block.
+        """
+        retention = {node: self._retention(node, height) for node in hashes}
+        kept = {node: digest for node, digest in hashes.items() if retention[node] == "kept"}
+        node_count_by_hash = Counter(kept.values())
+        if len(node_count_by_hash) > 1:
+            majority_hash = max(node_count_by_hash, key=node_count_by_hash.__getitem__)
+            differing = [node for node, digest in kept.items() if digest != majority_hash]
+            self._add_fork(disagreement, height, differing, hashes=kept, main_hash=majority_hash)
+            if disagreement.unit == "nodes":  # otherwise the distance is a lag in heights
+                disagreement.distance += len(differing)
+            return {}
+        possibly_kept = {digest for node, digest in hashes.items() if retention[node] != "replaced"}
+        if len(possibly_kept) < 2:
+            return {}
+        reason = f"differed in {self.fact} at height {height}, which it no longer listed at a reorg"
+        return {node: (Observed.GAP, reason) for node in hashes if retention[node] == "unknown"}
 
     def _retention(self, node: str, height: int) -> Literal["kept", "replaced", "unknown"]:
         """Determine whether a node still has the hash that it last listed for a height.
@@ -231,6 +234,7 @@ class ChainComparison:
         for lowest_replaced, tip_after_reorg in ledger.rewrites.get(node, ()):
             is_listed_after_reorg = tip_after_reorg - height < list_length
             if is_listed_after_reorg:
+                # The node reported the height again, so this reorg and earlier ones leave no doubt.
                 reorg_depths.clear()
             else:
                 reorg_depths.append(tip_after_reorg - lowest_replaced + 1)
@@ -262,6 +266,7 @@ class ChainComparison:
             disagreement.reason = f"{self.fact} differs at height {height}: {describe_values(hashes)}"
 
     def _incomparable(self) -> NodeEvidence:
+        """Return the gap for a node that has no reported height in common with the others."""
         return (
             Observed.GAP,
             f"cannot be compared: it reported no {self.fact} at a height that the others reported",
@@ -278,3 +283,35 @@ class ChainComparison:
             for side in (branch, other_branch):
                 side.chain[height] = self.ledger.latest[side.nodes[0]][height]
         return height
+
+
+def _with_outliers(
+    among_rivals: Disagreement, outliers: Sequence[str], previous: Disagreement
+) -> Disagreement:
+    """Extend a comparison among the nodes of a rival chain to all nodes, with that chain as the reference.
+
+    ``outliers`` are the nodes outside that comparison, which all count as being on another chain. The fork's
+    height and description are taken from the ``previous`` comparison of all nodes.
+    """
+    mismatch = Observed.MISMATCH, f"is on another chain than the others at height {previous.fork}"
+    mismatches = dict.fromkeys(outliers, mismatch)
+    nodes = mismatches | among_rivals.nodes
+    return replace(
+        among_rivals,
+        nodes=nodes,
+        rivals=mismatches | among_rivals.rivals,
+        reason=previous.reason,
+        fork=previous.fork,
+        distance=float(len(nodes)),
+        unit="nodes",
+    )
+
+
+def _hashes_at(height: int, all_branches: Sequence[Branch]) -> dict[str, str]:
+    """Return node → its hash at a height, for the nodes of the branches that have one there."""
+    return {
+        node: branch.chain[height]
+        for branch in all_branches
+        if height in branch.chain
+        for node in branch.nodes
+    }

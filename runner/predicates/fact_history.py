@@ -139,6 +139,7 @@ class FactHistory:
         self.selections: dict[tuple[Bound, float], dict[str, Observed]] = {}
         """A ``where`` and the start of its window → whether each node has met it since."""
         self._before_wipe: dict[tuple[str, str], list[tuple[float, Any]]] = {}
+        """Fact and node → the (time, value) reports from before the node's disk was wiped."""
         self.decreases = ByFact[list[Decrease]](about)
         self.confirmations: defaultdict[tuple[str, str], Confirmations] = defaultdict(Confirmations)
         """By fact and node."""
@@ -175,8 +176,11 @@ class FactHistory:
         self.prefix = ""
         """The prefix of a fact's key in the full history's ``late_intervals`` and ``possible_gaps_s``."""
         self._pairs: dict[tuple[str, str], Pairs] = {}
+        """Fact and counter → the state of ``paired``."""
         self._until = 0.0
+        """The time up to which the history is recorded."""
         self._highest: dict[tuple[tuple[str, ...], float], float | None] = {}
+        """Facts and time → the cached result of ``highest``."""
 
     def with_layers(self) -> tuple[FactHistory, ...]:
         """Return this history and those of its layers."""
@@ -198,17 +202,26 @@ class FactHistory:
             self._record_absence(t, node, fact)
         for fact, node, text in grouped.texts():
             self.texts.setdefault(fact, {}).setdefault(node, Series()).add(t, text)
-        numbers = grouped.numbers()  # (fact, number) → the nodes that reported it
-        # A point is a block's (height, hash). A group has the nodes that reported the same points of a fact.
+        self._record_blocks_and_numbers(t, grouped, sampled=sampled)
+
+    def _record_blocks_and_numbers(self, t: float, grouped: SampleChanges, *, sampled: bool) -> None:
+        """Record a sample's blocks and numbers, and any decreases. A tip's height counts as a number too.
+
+        ``sampled`` is false for facts from log lines.
+        """
+        nodes_by_number = grouped.numbers()  # (fact, number) → the nodes that reported it
+        # Each group has the nodes that reported the same blocks of the fact ``group.name``.
         for group in grouped.points():
             self._record_points(t, group)
-            # The height of a chain tip is also recorded as a number.
             if group.tip:
-                tip_height = group.tip[0]
+                tip_height, _ = group.tip
                 key = group.name, tip_height
-                numbers[key] = [*numbers[key], *group.nodes] if key in numbers else group.nodes
+                if key in nodes_by_number:
+                    nodes_by_number[key] = [*nodes_by_number[key], *group.nodes]
+                else:
+                    nodes_by_number[key] = group.nodes
         decreases = []
-        for (fact, number), nodes in numbers.items():
+        for (fact, number), nodes in nodes_by_number.items():
             for node, previous in self._record_number(t, fact, number, nodes, sampled):
                 decreases.append((node, fact, f"fell from {previous:g} to {number:g}"))
         # Record the decreases in the sample's order of nodes.
@@ -244,9 +257,12 @@ class FactHistory:
         """Reset the history of a node whose disk a fault wiped, so that it may start over."""
         for layer in self.by_layer.values():
             layer.forget(node)
+        # Set the node's numbers and texts aside, because ``values`` still returns them after the wipe.
         for fact in (*self._columns, *self.texts):
             self._before_wipe[fact, node] = self.values(fact, node, -inf)
-        for ledger in (*self.ledgers.values(), *(pairs.ledger for pairs in self._pairs.values())):
+        # These ledgers compare facts at equal counter values; see ``paired``.
+        paired_ledgers = [pairs.ledger for pairs in self._pairs.values()]
+        for ledger in (*self.ledgers.values(), *paired_ledgers):
             ledger.forget(node)
         self.reorgs.forget(node)
         for pairs in self._pairs.values():
@@ -376,14 +392,17 @@ class Pairs:
             counter = counts.get(node)
             if counter is None:
                 continue
-            until = self.until.get(node, float("-inf"))
+            processed_until = self.until.get(node, -inf)
+            # A new pair arises whenever the value or the counter has a new entry.
             times = {
-                t for source in (series, counter) for t in source.times[bisect_right(source.times, until) :]
+                t
+                for source in (series, counter)
+                for t in source.times[bisect_right(source.times, processed_until) :]
             }
             for t in times:
                 height, value = counter.at(t), series.at(t)
                 if height is not None and value is not None:
                     new_reports.append((t, node, (int(height), str(value))))
-            self.until[node] = max(times, default=until)
+            self.until[node] = max(times, default=processed_until)
         for t, node, point in sorted(new_reports, key=lambda report: report[0]):
-            self.ledger.record(t, node, [point], point)
+            self.ledger.record(t, node, points=[point], tip=point)

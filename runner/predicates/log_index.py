@@ -63,31 +63,39 @@ class LogIndex:
         if event["event"] == "log":
             self._add(event, t)
         elif event["event"] == "log_read":
-            for node, count in event["nodes"].items():
-                until = t - float(event["behind"].get(node, 0.0))
-                self.read_until[node] = max(until, self.read_until.get(node, until))
-                if not self.complete:  # a kept network goes on logging, which must not change the verdict
-                    self.bytes_read[node] = int(count)
+            self._record_progress(event, t)
         elif event["event"] == "log_gap":
             loss = Loss(float(event["from"]), t, str(event.get("cause", "")), event.get("pattern"))
             self.losses.setdefault(event["node"], []).append(loss)
         elif event["event"] == "unread":
             self.unread = frozenset(event["nodes"])
         elif event["event"] == "model":
-            # The faults changed between ``at`` and ``done``. Clock skew shifts the timestamps in the logs.
-            at = float(event.get("at", t))
-            skews = (event.get("state") or {}).get("clocks") or {}
-            if changed := self._clocks.record_skews(at, float(event.get("done", at)), skews):
-                # The change is journalled only when it is done, so timestamps since its start may have been
-                # converted with the old skew.
-                for arrivals in self.arrivals.values():
-                    arrivals.discard_stamps(changed, at)
+            self._record_skews(event, t)
         elif event["event"] == "clocks":
             self._clocks.record_host_error(event.get("host", ""), float(event["error_s"]))
         elif event["event"] == "end":
             self.complete = True
         elif event["event"] == "run" and "log_patterns" in event:
             self.patterns = frozenset(event["log_patterns"])
+
+    def _record_progress(self, event: LogReadEvent, t: float) -> None:
+        """Record how far each node's log had been read at time ``t``, as a time and in bytes."""
+        for node, byte_count in event["nodes"].items():
+            until = t - float(event["behind"].get(node, 0.0))  # ``behind`` is the reader's lag in seconds
+            self.read_until[node] = max(until, self.read_until.get(node, until))
+            if not self.complete:  # a kept network goes on logging, which must not change the verdict
+                self.bytes_read[node] = int(byte_count)
+
+    def _record_skews(self, event: ModelEvent, t: float) -> None:
+        """Record the nodes' clock skews after a change of the faults, because they shift log timestamps."""
+        began = float(event.get("at", t))
+        skews = (event.get("state") or {}).get("clocks") or {}
+        done = float(event.get("done", began))
+        if changed_nodes := self._clocks.record_skews(began, done, skews):
+            # The change is journalled only when it is done, so timestamps since its start may have been
+            # converted with the old skew.
+            for arrivals in self.arrivals.values():
+                arrivals.discard_stamps(changed_nodes, since=began)
 
     def _add(self, event: LogEvent, end: float) -> None:
         """Index a ``log`` event, which reports ``count`` matching lines written between ``from`` and ``end``.
@@ -105,13 +113,7 @@ class LogIndex:
             }
             self.arrivals[event["pattern"]].record(event["node"], event["ids"], start, end, stamps)
             return
-        spans = []
-        # A single line lies anywhere in the event's interval, as do lines between the first and the last.
-        if count != 2:
-            spans.append((start, end))
-        # Of several lines, the first is within ``first_s`` of the start, and the last ``last_s`` of the end.
-        if count > 1:
-            spans += [(start, start + float(event["first_s"])), (end - float(event["last_s"]), end)]
+        spans = _line_intervals(event, start, end, count)
         lines = self._lines.setdefault((event["node"], str(event["pattern"])), [])
         text = str(event.get("text", ""))
         for line_start, line_end in spans:
@@ -128,3 +130,16 @@ class LogIndex:
             # remaining lines start too late.
             elif lines[i].end - self._widest_s > until:
                 return
+
+
+def _line_intervals(event: LogEvent, start: float, end: float, count: int) -> list[tuple[float, float]]:
+    """Return intervals that each contain one of the ``count`` lines written from ``start`` to ``end``."""
+    whole = (start, end)
+    if count <= 1:
+        return [whole]
+    first_line = (start, start + float(event["first_s"]))
+    last_line = (end - float(event["last_s"]), end)
+    if count == 2:
+        return [first_line, last_line]
+    # The lines between the first and the last may lie anywhere.
+    return [whole, first_line, last_line]

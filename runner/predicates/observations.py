@@ -98,14 +98,15 @@ def history_gaps(view: Instant, node: str, fact: str) -> list[Span]:
 def _excused(view: Instant, node: str, interrupted: float) -> Iterator[Span]:
     """Yield the periods in which a node need not be observed: its downtimes and start-ups, in order.
 
-    After a restart, the node has ``STARTUP_GRACE_S`` to respond. In a slow start, its ``ready.within`` gave
-    it more time. ``interrupted`` is when observation of the node ceased. A downtime that ended before then is
-    left out, because the node has responded since.
+    ``interrupted`` is when observation of the node ceased. A downtime that ended before then is left out,
+    because the node has responded since.
     """
     for start, end in view.memory.down.get(node, ()):
         if end is None:  # the node is still down
             yield start, inf
         elif interrupted < end:
+            # The period extends past the downtime by the grace after a restart, or by a slow start: the
+            # longer time to respond that the node's ``ready.within`` allows.
             slow_start_ends = (
                 until for began, until in view.memory.slow_starts.get(node, ()) if began <= end
             )

@@ -113,7 +113,7 @@ def _unknown_name_message(word: str, context: Context) -> str:
 def _read_definition(name: str, loc: Loc, context: Context) -> That | None:
     """Resolve a reference to ``define``. Each definition is parsed once, at its own position."""
     context.used_definitions.add(name)
-    if name in context.open_definitions:
+    if name in context.open_definitions:  # the stack of definitions that are being parsed
         cycle_start = context.open_definitions.index(name)
         cycle = " → ".join([*context.open_definitions[cycle_start:], name])
         context.report.add(loc, f"'{name}' has a circular definition: {cycle}")
@@ -122,14 +122,19 @@ def _read_definition(name: str, loc: Loc, context: Context) -> That | None:
         if len(context.open_definitions) >= MAX_LEVELS:
             context.report.add(loc, f"definitions are nested more than {MAX_LEVELS} levels deep")
             return None
-        # ``open_definitions`` is the stack of definitions being parsed. A definition is in no step (-1).
-        outer_definitions, outer_step = context.open_definitions, context.step
-        context.open_definitions, context.step = (*outer_definitions, name), -1
-        context.definitions[name] = _bounded_definition(
-            name, read_condition(context.defined[name], ("define", name), context), context
-        )
-        context.open_definitions, context.step = outer_definitions, outer_step
+        context.definitions[name] = _parse_definition(name, context)
     return context.definitions[name]
+
+
+def _parse_definition(name: str, context: Context) -> That | None:
+    """Parse the condition under ``define.NAME``, outside the context of the step that refers to it."""
+    outer_definitions, outer_step = context.open_definitions, context.step
+    context.open_definitions = (*outer_definitions, name)  # the stack by which cycles are detected
+    context.step = -1  # no step
+    condition = read_condition(context.defined[name], ("define", name), context)
+    definition = _bounded_definition(name, condition, context)
+    context.open_definitions, context.step = outer_definitions, outer_step
+    return definition
 
 
 def _bounded_definition(name: str, inner: That | None, context: Context) -> That | None:
@@ -263,30 +268,43 @@ def _read_predicate(name: str, raw: Any, loc: Loc, context: Context, *, text: st
         context.plugins.add(catalogue().plugin(name))  # record the plug-in that provides it, if any
     # A value other than a mapping is allowed only if ``short`` names the field that it stands for.
     if raw is None or not (isinstance(raw, dict) or cls.short):
-        required = [
-            field.alias or field_name for field_name, field in cls.model_fields.items() if field.is_required()
-        ]
-        usage = f": {{{', '.join(required)}, …}}" if required else f", or nothing: write '{name}' alone"
-        context.report.add(loc, f"'{name}' takes a mapping of fields{usage}")
+        context.report.add(loc, f"'{name}' takes a mapping of fields{_usage_hint(name, cls)}")
         return None
     validated = validate_model(cls, raw, loc, context.report, what=f"'{name}'")
     if validated is None:
         return None
     collect(validated, raw, loc, context)
-    for fact in validated.declared_facts():
-        context.mention("fact", fact, loc)
+    _record_uses(validated, raw, loc, context)
     for probe in validated.toolkit_probes().values():
+        text = f"probe: {probe['name']}"  # a Chaos Toolkit probe is displayed by its name
+    return Named(validated, text)
+
+
+def _usage_hint(name: str, cls: type[Predicate]) -> str:
+    """Return the end of an error message, which shows the predicate's required fields or that it has none."""
+    required = [
+        field.alias or field_name for field_name, field in cls.model_fields.items() if field.is_required()
+    ]
+    return f": {{{', '.join(required)}, …}}" if required else f", or nothing: write '{name}' alone"
+
+
+def _record_uses(predicate: Predicate, raw: Any, loc: Loc, context: Context) -> None:
+    """Record the facts, probes, workload and log patterns that a predicate uses, for later checks.
+
+    ``raw`` is the predicate's value as written at ``loc``.
+    """
+    for fact in predicate.declared_facts():
+        context.mention("fact", fact, loc)
+    for probe in predicate.toolkit_probes().values():
         context.record_program("probe", probe, loc)
-        text = f"probe: {probe['name']}"
-    if validated.uses_workload:
+    if predicate.uses_workload:
         position = (*loc, "load") if isinstance(raw, dict) and "load" in raw else loc
         # Remember the predicate, to check its workload (``load``) once all workloads are known.
-        context.of_loads.append((cast("WorkloadPredicate", validated), position))
-    if validated.watched_patterns():
+        context.of_loads.append((cast("WorkloadPredicate", predicate), position))
+    if predicate.watched_patterns():
         # Report a log pattern that YAML cut short at a " #".
         context.free_text((*loc, "match") if isinstance(raw, dict) else loc)
         context.free_text((*loc, "text"))
-    return Named(validated, text)
 
 
 def _as_written(name: str, raw: Any) -> str:

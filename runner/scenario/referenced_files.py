@@ -43,27 +43,37 @@ def references(scenario: Scenario) -> list[Reference]:
 
     A file belongs to the release under test if the nodes use it, and otherwise to the test itself.
     """
+    is_release_by_path, folders = _mentioned_files(scenario)
+    for program in scenario.programs:
+        # ``beside`` has the paths at which an external program may lie, relative to the scenario.
+        for name in program.beside:
+            if os.path.exists(path := _absolute(name, scenario.home)):
+                is_release_by_path.setdefault(path, False)
+    direct = [
+        Reference(path, release=is_release, kind="program" if is_program(path) else "data")
+        for path, is_release in sorted(is_release_by_path.items())
+    ]
+    in_folders = _folder_references(folders, scenario)
+    return direct + [reference for reference in in_folders if reference.path not in is_release_by_path]
+
+
+def _mentioned_files(scenario: Scenario) -> tuple[dict[str, bool], set[str]]:
+    """Return the existing files that the scenario's values name, and the folders that the nodes are given.
+
+    Each file's path maps to True if the nodes use it (it belongs to the release), or False if only the test
+    does.
+    """
     is_release_by_path: dict[str, bool] = {}
+    folders: set[str] = set()
     node_names = [name for group in scenario.network.groups for name in group.members]
-    folders: set[str] = set()  # those that the nodes' commands name
-    # A mention is a scenario value that may name files, as (the keys that lead to the value, its strings).
-    mentions = list(_mentions(scenario.resolved, ()))
-    if deploy := scenario.network.deploy:
-        mentions += _deployment_mentions(deploy, scenario.folder)
-        mentions.append((("network", "deploy", "files"), _resolved_inputs(scenario)))
+    mentions = _all_mentions(scenario)
     python_path = [path for keys, paths in mentions if keys[-1] == "PYTHONPATH" for path in paths]
     for keys, texts in mentions:
         is_release = keys[0] == "network" and "observe" not in keys
-        is_deployment_input = deploy and {"deploy", "setup"} & {*keys}
-        if is_release and scenario.network.driver != "local" and not is_deployment_input:
+        if is_release and not _is_supplied_locally(keys, scenario):
             continue  # the driver reports what runs in an existing network
         words = [word for text in texts for word in _expand_per_node(text, node_names)]
-        # The nodes' paths are relative to the network's folder. The test's may also be relative to the
-        # scenario's folder (``home``).
-        base_folders = (
-            [scenario.folder] if is_release else list(dict.fromkeys((scenario.folder, scenario.home)))
-        )
-        for folder in base_folders:
+        for folder in _base_folders(scenario, is_release=is_release):
             paths, release_folders = _mentioned_paths(keys, words, folder, python_path, is_release=is_release)
             folders.update(release_folders)
             for path in paths:
@@ -71,16 +81,36 @@ def references(scenario: Scenario) -> list[Reference]:
                     is_release_by_path[path] = True
                 elif _is_test_input(path, keys):
                     is_release_by_path.setdefault(path, False)
-    # ``beside`` has the paths at which an external program may lie, relative to the scenario.
-    for name in (name for program in scenario.programs for name in program.beside):
-        if os.path.exists(path := _absolute(name, scenario.home)):
-            is_release_by_path.setdefault(path, False)
-    direct = [
-        Reference(path, is_release_by_path[path], "program" if is_program(path) else "data")
-        for path in sorted(is_release_by_path)
-    ]
-    in_folders = _folder_references(folders, scenario)
-    return direct + [reference for reference in in_folders if reference.path not in is_release_by_path]
+    return is_release_by_path, folders
+
+
+def _all_mentions(scenario: Scenario) -> list[tuple[tuple[str, ...], list[str]]]:
+    """Return each value of a scenario or its deployment that may name files, as (keys to it, its strings)."""
+    mentions = list(_mentions(scenario.resolved, ()))
+    if deploy := scenario.network.deploy:
+        mentions += _deployment_mentions(deploy, scenario.folder)
+        mentions.append((("network", "deploy", "files"), _resolved_inputs(scenario)))
+    return mentions
+
+
+def _is_supplied_locally(keys: tuple[str, ...], scenario: Scenario) -> bool:
+    """Return whether the network setting at ``keys`` names files on this machine.
+
+    All settings of a lab do. For any other network, only a deployment and its set-up steps do.
+    """
+    network = scenario.network
+    is_deployment_input = bool(network.deploy) and ("deploy" in keys or "setup" in keys)
+    return network.driver == "local" or is_deployment_input
+
+
+def _base_folders(scenario: Scenario, *, is_release: bool) -> list[str]:
+    """Return the folders in which to look up a relative path of the nodes (``is_release``) or of the test.
+
+    Both use the network's folder. The test's paths may also be relative to the scenario's folder (``home``).
+    """
+    if is_release or scenario.home == scenario.folder:
+        return [scenario.folder]
+    return [scenario.folder, scenario.home]
 
 
 def _mentioned_paths(

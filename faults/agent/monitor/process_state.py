@@ -113,14 +113,20 @@ def _scan_processes(summaries: dict[int, ProcessSummary]) -> None:
                         continue
                 _close_cached(name)
             inode = os.stat(f"/proc/{name}/ns/net").st_ino
-            if inode in summaries:
-                summaries[inode] = _add_process(summaries[inode], name)
-                if name in _non_auxiliary:
-                    _cached_stats[name] = _CachedStat(
-                        os.open(f"/proc/{name}/stat", _READ_FLAGS), inode, now + _NAMESPACE_CACHE_S
-                    )
-        except OSError:
+            if inode not in summaries:
+                continue
+            summaries[inode] = _add_process(summaries[inode], name)
+            # Only a process that is known to belong to the node may take the fast path next time.
+            if name in _non_auxiliary:
+                stat_fd = os.open(f"/proc/{name}/stat", _READ_FLAGS)
+                _cached_stats[name] = _CachedStat(file=stat_fd, inode=inode, until=now + _NAMESPACE_CACHE_S)
+        except OSError:  # typically, the process has exited
             continue
+    _prune_caches(all_pids)
+
+
+def _prune_caches(all_pids: list[str]) -> None:
+    """Drop cached data about processes that have exited. ``all_pids`` are those that the last scan listed."""
     for name in _cached_stats.keys() - set(all_pids):
         _close_cached(name)
     if len(_non_auxiliary) > 2 * len(all_pids) + 1000:  # most of them have ended

@@ -83,21 +83,25 @@ class _Tree:
         shell or a utility of a wrapper script.
         """
         running_programs = [other for other in self.processes.values() if other.is_program]
+        # ``commands`` has the command lines known to be the node's program. If a running program has the same
+        # one, the process may have been only a forked worker.
+        was_node_program = ended.command in self.commands and all(
+            other.command != ended.command for other in running_programs
+        )
+        started_with_first = all(
+            ended.started_at - other.started_at < _TOGETHER_S for other in running_programs
+        )
+        only_relatives_run = all(
+            self.descends(other, ended) or self.descends(ended, other) for other in running_programs
+        )
         return Exit(
             code,
             lived_s=now() - ended.started_at - ended.paused_s,
             listened=ended.listens,
-            # It was the node's program if its command line is known as that, and no running program has the
-            # same one. A forked worker has its parent's command line.
-            known=ended.command in self.commands
-            and all(other.command != ended.command for other in running_programs),
+            known=was_node_program,
             node_listens=self.listens,
-            # No running program started much earlier.
-            early=all(ended.started_at - other.started_at < _TOGETHER_S for other in running_programs),
-            # Every running program is its ancestor or its descendant.
-            alone=all(
-                self.descends(other, ended) or self.descends(ended, other) for other in running_programs
-            ),
+            early=started_with_first,
+            alone=only_relatives_run,
             utility=not ended.is_program,
             repeated=ended.command == self.last_failure,
         )
@@ -263,7 +267,7 @@ class CrashWatch:
                 tree.commands.add(process.command)
 
     def _on_exit(self, tree: _Tree, process: _Process) -> None:
-        """Classify a watched process's exit, and emit ``crashed`` unless it was a helper or expected."""
+        """Stop watching a process that has exited, and judge its exit unless it was expected."""
         if read(process.pid, self._excluded):
             return  # /proc shows that the process is alive, so this is a stale event for a reused descriptor
         code = process_info.exit_code(process.pid, process.pidfd)
@@ -276,6 +280,13 @@ class CrashWatch:
         caused_by_agent = node.must_stop or node.is_exit_expected or process.seen <= node.released_at
         if caused_by_agent or process.main or process.pid == node.pid:
             return
+        self._judge_exit(tree, process, code)
+
+    def _judge_exit(self, tree: _Tree, process: _Process, code: int | None) -> None:
+        """Classify an unexpected exit, and emit ``crashed`` unless the process was only a helper.
+
+        ``code`` is the exit code, if known. The event says whether the crash is ``certain``.
+        """
         exit_facts = tree.describe(process, code)
         kind = classify(exit_facts)
         # Remember what this exit shows about the node's program, for later exits and for ``coverage``. A
@@ -287,4 +298,4 @@ class CrashWatch:
             tree.commands.add(process.command)
         if kind != HELPER:
             fields = {"pid": process.pid, "code": code, "program": process.executable}
-            self._emit("crashed", node=node.name, **fields, certain=kind == CRASH)
+            self._emit("crashed", node=tree.node.name, **fields, certain=kind == CRASH)

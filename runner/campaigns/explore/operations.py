@@ -23,11 +23,13 @@ def operation_steps(scenario: Scenario, *, allow_exec: bool) -> list[dict[str, A
     steps = []
     forbidden = () if allow_exec else needing_exec(scenario)
     for name in _standalone_operations(scenario):
-        if name not in forbidden:
-            definition = scenario.resolved["network"]["operations"][name]
-            targets = {key: value for key, value in definition.items() if key in Targets.model_fields}
-            duration = {"for": {ANY: list(DURATIONS)}} if operations[name].undo else {}
-            steps.append({**duration, "request": {"operation": name, "pick": 1, **targets}})
+        if name in forbidden:
+            continue
+        definition = scenario.resolved["network"]["operations"][name]
+        # The operation's own selectors limit the nodes from which one is picked.
+        selectors = {key: value for key, value in definition.items() if key in Targets.model_fields}
+        duration = {"for": {ANY: list(DURATIONS)}} if operations[name].undo else {}
+        steps.append({**duration, "request": {"operation": name, "pick": 1, **selectors}})
     return steps
 
 

@@ -101,27 +101,32 @@ class SearchSpace:
         sizes = range(1, self.most_steps + 1)
         # Strongly prefer long schedules: each costs one recovery, so they test more in the same time.
         (size,) = rng.choices(sizes, [n**4 for n in sizes])
-        steps: list[GeneratedStep] = []
         step_count = 1 if first in outages or not usable else size
         # A tag is part of the step's name, which seeds the choice of its targets.
-        for tag in rng.sample(range(1, 10_000), step_count):
-            if not steps and first is not None:
-                steps.append(self._opening(first, tag, rng))
-                continue
-            if not steps and outages and (not usable or rng.random() < OUTAGE_PROBABILITY):
-                template = rng.choice(outages)
-                step = GeneratedStep(template, self._picks(self.templates[template], rng), at_s=0, tag=tag)
-                steps.append(self._aim(step, steps, rng, is_last=False, prefers_same_victim=False))
-                continue
+        first_tag, *later_tags = rng.sample(range(1, 10_000), step_count)
+        if first is not None:
+            opening = self._opening(first, first_tag, rng)
+        elif outages and (not usable or rng.random() < OUTAGE_PROBABILITY):
+            opening = self._random_outage(outages, first_tag, rng)
+        else:
+            opening = self._random_step(usable, (), rng, at_s=0, tag=first_tag, is_last=size == 1)
+        steps = [opening]
+        for tag in later_tags:
             is_last = len(steps) == size - 1
-            if is_last and steps and steps[0].template in outages and rng.random() < CATCH_UP_PROBABILITY:
-                # Move the outage to the end of the list, so that the last step follows its heal.
-                steps = [*steps[1:], steps[0]]
-                at_s = round(self._end_s(steps[-1]) + rng.choice(AFTER_HEAL_S), 3)
+            if is_last and opening.template in outages and rng.random() < CATCH_UP_PROBABILITY:
+                # The last step follows the outage's heal, so the outage becomes its previous step.
+                steps = [*steps[1:], opening]
+                at_s = round(self._end_s(opening) + rng.choice(AFTER_HEAL_S), 3)
             else:
-                at_s = self._start_after(steps[-1], rng) if steps else 0
+                at_s = self._start_after(steps[-1], rng)
             steps.append(self._random_step(usable, steps, rng, at_s=at_s, tag=tag, is_last=is_last))
         return from_start(steps)
+
+    def _random_outage(self, outages: Sequence[int], tag: int, rng: random.Random) -> GeneratedStep:
+        """Generate a schedule's first step from one of the ``outages`` (template indexes)."""
+        template = rng.choice(outages)
+        step = GeneratedStep(template, self._picks(self.templates[template], rng), at_s=0, tag=tag)
+        return self._aim(step, earlier=(), rng=rng, is_last=False, prefers_same_victim=False)
 
     def _random_step(
         self,
@@ -187,10 +192,9 @@ class SearchSpace:
     ) -> GeneratedStep:
         """Refine the target of a step that picks one arbitrary node; return any other step unchanged.
 
-        The step may share the previous step's victim (``same_as``), by chance or if ``prefers_same_victim``.
-        Failing that, the first or last step of a schedule may get a ``role``, such as the leader. Otherwise
-        the step only avoids the targets of a long outage in progress (``spares``). ``same_as`` and ``spares``
-        hold the other step's tag, or 0 for none.
+        The step avoids the targets of a long outage in progress (``spares``), unless it shares the previous
+        step's victim (``same_as``) or gets a role, such as the leader. It shares the victim by chance, or if
+        ``prefers_same_victim``. ``earlier`` has the schedule's steps so far.
         """
         if not self._picks_any_node(step):
             return step
@@ -204,11 +208,20 @@ class SearchSpace:
             victim = self._victim_of(previous)
             if victim and (prefers_same_victim or rng.random() < SAME_VICTIM_PROBABILITY):
                 return replace(step, same_as=previous.tag, role=previous.role, spares=previous.spares)
-        # Waiting for an election takes an unknown time, which would reorder a step in the middle.
+        return self._with_random_role(step, rng, is_first=not earlier, is_last=is_last)
+
+    def _with_random_role(
+        self, step: GeneratedStep, rng: random.Random, *, is_first: bool, is_last: bool
+    ) -> GeneratedStep:
+        """Aim a schedule's first or last step at the leader or a follower, or by chance leave it unchanged.
+
+        A step in the middle gets no role: waiting for an election takes an unknown time, which would reorder
+        the steps. A step with a role no longer avoids the targets of an outage (``spares``).
+        """
         nodes_report_leader = self.election_s is not None
-        if not nodes_report_leader or (earlier and not is_last):
+        if not nodes_report_leader or not (is_first or is_last):
             return step
-        role = rng.choice(_LAST_ROLES if earlier else _FIRST_ROLES)
+        role = rng.choice(_FIRST_ROLES if is_first else _LAST_ROLES)
         return replace(step, role=role, spares=0) if role else step
 
     def aimed_at_leader(self, schedule: Schedule) -> Schedule:
@@ -295,36 +308,44 @@ class SearchSpace:
         """Convert a schedule to a scenario's ``timeline``.
 
         The schedule may have several rounds, each of which waits for the recovery from the previous one.
-        A step's ``scale`` stretches its times for a slow network, and ``aged`` delays it by a warm-up.
         """
         timeline = []
         for round_index, steps in enumerate(rounds_of(schedule)):
-            is_later_round = round_index > 0
-            first = steps[0]
             for step in steps:
-                # A start is absolute by default. It is relative to a heal that the step follows, or to the
-                # round's first step if that waits for a recovery (in later rounds) or for a leader.
-                warm_up_s = AGE_S if step.aged else 0
-                start: dict[str, Any] = {"at": f"{step.at_s * step.scale + warm_up_s:g}s"}
-                if after_heal := self._after_heal(step, steps):
-                    start = {"at": after_heal}
-                elif step is not first and (is_later_round or first.role):
-                    start = {"at": f"{self.name(first)} + {(step.at_s - first.at_s) * step.scale:g}s"}
-                elif is_later_round:
-                    start["after_recovery"] = True
+                start = self._start_fields(step, steps, is_later_round=round_index > 0)
                 name = {"name": self.name(step)} if step.tag else {}
                 fields = self._scaled(self._targeted(step, steps), step.scale)
                 timeline.append({**start, **fields, **name})
         return timeline
 
+    def _start_fields(self, step: GeneratedStep, steps: Schedule, *, is_later_round: bool) -> dict[str, Any]:
+        """Return the timeline fields that say when a step starts. ``steps`` are those of its round.
+
+        The step's ``scale`` stretches its times for a slow network, and ``aged`` delays it by a warm-up.
+        """
+        if after_heal := self._after_heal(step, steps):
+            return {"at": after_heal}
+        first = steps[0]
+        # If the first step waits, for a recovery or for a leader, the others are timed relative to it.
+        if step is not first and (is_later_round or first.role):
+            return {"at": f"{self.name(first)} + {(step.at_s - first.at_s) * step.scale:g}s"}
+        warm_up_s = AGE_S if step.aged else 0
+        at = f"{step.at_s * step.scale + warm_up_s:g}s"
+        return {"at": at, "after_recovery": True} if is_later_round else {"at": at}
+
     def _after_heal(self, step: GeneratedStep, steps: Schedule) -> str:
-        """Return a step's start relative to a heal just before it, or "" if there is none."""
+        """Return a step's start as ``end of OTHER + 0.3s`` if it follows the heal of one of ``steps``.
+
+        A step follows a heal if it starts later by exactly one of the delays ``AFTER_HEAL_S``. Otherwise
+        return "".
+        """
         for other in reversed(steps):
             delay_s = round(step.at_s - self._end_s(other), 3)
             # Only a step with just a duration and a fault ends exactly at ``_end_s``.
             is_plain = self.written(other).keys() == {"for", self.kind(other)}
             has_name = bool(other.tag)
-            if has_name and is_plain and self._end_s(other) > other.at_s and delay_s in AFTER_HEAL_S:
+            has_duration = self._end_s(other) > other.at_s
+            if has_name and is_plain and has_duration and delay_s in AFTER_HEAL_S:
                 return f"end of {self.name(other)} + {delay_s * step.scale:g}s"
         return ""
 
@@ -340,19 +361,20 @@ class SearchSpace:
         fault = fields.get(kind)
         if not isinstance(fault, Mapping) or "pick" not in fault or "where" in fault:
             return fields
-        settings = {key: value for key, value in fault.items() if key != "pick"}
-        source = next((other for other in steps if step.same_as and other.tag == step.same_as), None)
+        without_pick = {key: value for key, value in fault.items() if key != "pick"}
+        source = _step_with_tag(step.same_as, steps)
         if source and (victim := self._victim_of(source)):
-            return {**fields, kind: {**settings, **victim}}
+            return {**fields, kind: {**without_pick, **victim}}
         if step.role:
+            # Allow for an election after the last fault of the round has ended.
             within_s = (self.election_s or 0) + max(map(self._end_s, steps)) * step.scale
             wait_for_leader = {"when": {"is": "leader", "share": "any"}, "within": f"{within_s:.0f}s"}
             where = "leader" if step.role == "leader" else {"not": "leader"}
             return {**wait_for_leader, **fields, kind: {**fault, "pick": 1, "where": where}}
         if step.victims and "repeat" not in fields:
             victims = step.victims[:1] if fault["pick"] == 1 else step.victims
-            return {**fields, kind: {**settings, "of": list(victims)}}
-        if outage := next((other for other in steps if step.spares and other.tag == step.spares), None):
+            return {**fields, kind: {**without_pick, "of": list(victims)}}
+        if outage := _step_with_tag(step.spares, steps):
             return {**fields, kind: {**fault, "but": self.name(outage)}}
         return fields
 
@@ -395,6 +417,11 @@ def from_start(steps: Sequence[GeneratedStep]) -> Schedule:
             key=lambda step: step.at_s,
         )
     )
+
+
+def _step_with_tag(tag: int, steps: Schedule) -> GeneratedStep | None:
+    """Return the step with this tag, or None. The tag 0 refers to no step."""
+    return next((step for step in steps if step.tag == tag), None) if tag else None
 
 
 def has_empty_choice(template: Mapping[str, Any]) -> bool:

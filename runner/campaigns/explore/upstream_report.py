@@ -33,27 +33,33 @@ def error_lines(run: Path) -> dict[str, list[str]]:
     nodes_with_warnings: dict[str, list[str]] = {}
     nodes, _ = _header(run)
     for node in nodes:
-        fatal_lines: list[str] = []
-        last_errors: deque[str] = deque(maxlen=MAX_LINES)
-        warnings: deque[str] = deque(maxlen=MAX_WARNINGS)
-        for line in _lines(run / "logs" / f"{node}.log"):
-            # The lines that follow a fatal one are kept too, because they hold its stack trace.
-            if len(fatal_lines) < MAX_FATAL_LINES and (fatal_lines or _FATAL.search(line)):
-                fatal_lines.append(line)
-            elif _ERROR.search(line):
-                last_errors.append(line)
-                warnings.clear()
-            elif _WARNING.search(line):
-                warnings.append(line)
+        fatal_lines, last_errors, warnings = _notable_lines(run / "logs" / f"{node}.log")
         if fatal_lines:
             nodes_with_fatal[node] = fatal_lines
         elif last_errors:
             nodes_with_errors[node] = [*last_errors, *warnings]
         elif warnings:
-            nodes_with_warnings[node] = list(warnings)
+            nodes_with_warnings[node] = warnings
     by_severity = nodes_with_fatal | nodes_with_errors | nodes_with_warnings
     crashed = {node: by_severity[node] for node in _crashed(run) if node in by_severity}
     return crashed | by_severity  # the keys of the left operand come first
+
+
+def _notable_lines(log: Path) -> tuple[list[str], list[str], list[str]]:
+    """Return a log's first fatal lines, its last errors, and the last warnings after those errors."""
+    fatal_lines: list[str] = []
+    last_errors: deque[str] = deque(maxlen=MAX_LINES)
+    warnings: deque[str] = deque(maxlen=MAX_WARNINGS)
+    for line in _lines(log):
+        # The lines that follow a fatal one are kept too, because they hold its stack trace.
+        if len(fatal_lines) < MAX_FATAL_LINES and (fatal_lines or _FATAL.search(line)):
+            fatal_lines.append(line)
+        elif _ERROR.search(line):
+            last_errors.append(line)
+            warnings.clear()
+        elif _WARNING.search(line):
+            warnings.append(line)
+    return fatal_lines, list(last_errors), list(warnings)
 
 
 def _crashed(run: Path) -> Iterator[str]:
@@ -83,7 +89,7 @@ def _header(run: Path) -> tuple[list[str], list[str]]:
                     for program in event["programs"]
                 ]
             elif event["event"] == "steady":
-                break
+                break  # programs are journalled at start-up, so the rest need not be read
     return nodes, []
 
 

@@ -96,28 +96,34 @@ class WatchScheduler:
             self._recover()
             while not (processes.stopped or self.ended_by):
                 self._apply_retention()
-                now, past = self._now(), self._history.past_trials
-                # Each error budget gives the reason why it is exhausted, or an empty string.
-                exhaustion_reasons = (budget.spent(past, now) for budget in self._budgets)
-                self.spent = next(filter(None, exhaustion_reasons), "")
+                self._advance(pool, processes)
                 if self.spent:
                     return
-                trial = next_trial(list(self._series.values()), past)
-                # The next period in which the trial may run, given the pace and the quiet hours.
-                window = self._pace.next(past, trial.series, now)
-                if window is None:
-                    self.ended_by = f"{trial.series} takes too long to fit between quiet hours"
-                elif window.begins > now:
-                    reason = self._pace.wait_reason(past, window.begins, now)
-                    detail = _first_reason(past[-1].result) if reason == UNHEALTHY_NETWORK else ""
-                    self._on_wait(window.begins, reason, detail)
-                    self._wait(window.begins, processes)
-                elif pool.has_room(self._series[trial.series].network_key):
-                    self._run_trial(trial, window, pool)
-                else:
-                    pool.wait(SIGNAL_POLL_S)
             if processes.stopped:
                 self.ended_by = self.ended_by or f"interrupted ({processes.stopped})"
+
+    def _advance(self, pool: TrialPool, processes: TrialProcesses) -> None:
+        """Run the next trial if it is due, or else wait for it. Set ``spent`` or ``ended_by`` to stop."""
+        now, past = self._now(), self._history.past_trials
+        # Each error budget gives the reason why it is exhausted, or an empty string.
+        exhaustion_reasons = (budget.spent(past, now) for budget in self._budgets)
+        self.spent = next(filter(None, exhaustion_reasons), "")
+        if self.spent:
+            return
+        trial = next_trial(list(self._series.values()), past)
+        # The next period in which the trial may run, given the pace and the quiet hours.
+        window = self._pace.next(past, trial.series, now)
+        if window is None:
+            self.ended_by = f"{trial.series} takes too long to fit between quiet hours"
+        elif window.begins > now:
+            reason = self._pace.wait_reason(past, window.begins, now)
+            detail = _first_reason(past[-1].result) if reason == UNHEALTHY_NETWORK else ""
+            self._on_wait(window.begins, reason, detail)
+            self._wait(window.begins, processes)
+        elif pool.has_room(self._series[trial.series].network_key):
+            self._run_trial(trial, window, pool)
+        else:
+            pool.wait(SIGNAL_POLL_S)
 
     def _recover(self) -> None:
         """Add the trials that a killed watch did not list. Cancelled trials run again instead."""
@@ -155,6 +161,7 @@ class WatchScheduler:
             return ()
         series, current = result.trial.series, trial_identity.of_run(self._history.trials / result.run)
         if series not in self._inputs:
+            # Nothing is remembered yet, so use the history. The very first trial is compared with itself.
             runs = [
                 entry.result.run
                 for entry in self._history.past_trials
@@ -187,13 +194,10 @@ class WatchScheduler:
         options = replace(self._options, timeout_s=available_s if is_shortened else None)
         earlier_folders = self._history.unlisted()
         pool.offer(trial, request_for(series, self._history.trials, options), series.network_key)
-        exits: list[ProcessExit[GateTrial]] = []
-        while pool.is_busy:
-            exits = pool.wait()
-        if not exits:
+        trial_exit = _await_exit(pool)
+        if trial_exit is None:
             return  # a signal came first
         ended = self._now()
-        trial_exit = exits[0]
         result = self._result(trial, trial_exit, earlier_folders)
         self.left_fault = result.exit_code == NOT_HEALED
         if self.left_fault:
@@ -205,13 +209,9 @@ class WatchScheduler:
             result = replace(result, unhealthy=False)
             self._note(f"{trial} was stopped because quiet hours are about to begin")
         elif trial_exit.code == BAD_INPUT or (trial_exit.code > 0 and not result.run):
+            # The trial rejected its input, or failed before it had a run folder.
             self._refuse_full_disk()
-            # The trial rejected its input or could not start. The files were valid when the watch began, so
-            # the set of nodes has changed: count the network as unhealthy. Stderr ends with the details.
-            last_lines = trial_exit.err.strip().splitlines()[-2:]
-            result = replace(
-                result, unhealthy=True, reasons=("; ".join(last_lines),) if last_lines else result.reasons
-            )
+            result = _failed_start(result, stderr=trial_exit.err)
         self._record_trial(HistoryEntry(began, ended, result))
 
     def _record_trial(self, entry: HistoryEntry) -> None:
@@ -245,3 +245,21 @@ class WatchScheduler:
 
 def _first_reason(result: Result) -> str:
     return result.reasons[0] if result.reasons else "no reason was reported"
+
+
+def _await_exit(pool: TrialPool) -> ProcessExit[GateTrial] | None:
+    """Wait until the pool is idle. Return the exit of its only trial, or None if no trial ran."""
+    exits: list[ProcessExit[GateTrial]] = []
+    while pool.is_busy:
+        exits = pool.wait()
+    return exits[0] if exits else None
+
+
+def _failed_start(result: Result, *, stderr: str) -> Result:
+    """Count a trial that could not start as an unhealthy network, with the end of its stderr as the reason.
+
+    The files were valid when the watch began, so the set of nodes must have changed.
+    """
+    last_lines = stderr.strip().splitlines()[-2:]
+    reasons = ("; ".join(last_lines),) if last_lines else result.reasons
+    return replace(result, unhealthy=True, reasons=reasons)

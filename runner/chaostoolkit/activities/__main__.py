@@ -10,6 +10,7 @@ import time
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from functools import partial
 from typing import Any
 
 from runner.chaostoolkit.activities import chaoslib_adapter
@@ -151,53 +152,57 @@ class ActivityServer:
 
     def _open(self, message: Message) -> None:
         """Load the configuration and secrets, then any values from probes. Other requests wait meanwhile."""
-
-        def finish(result: Mapping[str, Any]) -> None:
-            """Respond with any error (``why``) and its subject (``about``); then run the queued requests."""
-            queued = self._queued or []
-            self._queued = None
-            self._respond(message, problem=result.get("why", ""), about=result.get("about", ""))
-            for queued_message in queued:
-                self._dispatch(queued_message)
-
-        def on_static_loaded(result: dict[str, Any]) -> None:
-            """Store the configuration and secrets, then run the probes that provide further values."""
-            if result["status"] != "succeeded":
-                finish(result)
-                return
-            self._context = chaoslib_adapter.ActivityContext(
-                title=message.get("title", ""),
-                configuration=result["configuration"],
-                secrets=result["secrets"],
-                controls=tuple(message.get("controls") or ()),
-                hide=Redactor(result["secrets"]).text,
-            )
-            if chaoslib_adapter.has_probes(self._context.configuration):
-                task = Task(
-                    CONFIGURATION,
-                    lambda: chaoslib_adapter.resolve_dynamic_configuration(self._context),
-                    OPEN_WITHIN_S,
-                    self._context.hide,
-                )
-                self._start(task, on_dynamic_loaded)
-            else:
-                finish(result)
-
-        def on_dynamic_loaded(result: dict[str, Any]) -> None:
-            """Store the configuration with the values that the probes returned."""
-            if result["status"] == "succeeded":
-                self._context = replace(self._context, configuration=result["configuration"])
-            finish(result)
-
         try:
             chaoslib_adapter.prepare(message["folder"])
         except ActivityError as error:
-            finish({"why": str(error), "about": ALL})
-        else:
-            self._queued = []  # from now on, ``_dispatch`` queues requests
-            self._start(
-                Task(CONFIGURATION, lambda: chaoslib_adapter.load(message), OPEN_WITHIN_S), on_static_loaded
-            )
+            self._finish_open(message, {"why": str(error), "about": ALL})
+            return
+        self._queued = []  # from now on, ``_dispatch`` queues requests
+        task = Task(CONFIGURATION, lambda: chaoslib_adapter.load(message), OPEN_WITHIN_S)
+        self._start(task, partial(self._on_static_loaded, message))
+
+    def _on_static_loaded(self, message: Message, result: dict[str, Any]) -> None:
+        """Continue the ``open`` request ``message``: store the loaded configuration and secrets.
+
+        If the configuration takes further values from probes, run those before responding.
+        """
+        if result["status"] != "succeeded":
+            self._finish_open(message, result)
+            return
+        self._context = chaoslib_adapter.ActivityContext(
+            title=message.get("title", ""),
+            configuration=result["configuration"],
+            secrets=result["secrets"],
+            controls=tuple(message.get("controls") or ()),
+            hide=Redactor(result["secrets"]).text,
+        )
+        if not chaoslib_adapter.has_probes(self._context.configuration):
+            self._finish_open(message, result)
+            return
+        task = Task(
+            name=CONFIGURATION,
+            work=lambda: chaoslib_adapter.resolve_dynamic_configuration(self._context),
+            within_s=OPEN_WITHIN_S,
+            hide=self._context.hide,
+        )
+        self._start(task, partial(self._on_dynamic_loaded, message))
+
+    def _on_dynamic_loaded(self, message: Message, result: dict[str, Any]) -> None:
+        """Finish the ``open`` request ``message``, storing the configuration with the probes' values."""
+        if result["status"] == "succeeded":
+            self._context = replace(self._context, configuration=result["configuration"])
+        self._finish_open(message, result)
+
+    def _finish_open(self, message: Message, result: Mapping[str, Any]) -> None:
+        """Respond to the ``open`` request ``message``, then run the requests that were queued meanwhile.
+
+        If loading failed, ``result`` has the error (``why``) and its subject (``about``).
+        """
+        queued = self._queued or []
+        self._queued = None
+        self._respond(message, problem=result.get("why", ""), about=result.get("about", ""))
+        for queued_message in queued:
+            self._dispatch(queued_message)
 
     def _check(self, message: Message) -> None:
         """Validate an activity in a guarded process. A probe with fork-safe imports gets a fork server."""
@@ -246,19 +251,18 @@ class ActivityServer:
             return
 
         def on_result(result: dict[str, Any]) -> None:
-            self._rollback_pids.update(result.pop("kept", ()))
+            self._rollback_pids.update(result.pop("kept", ()))  # the processes that a rollback left running
             self._respond(message, **{**_EMPTY_RESULT, **result})
 
+        is_rollback = message.get("keep", False)
         task = Task(
-            str(activity.get("name")),
-            lambda: chaoslib_adapter.run(activity, self._context),
-            message["within_s"],
-            self._context.hide,
-            # An action's background processes survive until the server exits, and a rollback's (``keep``)
-            # indefinitely. Everything but a rollback runs at a lower priority (``yields``).
-            stay=activity.get("type") != "probe",
-            keep=message.get("keep", False),
-            yields=not message.get("keep", False),
+            name=str(activity.get("name")),
+            work=lambda: chaoslib_adapter.run(activity, self._context),
+            within_s=message["within_s"],
+            hide=self._context.hide,
+            stay=activity.get("type") != "probe",  # background processes survive until the server exits
+            keep=is_rollback,  # background processes survive indefinitely
+            yields=not is_rollback,  # runs at a lower priority
         )
         self._start(task, on_result)
 

@@ -18,10 +18,14 @@ def confirm_coverage(live: EventLoop, logs: LogFollower, until: float) -> None:
 
     A failed request leaves a gap, which the verdict reports.
     """
-    if live.agent_lost or live.stop.urgent or live.clock.zero is None or not live.driver.link.reachable:
+    reached_steady_state = live.clock.zero is not None
+    # A stop is urgent after a second signal.
+    if live.agent_lost or live.stop.urgent or not reached_steady_state or not live.driver.link.reachable:
         return
+    # Each step is attempted even if an earlier one fails. First, ask which nodes' processes are watched.
     with suppress(LinkError):
         emit(live.write, WatchedEvent, **live.driver.link.request("watched", within_s=5.0))
+    # Read the logs up to ``until``, for a limited time.
     with suppress(LinkError):
         while not logs.drain(until):
             if live.stop.is_requested or live.clock.now() > until + DRAIN_WITHIN_S:
@@ -30,4 +34,4 @@ def confirm_coverage(live: EventLoop, logs: LogFollower, until: float) -> None:
     with suppress(LinkError):
         logs.fetch_excerpts()
     with suppress(LinkError):
-        live.process_events(0)
+        live.process_events(0)  # handle the events that have arrived, without waiting

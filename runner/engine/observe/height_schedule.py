@@ -46,21 +46,17 @@ class CommonHeights:
         """
         if not tips:
             return {}
-        sorted_tips = sorted(tips.values())
         self._round_number += 1
-        # Rounds alternate between the lowest tip and the median tip as the next height to compare.
         is_even_round = self._round_number % 2 == 0
-        median_tip = sorted_tips[(len(sorted_tips) - 1) // 2]
-        common_height = median_tip if is_even_round else sorted_tips[0]
-        if common_height not in self._heights:
-            self._heights.append(common_height)
+        self._add_common_height(tips.values(), use_median=is_even_round)
         chosen = {}
         for node, tip in tips.items():
             if node in busy:
                 continue
             previous_tip = self._previous_tips.get(node, tip)
             if previous_tip != tip:
-                # Keep the lowest height: after a reorg, a higher former tip may already be on the new chain.
+                # The tip has moved, so a former tip is due for a re-read. Keep the lowest one: after a reorg,
+                # a higher one may already be on the new chain.
                 self._former_tips[node] = min(previous_tip, tip, self._former_tips.get(node, tip))
             self._previous_tips[node] = tip
             unreported = [
@@ -73,6 +69,13 @@ class CommonHeights:
                 chosen[node] = max(unreported)
         return chosen
 
+    def _add_common_height(self, tips: Collection[int], *, use_median: bool) -> None:
+        """Add the lowest or the median tip to the heights at which all nodes are compared."""
+        sorted_tips = sorted(tips)
+        height = sorted_tips[(len(sorted_tips) - 1) // 2] if use_median else sorted_tips[0]
+        if height not in self._heights:
+            self._heights.append(height)
+
 
 class HeightSchedule:
     """Chooses the one block height that each query may request per sampling round.
@@ -84,14 +87,12 @@ class HeightSchedule:
         self._records = records
         # The facts, such as ``head``, for which some node has a query by height (``lookup``).
         facts = {fact for record in records.values() for fact, chain in record.chains.items() if chain.lookup}
-        self._layers = [
-            (fact, chains, CommonHeights())
-            for fact in sorted(facts)
-            for chains in by_layer(
-                {node: record.chains[fact] for node, record in records.items() if fact in record.chains}
-            )
-        ]
+        self._layers: list[tuple[str, Mapping[str, NodeChain], CommonHeights]] = []
         """For each fact and protocol layer: the fact, node → its chain, and the heights to compare."""
+        for fact in sorted(facts):
+            chains = {node: record.chains[fact] for node, record in records.items() if fact in record.chains}
+            for layer_chains in by_layer(chains):
+                self._layers.append((fact, layer_chains, CommonHeights()))
         self._round = 0
 
     def choose(self, t: float) -> dict[str, int | str]:
@@ -133,14 +134,29 @@ class HeightSchedule:
             reread_height = chain.reread_height(t)
             yield chain.reread_lookup or chain.lookup, reread_height
             yield chain.lookup, empty_slot_check_height
-            yield from chain.next_batch()
+            yield from chain.next_batch()  # heights that are read together, each by a query of its own
             can_compare = chain.lookup is not chain.reread_lookup
             is_needed_for_reread = chain.reread_lookup is None and reread_height is not None
             if can_compare and empty_slot_check_height is None and not is_needed_for_reread:
                 free_nodes.add(node)
         if free_nodes:
-            reported = {node: self._records[node].hashes.get(fact, {}) for node in free_nodes}
-            chosen = common.choose(tips, reported, busy=tips.keys() - free_nodes)
-            for node in sorted(free_nodes):
-                # ``idle_height`` is the fallback for a node that has nothing else to read.
-                yield chains[node].lookup, chosen.get(node, chains[node].idle_height())
+            yield from self._comparison_heights(fact, chains, common, tips, free_nodes)
+
+    def _comparison_heights(
+        self,
+        fact: str,
+        chains: Mapping[str, NodeChain],
+        common: CommonHeights,
+        tips: Mapping[str, int],
+        free_nodes: set[str],
+    ) -> Iterator[tuple[QueryState | None, int | None]]:
+        """Yield (query, height to request) for the ``free_nodes``, whose query by height is not yet in use.
+
+        ``common`` chooses the heights from all nodes' ``tips``, so that their chains can be compared. A node
+        for which it chooses none gets its chain's idle height, which may be None.
+        """
+        reported = {node: self._records[node].hashes.get(fact, {}) for node in free_nodes}
+        chosen = common.choose(tips, reported, busy=tips.keys() - free_nodes)
+        for node in sorted(free_nodes):
+            chain = chains[node]
+            yield chain.lookup, chosen.get(node, chain.idle_height())

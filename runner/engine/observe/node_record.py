@@ -79,17 +79,25 @@ class NodeRecord:
             self._expire_logs(alive, process_start_times.get(self._name))
         elif polled and not (key or restarted_at is not None or any(changes)):
             return self._confirmed_entry(t)
-        if polled:
-            liveness_query = polled[0]
-            if not liveness_query.has_completed:  # nothing is known yet
-                return {}
-            status = liveness_query.is_responsive, incomplete_reason(polled)
-        else:
-            # Without polled queries, process liveness stands in for a response.
-            if alive is None:
-                return {}
-            status = alive, "" if alive else NO_PROCESS
+        status = self._current_status(alive)
+        if status is None:
+            return {}
         return self._changed_fields(status, t, key) | self._confirmed_entry(t)
+
+    def _current_status(self, alive: bool | None) -> tuple[bool | None, str] | None:
+        """Return whether the node responds and why its facts are incomplete, or None if nothing is known yet.
+
+        The first polled query decides whether the node responds. Without polled queries, ``alive`` decides:
+        whether its process runs, if known.
+        """
+        if self._polled:
+            liveness_query = self._polled[0]
+            if not liveness_query.has_completed:
+                return None
+            return liveness_query.is_responsive, incomplete_reason(self._polled)
+        if alive is None:
+            return None
+        return alive, "" if alive else NO_PROCESS
 
     def _changed_fields(self, status: tuple[bool | None, str], t: float, is_key_frame: bool) -> NodeEntry:
         """Return the parts of the node's status, facts and blocks that differ from the journalled ones.
@@ -97,15 +105,31 @@ class NodeRecord:
         ``status`` is whether the node responds (None if unknown), and why its facts are incomplete. A key
         frame also repeats what is unchanged. The new state is remembered for the next sample.
         """
-        is_responsive, reason = status
+        is_responsive, _ = status
         facts = merge_facts(self.queries)
         for chain in self.chains.values():
             chain.update(facts if is_responsive else {}, t)
-        entry: NodeEntry = {}
+        entry = self._changed_status(status, facts, is_key_frame)
+        if is_responsive and (changed := self._changed_facts(facts, is_key_frame)):
+            entry["facts"] = changed
+        if is_responsive and (observed := self._changed_times(is_key_frame)):
+            entry["observed"] = observed
+        if points := self._new_points():
+            entry["points"] = points
+        return entry
+
+    def _changed_status(
+        self, status: tuple[bool | None, str], facts: dict[str, Any], is_key_frame: bool
+    ) -> NodeEntry:
+        """Return the entry fields for the node's status if it has changed or in a key frame, and remember it.
+
+        ``status`` is whether the node responds (None if unknown), and why its ``facts`` are incomplete.
+        """
+        is_responsive, reason = status
         # Errors per fact are needed only if the node responds, but one of its several queries failed.
-        errors = (
-            fact_errors(self.queries, facts) if is_responsive and reason and len(self.queries) > 1 else None
-        )
+        has_partial_failure = is_responsive and reason and len(self.queries) > 1
+        errors = fact_errors(self.queries, facts) if has_partial_failure else None
+        entry: NodeEntry = {}
         if is_key_frame or status != self._status or errors != self._fact_errors:
             entry["answers"] = is_responsive
             if reason:
@@ -116,12 +140,6 @@ class NodeRecord:
             if errors is not None:
                 entry["fact_errors"] = errors
         self._status, self._fact_errors = status, errors
-        if is_responsive and (changed := self._changed_facts(facts, is_key_frame)):
-            entry["facts"] = changed
-        if is_responsive and (observed := self._changed_times(is_key_frame)):
-            entry["observed"] = observed
-        if points := self._new_points():
-            entry["points"] = points
         return entry
 
     def _reset_after_restart(self) -> float:
@@ -171,9 +189,10 @@ class NodeRecord:
         fell.
         """
         hashes = self.hashes.get(fact, {})
-        if hashes.get(height, digest) != digest:
+        if height in hashes and hashes[height] != digest:
             del hashes[height]
-        if height < self._tips.get(fact, height):
+        tip_fell = height < self._tips.get(fact, height)
+        if tip_fell:
             self.hashes[fact] = {
                 stored_height: stored_hash
                 for stored_height, stored_hash in hashes.items()

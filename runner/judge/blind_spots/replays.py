@@ -74,12 +74,12 @@ class Replays:
         if self._budget < 0:
             raise OverBudgetError
         verdict = judge(replace(self._scenario, expect=tuple(expectations)), events, stages=False)
-        # An expectation with several windows has one result for each, named "expectation (occurrence)".
-        by_name = {
-            f"{expectation.name} ({result.of})": expectation
-            for result in verdict.expectations
-            for expectation in expectations
-        }
+        # A result has its expectation's name. With several windows, it is named "expectation (occurrence)",
+        # so map every such combination back to its expectation too.
+        by_name: dict[str, Expectation] = {}
+        for result in verdict.expectations:
+            for expectation in expectations:
+                by_name[f"{expectation.name} ({result.of})"] = expectation
         by_name |= {expectation.name: expectation for expectation in expectations}
         return {
             result.name: by_name[result.name] for result in verdict.expectations if result.verdict != "held"

@@ -13,8 +13,9 @@ class ChangeTracker:
     def __init__(self) -> None:
         self._lock = threading.Lock()
         self._recipients: dict[int, frozenset[str]] = {}
-        """Generation → the hosts that received it."""
+        """Generation (a numbered batch of fault changes) → the hosts that received it."""
         self._confirmations: dict[tuple[Any, str], dict[str, Mapping[str, Any]]] = {}
+        """A fault change, as (generation, key) → host → the event with which that host confirmed it."""
 
     def record_sent(self, generation: int, hosts: Collection[str]) -> None:
         """Record which hosts receive this generation (numbered batch) of scheduled fault changes."""

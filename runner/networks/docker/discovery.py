@@ -46,46 +46,55 @@ def match_groups(everyone: Sequence[Container], network: Network, project: str |
     ``project`` is their Compose project, if any. Raises Missing if a group has no usable containers, and Held
     if another run keeps one of them down.
     """
-    settings = network.place
-    prefix = project or settings.get("deployment")
-    enclave = settings.get("enclave")  # set for a network that Kurtosis runs
-
-    def node_name_of(container: Container) -> str:
-        return kurtosis.service_name(container.name) if enclave else node_name(container.name, prefix)
-
-    def selects(group: Group, container: Container) -> bool:
-        """Return whether a group's selector matches a container, by its real name or as a user writes it."""
-        as_written = container
-        if enclave:  # ``find`` gives the service's name, without the UUID
-            as_written = replace(container, name=node_name_of(container))
-        elif network.deploy:
-            # A deployment prefixes each ``container_name``, which ``find`` may give as the Compose file does.
-            as_written = replace(container, name=node_name(container.name, project))
-        return matches(container, group.find) or matches(as_written, group.find)
-
     by_group: dict[str, dict[str, Container]] = {}
     for group in network.groups:
-        by_group[group.name] = {
-            node_name_of(container): container for container in everyone if selects(group, container)
+        nodes = by_group[group.name] = {
+            _node_name_of(container, network, project): container
+            for container in everyone
+            if _selects(group, container, network, project)
         }
-        if not by_group[group.name]:
-            scope = f"project '{project}'" if project else None
-            candidates = everyone
-            if enclave:
-                scope = f"enclave '{enclave}'"
-                candidates = [replace(container, name=node_name_of(container)) for container in everyone]
-            raise Missing(_no_match_message(group, scope, candidates), group=group.name)
+        if not nodes:
+            raise Missing(_empty_group_message(group, everyone, network, project), group=group.name)
         # Containers must be running, except in a group whose nodes wait for a ``start`` step.
-        if group.waits:
-            continue
-        if problem := next(_not_running(by_group[group.name]), None):
-            _raise_if_kept_down(by_group[group.name].values())
+        if not group.waits and (problem := next(_not_running(nodes), None)):
+            _raise_if_kept_down(nodes.values())
             raise Missing(problem, group=group.name)
     conflicts = [*_duplicate_matches(by_group), *_shared_namespace_errors(network, by_group)]
     if conflicts:
         group_name, message = conflicts[0]
         raise Missing(message, group=group_name)
     return by_group
+
+
+def _node_name_of(container: Container, network: Network, project: str | None) -> str:
+    """Return a container's node name: its Kurtosis service, or its name without the project's prefix."""
+    settings = network.place
+    if settings.get("enclave"):  # set for a network that Kurtosis runs
+        return kurtosis.service_name(container.name)
+    return node_name(container.name, project or settings.get("deployment"))
+
+
+def _selects(group: Group, container: Container, network: Network, project: str | None) -> bool:
+    """Return whether a group's selector matches a container, by its real name or as a user writes it."""
+    as_written = container
+    if network.place.get("enclave"):  # for Kurtosis, ``find`` gives the service's name, without the UUID
+        as_written = replace(container, name=kurtosis.service_name(container.name))
+    elif network.deploy:
+        # A deployment prefixes each ``container_name``, which ``find`` may give as the Compose file does.
+        as_written = replace(container, name=node_name(container.name, project))
+    return matches(container, group.find) or matches(as_written, group.find)
+
+
+def _empty_group_message(
+    group: Group, containers: Sequence[Container], network: Network, project: str | None
+) -> str:
+    """Say that a group matches none of the containers of the Kurtosis enclave, Compose project or engine."""
+    if enclave := network.place.get("enclave"):
+        services = [
+            replace(container, name=kurtosis.service_name(container.name)) for container in containers
+        ]
+        return _no_match_message(group, f"enclave '{enclave}'", services)
+    return _no_match_message(group, f"project '{project}'" if project else None, containers)
 
 
 def node_infos(network: Network, groups: Groups) -> dict[str, tuple[NodeInfo, ...]]:

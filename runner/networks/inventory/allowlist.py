@@ -59,34 +59,43 @@ def allowed_hosts(machines: Sequence[Machine], patterns: Sequence[str]) -> list[
     """
     allowed_indexes: set[int] = set()
     for pattern in patterns:
-        matches = matcher([pattern]).fullmatch
-        # Default names count only as a fallback, so they never widen a pattern that matches already.
-        matching = {index for index, machine in enumerate(machines) if matches(machine.name)}
-        if not matching:
-            matching = {
-                index
-                for index, machine in enumerate(machines)
-                if matches(machine.default_name or machine.name)
-            }
-        if not matching:
-            raise InventoryError(
-                f"'allow' pattern '{pattern}' matches no machine (available: {list_names(machines)})"
-            )
-        allowed_indexes |= matching
+        allowed_indexes |= _matching_indexes(machines, pattern)
     chosen = [machines[index] for index in sorted(allowed_indexes)]
     if len(chosen) > MAX_HOSTS:
         raise InventoryError(
             f"'allow' matches {len(chosen)} machines, above the limit of {MAX_HOSTS}: narrow the patterns"
         )
+    _require_usable(chosen)
+    return [_host(machine) for machine in chosen]
+
+
+def _matching_indexes(machines: Sequence[Machine], pattern: str) -> set[int]:
+    """Return the indexes of the machines that match a pattern. Raises InventoryError if there are none."""
+    matches = matcher([pattern]).fullmatch
+    by_name = {index for index, machine in enumerate(machines) if matches(machine.name)}
+    if by_name:
+        return by_name
+    # Default names count only as a fallback, so they never widen a pattern that matches already.
+    by_default_name = {
+        index for index, machine in enumerate(machines) if matches(machine.default_name or machine.name)
+    }
+    if by_default_name:
+        return by_default_name
+    raise InventoryError(
+        f"'allow' pattern '{pattern}' matches no machine (available: {list_names(machines)})"
+    )
+
+
+def _require_usable(machines: Sequence[Machine]) -> None:
+    """Raise InventoryError unless every machine has a unique name and an address."""
     by_name: dict[str, Machine] = {}
-    for machine in chosen:
+    for machine in machines:
         first_with_name = by_name.setdefault(machine.name, machine)
         if first_with_name is not machine:
             text = f"two machines are named '{machine.name}', {first_with_name.source} and {machine.source}"
             raise InventoryError(f"{text}: set 'name' to a unique attribute, such as name: id")
         if not machine.address:
             raise InventoryError(f"{machine.source} has no address ({machine.no_address_reason})")
-    return [_host(machine) for machine in chosen]
 
 
 def _host(machine: Machine) -> Host:

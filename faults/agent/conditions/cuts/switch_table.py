@@ -143,11 +143,13 @@ class SwitchPartitions:
         """
         sender_blocks = sorted({block for block, _ in desired.cut})
         marks = dict(zip(sender_blocks, self._allocate_marks(len(sender_blocks))))
+        involved_blocks = {block for pair in desired.cut for block in pair}
         addresses = {
             block: [socket.inet_aton(locations[name].address) for name in desired.blocks[block]]
-            for block in {block for pair in desired.cut for block in pair}
+            for block in involved_blocks
         }
         mark_by_address = {address: mark for block, mark in marks.items() for address in addresses[block]}
+        # A key is the bytes of the mark followed by those of the address.
         cut_keys = (
             marks[from_block] + destination
             for from_block, to_block in desired.cut
@@ -162,20 +164,9 @@ class SwitchPartitions:
         """Return the nftables elements of port-specific partitions between blocks (groups of nodes).
 
         The ``port_block`` map gives each sender's address a packet mark. The ``to`` and ``from`` sets hold
-        the blocked triples of mark, destination address, and destination or source port. Senders of one block
-        share a mark only if they declare the same ports.
+        the blocked triples of mark, destination address, and destination or source port.
         """
-        # Split each sending block into groups of nodes with the same ports, and give each group a mark.
-        port_groups: dict[int, list[tuple[Ports, list[LabLocation]]]] = {}
-        for from_block in {from_block for from_block, _, _ in desired.port_cut}:
-            port_groups[from_block] = _group_by_ports(
-                locations[name] for name in desired.port_blocks[from_block]
-            )
-        marks = iter(self._allocate_marks(sum(map(len, port_groups.values()))))
-        senders = {
-            from_block: [(ports, nodes, next(marks)) for ports, nodes in groups]
-            for from_block, groups in port_groups.items()
-        }
+        senders = self._marked_senders(desired, locations)
         # A set is a mapping with empty values. ``numbers`` resolves the cut's ports for one node.
         to_set: dict[bytes, bytes] = {}
         from_set: dict[bytes, bytes] = {}
@@ -195,6 +186,25 @@ class SwitchPartitions:
         }
         (map_name, _), (to_set_name, _), (from_set_name, _) = _PORT_BLOCK, _TO, _FROM
         return {map_name: mark_by_address, to_set_name: to_set, from_set_name: from_set}
+
+    def _marked_senders(
+        self, desired: DesiredPartitions, locations: Mapping[str, LabLocation]
+    ) -> dict[int, list[tuple[Ports, list[LabLocation], bytes]]]:
+        """Allocate packet marks to the senders of port-specific partitions.
+
+        Each sending block (a group of nodes) is split into subgroups that declare the same ports, and each
+        subgroup gets its own mark. Return block → its subgroups, each as (ports, nodes, mark).
+        """
+        subgroups_by_block = {
+            block: _group_by_ports(locations[name] for name in desired.port_blocks[block])
+            for block in {from_block for from_block, _, _ in desired.port_cut}
+        }
+        subgroup_count = sum(map(len, subgroups_by_block.values()))
+        marks = iter(self._allocate_marks(subgroup_count))
+        return {
+            block: [(ports, nodes, next(marks)) for ports, nodes in subgroups]
+            for block, subgroups in subgroups_by_block.items()
+        }
 
     def commit(self, prepared: PreparedTransaction, now: float) -> None:
         """Apply a prepared transaction. ``now`` is the agent's monotonic time in seconds.

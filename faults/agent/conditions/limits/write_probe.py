@@ -82,23 +82,12 @@ class WriteProbe:
         ``unfinished_reason`` is the reason (``why``) to give if timestamps are missing. ``bytes_s`` is the
         speed including fsync, ``accepts_bytes_s`` excludes it, and ``most_bytes_s`` is an upper bound.
         """
-        reports: list[dict[str, Any]] = []
-        with contextlib.suppress(BlockingIOError):
-            reports = [json.loads(line) for line in os.read(self._result_fd, 1 << 16).splitlines()]
         # Up to three times: after the untimed part, after the timed write, and after its fsync.
-        times = [float(report["at"]) for report in reports if report["why"] is None]
+        times, error = self._read_progress()
         expected_count = 3 if self._timed_bytes else 1
-        error = next((str(report["why"]) for report in reports if report["why"]), None)
         reason = error or (unfinished_reason if len(times) < expected_count else self._unmeasured_reason)
-        max_speed = None
-        # After a timeout, the write that has not returned still gives an upper bound on the speed.
         timed_out = self._timer is None
-        is_still_writing = not error and len(times) < 2
-        if self._timed_bytes and is_still_writing and timed_out:
-            if times:  # the untimed part has finished, so the timed write is the one in progress
-                max_speed = _speed(self._timed_bytes, times[0], now())
-            else:
-                max_speed = _speed(self._untimed_bytes, self._started_at, now())
+        max_speed = self._speed_bound(times) if timed_out and not error else None
         self._done(
             {
                 "free": self._free_bytes,
@@ -109,6 +98,27 @@ class WriteProbe:
                 "most_bytes_s": max_speed,
             }
         )
+
+    def _read_progress(self) -> tuple[list[float], str | None]:
+        """Return the times at which the child process completed its stages, and its error if it had one."""
+        reports: list[dict[str, Any]] = []
+        with contextlib.suppress(BlockingIOError):
+            reports = [json.loads(line) for line in os.read(self._result_fd, 1 << 16).splitlines()]
+        times = [float(report["at"]) for report in reports if report["why"] is None]
+        error = next((str(report["why"]) for report in reports if report["why"]), None)
+        return times, error
+
+    def _speed_bound(self, times: list[float]) -> float | None:
+        """Return an upper bound on the speed of the write that is still in progress, as if it ended now.
+
+        ``times`` has the end of each completed stage: the untimed write, the timed write, and its fsync.
+        Return None if both writes have returned, or if no speed is being measured.
+        """
+        if not self._timed_bytes or len(times) >= 2:
+            return None
+        if times:  # the untimed part has finished, so the timed write is the one in progress
+            return _speed(self._timed_bytes, times[0], now())
+        return _speed(self._untimed_bytes, self._started_at, now())
 
 
 def _choose_sizes(speed: int | None, free: int | None) -> tuple[int, int, str | None]:

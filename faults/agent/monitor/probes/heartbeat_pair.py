@@ -125,14 +125,13 @@ class Pair:
         if sent == self.latest:
             return  # a copy that took another path
         self.latest = sent
-        # ``waiting`` holds the pending heartbeats, starting at sequence number ``first``. ``next_sent`` is
-        # the expected send time of the next one, and ``slack`` the extra delay allowed.
+        # The position in the queue of pending heartbeats, which starts at sequence number ``first``.
         offset = number - self.first
-        # A negative offset means that this number was already evaluated: either the heartbeat was delayed, or
-        # the sender stalled and has sent it only now.
-        if self.next_sent is not None and offset < 0 and sent < self.next_sent - LOST_AFTER_S - self.slack:
-            return  # too late: it was already counted as lost
-        if self.next_sent is None or offset < 0:  # the first arrival, or the sender stalled
+        if self.next_sent is None or offset < 0:
+            # This is the first arrival, or its number was already evaluated.
+            if self.next_sent is not None and sent < self.next_sent - LOST_AFTER_S - self.slack:
+                return  # sent long before the next expected one: it was delayed, and is counted as lost
+            # Nothing is expected yet, or the sender stalled. Start the queue again at this heartbeat.
             self.first, offset = number, 0
             self.waiting.clear()
         is_newest = all(not beat.arrived for i, beat in enumerate(self.waiting) if i > offset)
@@ -154,6 +153,7 @@ class Pair:
         current time, excluding the monitor process's stalls. ``look`` is called for each overdue heartbeat,
         and may mark pending heartbeats as uncertain: possibly lost to local overload, and so not counted.
         """
+        # ``slack`` is this pair's extra allowance for delay, and ``_EARLY_S`` absorbs timer jitter.
         overdue_before = own - LOST_AFTER_S - self.slack + _EARLY_S
         while self.waiting:
             beat = self.waiting[0]
@@ -162,14 +162,14 @@ class Pair:
                     return
                 look()
             self.waiting.popleft()
-            self.first += 1
+            self.first += 1  # the sequence number of the oldest pending heartbeat
             if beat.arrived:
                 self.missing, self.since = 0, beat.sent
             elif beat.is_uncertain:
                 continue
             else:
-                self.missing += 1
-                if self.missing == 1:
+                self.missing += 1  # consecutive losses
+                if self.missing == 1:  # an outage is dated from its first loss
                     self.since = beat.sent
                 # The pair is unreachable after ``row`` consecutive losses, or after a single loss while a
                 # fault was dropping its heartbeats (``cut``).

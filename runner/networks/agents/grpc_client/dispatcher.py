@@ -31,9 +31,13 @@ class GrpcDispatcher:
     def __init__(self, request: Callable[..., Any], host_of: Callable[[str], str]) -> None:
         self._request, self._host_of = request, host_of
         self._query_ids: dict[str, int] = {}
+        """A query's settings as JSON → the ID by which the agent refers to it."""
         self._callers: dict[int, Caller] = {}
+        """Query ID → the object that makes its calls."""
         self._tunnels: WeakValueDictionary[int, Tunnel] = WeakValueDictionary()
+        """Stream ID → the connection that an agent forwards to a node."""
         self._counter = count()
+        """The source of both query IDs and stream IDs."""
         self._load_schema = cache(Schema.from_file)
         self._closed = False
 

@@ -128,11 +128,7 @@ class ContainerWatch:
         with self._lock:
             instances = {task.instance for task in self.failures.unfinished()}
         while True:
-            events, _ = self._namespace.cluster.list(EVENTS, self._namespace.name)
-            with self._lock:
-                unstarted = list(self.failures.unstarted(events))
-                started = instances - {container.instance for container, _ in unstarted}
-                running = [task for task in self.failures.unfinished() if task.instance in started]
+            unstarted, running = self._pending_containers(instances)
             awaited = [task for task in running if not deploy.allows_failure(task.name, task.owner)]
             # With nothing to wait for, both limits are 0 and the loop ends at once.
             start_limit_s = START_WITHIN_S if unstarted else 0.0
@@ -143,6 +139,20 @@ class ContainerWatch:
                 backend.report(f"waiting for {', '.join(sorted({task.owner for task in awaited}))} to finish")
                 has_reported_wait = True
             time.sleep(_POLL_S)
+
+    def _pending_containers(
+        self, task_instances: set[str]
+    ) -> tuple[list[tuple[Container, str]], list[Container]]:
+        """Return the containers that have not started, each with the cause, and the tasks that still run.
+
+        A task is a container that is meant to exit. Only those in ``task_instances`` are considered.
+        """
+        events, _ = self._namespace.cluster.list(EVENTS, self._namespace.name)
+        with self._lock:
+            unstarted = list(self.failures.unstarted(events))
+            started = task_instances - {container.instance for container, _ in unstarted}
+            running = [task for task in self.failures.unfinished() if task.instance in started]
+        return unstarted, running
 
     def _catch_up(self) -> None:
         """Wait until every watch has delivered the changes up to now."""
