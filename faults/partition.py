@@ -181,22 +181,15 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
         # The clients of one participant may be in different zones, so each is placed separately.
         if self.shape == "zones":
             candidates = selected_clients(candidates)
-        sides = (
-            self._explicit_sides(candidates, pool)
-            if self.sides is not None
-            else self._sides_from_shape(candidates, pool)
-        )
-        for name, members in sides.items():
-            if not members:
-                raise ChoiceError(
-                    f"side '{name}' would be empty ({len(candidates)} {participants.noun} to partition)"
-                )
+        sides = self._split_candidates(candidates, pool)
         # Assign the participants that the target fields did not select.
         placed = {*participants.whole(chain(bridge, *sides.values())), *in_other_layers}
         outside = participants.representatives(n for n in pool.members if n not in placed)
         self._assign_others(outside, sides, pool)
         final_sides = _complete_sides(sides, bridge, selected_clients, pool)
-        return Chosen(in_order((n for name in sides for n in final_sides[name]), pool), final_sides)
+        # The side ``bridge`` is only in ``final_sides``, so its nodes are not targets.
+        targets = in_order((node for name in sides for node in final_sides[name]), pool)
+        return Chosen(targets, final_sides)
 
     def graphs_needed(self) -> frozenset[str]:
         """Return the names of the live graphs that target selection reads, including the one that the shape
@@ -210,6 +203,19 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
         if self.over is not None:
             return select(self.over, pool, avoid_busy=False)
         return (pool.rng.choice(candidates),)
+
+    def _split_candidates(self, candidates: Sequence[str], pool: Pool) -> dict[str, list[str]]:
+        """Split the candidates by the field ``sides`` or ``shape``. Raises ChoiceError if a side is empty."""
+        if self.sides is not None:
+            sides = self._explicit_sides(candidates, pool)
+        else:
+            sides = self._sides_from_shape(candidates, pool)
+        for name, members in sides.items():
+            if not members:
+                raise ChoiceError(
+                    f"side '{name}' would be empty ({len(candidates)} {pool.participants.noun} to partition)"
+                )
+        return sides
 
     def _sides_from_shape(self, candidates: Sequence[str], pool: Pool) -> dict[str, list[str]]:
         """Split the candidates into the named sides of ``shape``."""
@@ -243,12 +249,7 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
             for name, selector in self.sides.items()
             if isinstance(selector, Targets)
         }
-        side_of: dict[str, str] = {}
-        for name, members in selected.items():
-            for node in members:
-                if node in side_of:
-                    raise ChoiceError(f"{node} would be on two sides, '{side_of[node]}' and '{name}'")
-                side_of[node] = name
+        side_of = _side_by_node(selected)
         amounts = {
             name: side
             for name, side in self.sides.items()
@@ -260,7 +261,8 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
         assigned = set(pool.participants.whole(side_of))  # all nodes of the selected nodes' participants
         remaining = [n for n in candidates if n not in assigned]
         # Percentages that add up to 100% are split together, so that rounding leaves no node out.
-        if not selected and len(fractions) == len(self.sides) and sum(fractions) == 1:
+        has_only_percentages = not selected and len(fractions) == len(self.sides)
+        if has_only_percentages and sum(fractions) == 1:
             parts = split_proportionally(candidates, fractions, pool.rng, self._stake_weights(pool))
             return dict(zip(self.sides, parts, strict=True))
         sampled: dict[str, list[str]] = {}
@@ -382,6 +384,17 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
     def claims(self) -> frozenset[str]:
         """Require evidence that packets are dropped."""
         return frozenset({"cut"})
+
+
+def _side_by_node(sides: Mapping[str, Sequence[str]]) -> dict[str, str]:
+    """Map each node to the name of its side. Raises ChoiceError if a node is on two sides."""
+    side_of: dict[str, str] = {}
+    for name, members in sides.items():
+        for node in members:
+            if node in side_of:
+                raise ChoiceError(f"{node} would be on two sides, '{side_of[node]}' and '{name}'")
+            side_of[node] = name
+    return side_of
 
 
 def _complete_sides(

@@ -27,8 +27,9 @@ class SkewFormula(TypedDict):
 def compile_skew(clock: Mapping[str, Any], wall_minus_monotonic_ns: int) -> SkewFormula | None:
     """Compile ``{"offset_s", "drifts", "strobes", "frozen_since"}``. Return None for no skew.
 
-    Drifts with different start times are merged into one rate and a compensating offset. A freeze becomes the
-    rate -1, with the offset that the clock had when it froze. Raises ValueError for more than one strobe.
+    Drifts with different start times are merged into one rate and a compensating offset. A strobe makes the
+    clock jump back and forth by its amplitude; more than one raises ValueError. Start times are monotonic,
+    and ``wall_minus_monotonic_ns`` converts them to wall-clock times.
     """
     offset_s = float(clock.get("offset_s") or 0.0)
     drifts = [(float(since), float(ppm)) for since, ppm in clock.get("drifts") or ()]
@@ -39,14 +40,7 @@ def compile_skew(clock: Mapping[str, Any], wall_minus_monotonic_ns: int) -> Skew
     ]
     frozen_since = clock.get("frozen_since")
     if frozen_since is not None:
-        frozen_offset_s = offset_at(clock, float(frozen_since))
-        return SkewFormula(
-            offset_ns=round(frozen_offset_s * _NS),
-            rate_q32=-_Q32_ONE,
-            ref_ns=_to_wall_ns(float(frozen_since), wall_minus_monotonic_ns),
-            strobe_half_ns=0,
-            strobe_ns=0,
-        )
+        return _frozen_formula(clock, float(frozen_since), wall_minus_monotonic_ns)
     if len(strobes) > 1:
         raise ValueError("two clock strobes overlap; a clock can have only one strobe at a time")
     rate = sum(ppm for _, ppm in drifts) * 1e-6
@@ -67,6 +61,19 @@ def compile_skew(clock: Mapping[str, Any], wall_minus_monotonic_ns: int) -> Skew
     )
     has_skew = formula["offset_ns"] or formula["rate_q32"] or formula["strobe_ns"]
     return formula if has_skew else None
+
+
+def _frozen_formula(
+    clock: Mapping[str, Any], frozen_since: float, wall_minus_monotonic_ns: int
+) -> SkewFormula:
+    """Return the formula of a clock that keeps the reading it had at the monotonic time ``frozen_since``."""
+    return SkewFormula(
+        offset_ns=round(offset_at(clock, frozen_since) * _NS),
+        rate_q32=-_Q32_ONE,  # a drift rate of -1 cancels the passing of time
+        ref_ns=_to_wall_ns(frozen_since, wall_minus_monotonic_ns),
+        strobe_half_ns=0,
+        strobe_ns=0,
+    )
 
 
 def offset_at(clock: Mapping[str, Any], t: float) -> float:

@@ -37,7 +37,10 @@ def path(file: File) -> Path:
 def integer(name: str, value: object, maximum: int | None = None) -> int | None:
     """Return an optional integer. With ``maximum``, it must be between 1 and that limit."""
     number = to_json(value)
-    if number is None or (type(number) is int and (maximum is None or 1 <= number <= maximum)):
+    if number is None:
+        return None
+    # ``isinstance`` would accept a bool too.
+    if type(number) is int and (maximum is None or 1 <= number <= maximum):
         return number
     allowed_range = f" from 1 to {maximum}" if maximum else ""
     raise InputError(f"{name}: expected an integer{allowed_range}, got {value!r}")

@@ -108,12 +108,7 @@ class TrialPool:
         if self.sources and (changed := self.sources.changed(resume.first_sources(self._started))):
             self.failure = f"{short_list(changed)} changed after the first trial; restore it to resume"
         elif self.reset and is_used and network not in self._fresh:  # not reset since its last trial
-            self.note(f"resetting: {' '.join(self.reset.run)}")
-            try:
-                self.processes.start(network, network_reset.command(self.reset), folder=self.reset_folder)
-                self._resetting[network] = trial, request.options.name
-            except OSError as error:
-                self.failure = f"the network could not be reset: {error.strerror}: {error.filename}"
+            self._begin_reset(self.reset, network, trial, request)
         else:
             self._begin(trial, request, network)
         return trial in self.running
@@ -139,6 +134,15 @@ class TrialPool:
         while self.is_busy:
             self.wait()
 
+    def _begin_reset(self, reset: Reset, network: str, trial: GateTrial, request: TrialRequest) -> None:
+        """Start the reset of a network for which ``trial`` waits. Set ``failure`` if it cannot start."""
+        self.note(f"resetting: {' '.join(reset.run)}")
+        try:
+            self.processes.start(network, network_reset.command(reset), folder=self.reset_folder)
+            self._resetting[network] = trial, request.options.name
+        except OSError as error:
+            self.failure = f"the network could not be reset: {error.strerror}: {error.filename}"
+
     def _begin(self, trial: GateTrial, request: TrialRequest, network: str) -> None:
         """Record a trial, then start its process. Raises DirectoryError."""
         attempt = self._record(trial, request.options.name, network)
@@ -160,8 +164,8 @@ class TrialPool:
         if self.folder:
             taken = {earlier.run for earlier in self._started}
             names = (name if number == 1 else f"{name}-{number}" for number in itertools.count(1))
-            attempt = replace(attempt, run=next(candidate for candidate in names if candidate not in taken))
-            attempt = replace(attempt, sources=self.sources.hashes() if self.sources else {})
+            free_name = next(candidate for candidate in names if candidate not in taken)
+            attempt = replace(attempt, run=free_name, sources=self.sources.hashes() if self.sources else {})
             # With ``blames``, this trial is held responsible if the next one finds the network unhealthy.
             # That requires the network's name in the record.
             if self.blames:
@@ -200,14 +204,10 @@ class TrialPool:
                 code = result.exit_code  # use the code that its run directory implies
             # The campaign's input files that have changed since the trial started.
             edited = tuple(self.sources.changed(attempt.sources)) if self.sources else ()
-            earlier_runs = (
-                earlier
-                for earlier in self.history.results
-                if earlier.run and earlier.trial.series == attempt.trial.series
-            )
             # If a scenario that ran before is rejected after a reset, although no file was edited, the reset
             # must have left nodes missing.
-            nodes_missing = code == BAD_INPUT and attempt.after_reset and not edited and any(earlier_runs)
+            is_rejected_after_reset = code == BAD_INPUT and attempt.after_reset
+            nodes_missing = is_rejected_after_reset and not edited and self._has_run(attempt.trial.series)
             is_conclusive = result.counts
             ending = TrialExit(
                 exit_code=code,
@@ -224,6 +224,10 @@ class TrialPool:
         if code == NOT_HEALED:
             self.left_fault = True
             self.failure = f"{attempt.trial} left a fault behind; run 'seatrial heal' to remove it"
+
+    def _has_run(self, series: str) -> bool:
+        """Return whether the history has a run of a trial of this series."""
+        return any(result.run and result.trial.series == series for result in self.history.results)
 
     def _close(self, attempt: Attempt, ending: TrialExit) -> None:
         """Complete a trial's record, and read its result as any later session would."""

@@ -90,19 +90,14 @@ def verify(
         }
         console.out(jsonlib.dumps(data, indent=2, ensure_ascii=False))
     else:
-        if no_judge:
-            verdict_status = "verdicts not checked"
-        else:
-            verdict_status = "verdicts recomputed" if notes else "verdicts reproduced"
         footnotes = [
             *(f"note: {note}" for note in notes),
             *_listed("not covered by the manifest", content.uncovered),
+            *_listed("omitted from this copy, and not verified", omitted),
         ]
-        footnotes += _listed("omitted from this copy, and not verified", omitted)
-        for line in (
-            *map(str, findings),
-            *_format_result(stored_manifest, signer, findings, verdict_status, footnotes),
-        ):
+        verdict_status = _verdict_status(is_judged=not no_judge, has_notes=bool(notes))
+        summary = _format_result(stored_manifest, signer, findings, verdict_status, footnotes)
+        for line in (*map(str, findings), *summary):
             console.out(clean(line))
     raise typer.Exit(exit_codes.VIOLATED if findings else exit_codes.HELD)
 
@@ -123,6 +118,13 @@ def _signer(folder: Path, raw: bytes, signers: Path | None) -> tuple[Signer | No
         return signatures.check(raw, signature, signers), []
     except signatures.InvalidSignature as error:
         return None, [Finding(SIGNATURE, "untrue", str(error))]
+
+
+def _verdict_status(*, is_judged: bool, has_notes: bool) -> str:
+    """Describe how far the stored verdicts were checked. With notes, they may not have matched exactly."""
+    if not is_judged:
+        return "verdicts not checked"
+    return "verdicts recomputed" if has_notes else "verdicts reproduced"
 
 
 def _listed(label: str, names: list[str]) -> list[str]:

@@ -159,6 +159,11 @@ def _recorded(index: JournalIndex) -> Iterator[Stall]:
             continue
         lost_s = min(float(event["lost_s"]), end - start)
         yield Stall(start, end, lost_s, cause=event.get("cause", "suspended"))
+    yield from _observation_gaps(index)
+
+
+def _observation_gaps(index: JournalIndex) -> Iterator[Stall]:
+    """Yield an ``unobserved`` stall for each period in which the monitor or the sampling stood still."""
     sample_s = index.every()  # the sampling interval
     # A gap in the samples begins when the next sample was due.
     sampling_gaps = [
@@ -166,11 +171,9 @@ def _recorded(index: JournalIndex) -> Iterator[Stall]:
         for earlier, later in pairwise(index.samples)
         if exceeds_resolution(later - earlier, sample_s)
     ]
-    yield from (
-        Stall(gap_from, gap_to, lost_s=gap_to - gap_from, cause="unobserved")
-        for gap_from, gap_to in _merged([*index.monitor_gaps, *sampling_gaps])
-        if gap_to > gap_from
-    )
+    for gap_from, gap_to in _merged([*index.monitor_gaps, *sampling_gaps]):
+        if gap_to > gap_from:
+            yield Stall(gap_from, gap_to, lost_s=gap_to - gap_from, cause="unobserved")
 
 
 def _disjoint(stalls: Sequence[Stall]) -> Iterator[Stall]:
@@ -275,7 +278,16 @@ class StallReview:
             if not any(self._is_idle_by_stall(window, track) for track in window.member_tracks):
                 return resolution
             return self._unknown(f"{resolution.reason}; but that proves nothing, because", window)
-        # The window is violated. Resolve it again without the failures that stalls explain.
+        return self._review_violation(resolution, window, extended)
+
+    def _review_violation(
+        self, resolution: Resolution, window: Window, extended: Window | None
+    ) -> Resolution:
+        """Resolve a violated window again, without the failures that stalls explain.
+
+        Return a violation if one remains, and otherwise unknown. ``resolution`` is the original result, and
+        ``extended`` the same window with its deadline postponed by the stalls.
+        """
         has_recovered = window.hold.complete
         if extended is not None and not has_recovered:
             # A failure that no stall can cause stands. Otherwise the postponed deadline applies.
@@ -336,14 +348,18 @@ class StallReview:
         predicate = _predicate(track.that)
         if not predicate or predicate.needs().kind != "response":
             return False
+        return self._has_crashed_node(window, sample.t)
+
+    def _has_crashed_node(self, window: Window, at: float) -> bool:
+        """Return whether one of a window's nodes has crashed by the time ``at``, and not started again."""
         starts = [
             (event["node"], event["t"])
             for event in self._index.lifecycle_events
             if event["event"] == "started"
         ]
         for crash in self._index.processes.crashes:
-            if crash.node in window.nodes and crash.t <= sample.t:
-                has_restarted = any(node == crash.node and crash.t < t <= sample.t for node, t in starts)
+            if crash.node in window.nodes and crash.t <= at:
+                has_restarted = any(node == crash.node and crash.t < t <= at for node, t in starts)
                 if not has_restarted:
                     return True
         return False
@@ -400,17 +416,23 @@ class StallReview:
             return True
         if not predicate or not predicate.required_rise() or window.phase == "after":
             return False
-        # A progress check notices a block gap only after ``INTERVALS`` block intervals, so a stall that ended
-        # shortly before the failure can explain it too. Add such stalls to the tolerance.
+        # A progress check notices a halt late, so a stall that ended before the failure can explain it too.
+        delay_s = self._recently_disrupted_s(window, predicate, start)
+        return delay_s > 0 and end - start <= frame.tolerate_s + delay_s
+
+    def _recently_disrupted_s(self, window: Window, predicate: Predicate, failed_at: float) -> float:
+        """Return the total length of the disruptions within the block gap that ends at ``failed_at``.
+
+        That gap is the time without a block after which the progress check ``predicate`` fails.
+        """
         phase_factor = 2 if window.phase == "during" else 1  # ``during`` allows twice as long a gap
-        lookback_s = phase_factor * INTERVALS * self._interval_s(predicate)
-        lookback_start = start - lookback_s
-        delay_s = sum(
+        gap_s = phase_factor * INTERVALS * self._interval_s(predicate)
+        gap_start = failed_at - gap_s
+        return sum(
             disrupted_to - disrupted_from
             for disrupted_from, disrupted_to in self._stalls.disruptions()
-            if lookback_start < disrupted_from and disrupted_to < start
+            if gap_start < disrupted_from and disrupted_to < failed_at
         )
-        return delay_s > 0 and end - start <= frame.tolerate_s + delay_s
 
     def _late_openings(self, window: Window) -> list[Span]:
         """Return the time ranges by which host stalls delay the opening of each span of a ``during`` window.
@@ -466,14 +488,7 @@ class StallReview:
         # A fact, such as the block height, had to rise by ``rise.gain``.
         if predicate and (rise := predicate.required_rise()) and rise.gain:
             gained = rise.gain - (finding.distance or 0.0)
-            # If less than half of the window was undisrupted, the gain proves nothing.
-            if free_fraction < 0.5:
-                return True
-            # Extrapolate the gain to the whole window. A count that rose at all may be one short by rounding.
-            rounding_allowance = min(1, gained)
-            extrapolated_gain = (gained + rounding_allowance) / free_fraction
-            was_disrupted = free_fraction < 1 - EPSILON
-            return was_disrupted and extrapolated_gain > rise.gain
+            return _explains_low_gain(gained, required=rise.gain, free_fraction=free_fraction)
         # A missed percentage is explained if at least as large a part of the window was disrupted.
         if finding.unit == "%":
             disrupted_percent, missed_percent = 100 * (1 - free_fraction), finding.distance or 0.0
@@ -520,6 +535,21 @@ class StallReview:
         return disrupted_s > 0 and undisrupted_s < needed_s - frame.sample_s
 
 
+def _explains_low_gain(gained: float, *, required: float, free_fraction: float) -> bool:
+    """Return whether a fact that rose by only ``gained`` might have risen by ``required`` without stalls.
+
+    ``free_fraction`` is the part of the window that no stall disrupted.
+    """
+    # If less than half of the window was undisrupted, the gain proves nothing.
+    if free_fraction < 0.5:
+        return True
+    # Extrapolate the gain to the whole window. A count that rose at all may be one short by rounding.
+    rounding_allowance = min(1, gained)
+    extrapolated_gain = (gained + rounding_allowance) / free_fraction
+    was_disrupted = free_fraction < 1 - EPSILON
+    return was_disrupted and extrapolated_gain > required
+
+
 def _resolve_without(window: Window, select: Callable[[Window, Track], list[SampleResult]]) -> Resolution:
     """Resolve a window as if some of its failures had been gaps in the observation.
 
@@ -535,10 +565,7 @@ def _resolve_without(window: Window, select: Callable[[Window, Track], list[Samp
             selected_times = {sample.t for sample in select(window, track)}
             failure_times = {sample.t for sample in track.sample_results if sample.answer is Answer.VIOLATED}
             remaining_failures |= failure_times - selected_times
-            track.sample_results = [
-                SampleResult(sample.t, gap) if sample.t in selected_times else sample
-                for sample in track.sample_results
-            ]
+            track.sample_results = _with_finding(track.sample_results, gap, at_times=selected_times)
             if track.cumulative and selected_times:
                 track.last = gap
         # ``tracks`` may begin with a track for all conditions together, which now fails only at the times at
@@ -560,6 +587,13 @@ def _resolve_without(window: Window, select: Callable[[Window, Track], list[Samp
 def _onset(window: Window) -> float:
     """Return when the window's fault took effect, or else when the window opened."""
     return min((window.frame.opens, *window.frame.onsets))
+
+
+def _with_finding(
+    samples: Sequence[SampleResult], finding: Finding, *, at_times: set[float]
+) -> list[SampleResult]:
+    """Return the samples, with ``finding`` as the result of those that were taken at one of ``at_times``."""
+    return [SampleResult(sample.t, finding) if sample.t in at_times else sample for sample in samples]
 
 
 def _failures(window: Window, track: Track) -> list[SampleResult]:

@@ -15,7 +15,7 @@ Reading a graph that was not observed makes the sample unknown. Reads of the his
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cache
 from itertools import product
@@ -88,14 +88,22 @@ def _gaps(predicate: Predicate, view: View, facts_read: Mapping[str, set[str]]) 
         missing = [fact for fact in absent if fact in view.memory.known] if has_other_facts else absent
         if missing:
             gaps[node] = view.lacks(node, missing[0])
-    # A cumulative predicate examines the whole window, so it needs an unbroken history of each reported fact.
-    # The fact "" stands for the history of the node itself.
-    if predicate.is_cumulative():
-        for node, fact in product(facts_read, ("", *facts)):
-            if fact and fact not in view.memory.known:
-                continue
-            if gap := observations.incomplete_history(view, node, fact):
-                gaps[node] = gap
+    if predicate.is_cumulative():  # it examines the whole window, not only this sample
+        gaps |= _history_gaps(view, facts_read.keys(), facts)
+    return gaps
+
+
+def _history_gaps(view: View, nodes: Iterable[str], facts: Sequence[str]) -> dict[str, NodeEvidence]:
+    """Return the nodes whose own history, or that of one of the facts, has a gap in the window.
+
+    Facts that no node has ever reported are ignored.
+    """
+    gaps: dict[str, NodeEvidence] = {}
+    for node, fact in product(nodes, ("", *facts)):  # "" stands for the history of the node itself
+        if fact and fact not in view.memory.known:
+            continue
+        if gap := observations.incomplete_history(view, node, fact):
+            gaps[node] = gap
     return gaps
 
 
@@ -130,13 +138,7 @@ def _evidence(
     share = vars(predicate).get("share", "all")
     # Keep the per-node results if they reproduce the overall result, and overlay the gaps on them.
     if finding.nodes and isinstance(share, str) and _result(finding.nodes, share) is finding.answer:
-        nodes = _outcomes(finding.nodes)
-        nodes_with_gaps = (nodes.keys() & gaps.keys()) | unobserved.keys()
-        for node in nodes_with_gaps:
-            # A violation that was seen earlier in the window stands despite a gap.
-            violated_in_history = is_cumulative and node in nodes and nodes[node][0] is Observed.MISMATCH
-            if not violated_in_history:
-                nodes[node] = gaps[node]
+        nodes = _overlay_gaps(_outcomes(finding.nodes), gaps, unobserved, is_cumulative=is_cumulative)
         return replace(evidence, nodes=nodes, share=share)
     if finding.answer is Answer.UNKNOWN:
         return replace(evidence, gaps=(Gap(finding.reason, REMEDY),))
@@ -155,6 +157,25 @@ def _evidence(
     if blocking_gaps:
         return replace(evidence, nodes=blocking_gaps)
     return replace(evidence, counterexample=finding.reason or f"'{predicate.name}' is violated")
+
+
+def _overlay_gaps(
+    outcomes: Mapping[str, NodeEvidence],
+    gaps: Mapping[str, NodeEvidence],
+    unobserved_targets: Mapping[str, NodeEvidence],
+    *,
+    is_cumulative: bool,
+) -> dict[str, NodeEvidence]:
+    """Return the nodes' outcomes, replaced by their ``gaps``, plus the gaps of the unobserved targets.
+
+    A cumulative predicate examines the whole window, so a violation that it saw stands despite a gap.
+    """
+    nodes = dict(outcomes)
+    for node in (nodes.keys() & gaps.keys()) | unobserved_targets.keys():
+        violated_in_history = is_cumulative and node in nodes and nodes[node][0] is Observed.MISMATCH
+        if not violated_in_history:
+            nodes[node] = gaps[node]
+    return nodes
 
 
 def over_nodes(nodes: Mapping[str, Judged], share: str, *, held: str, **distance: Any) -> Finding:

@@ -42,10 +42,13 @@ class Quantity:
 
 def _propagation(share: str, *, is_default: bool = False) -> Quantity:
     """Define the quantity of the time in which messages reach a percentage of the nodes."""
-    no_value_reason = f"the median message never reached {share} of the nodes"
-    label = f"time to {share} of nodes"
     return Quantity(
-        label, "ms", "a 'propagates' check", no_value_reason, has_phases=True, is_default=is_default
+        label=f"time to {share} of nodes",
+        unit="ms",
+        source="a 'propagates' check",
+        censored=f"the median message never reached {share} of the nodes",
+        has_phases=True,
+        is_default=is_default,
     )
 
 
@@ -146,17 +149,21 @@ def _select_by_name(measured: Sequence[Metric], text: str) -> list[Metric]:
             f"no conclusive trial measured '{name}', which needs {needs}; measured: {available}"
         )
     if not phase:
-        phase_preference = ("during", "before", "after", "")
-        # Choose one phase for each subject (``of``), such as a workload. The last entry wins.
-        most_preferred_last = sorted(
-            matching, key=lambda metric: phase_preference.index(metric.phase), reverse=True
-        )
-        preferred = {metric.of: metric for metric in most_preferred_last}
-        return [metric for metric in matching if preferred[metric.of] == metric]
+        return _in_default_phase(matching)
     if not (chosen := [metric for metric in matching if metric.phase == phase]):
         available = ", ".join(dict.fromkeys(f"{name}:{metric.phase}" for metric in matching))
         raise QuantityError(f"no conclusive trial measured '{name}' {PHASES[phase]}; measured: {available}")
     return chosen
+
+
+def _in_default_phase(metrics: Sequence[Metric]) -> list[Metric]:
+    """Keep one phase of a quantity for each subject (``of``), such as a workload: ``during`` if measured."""
+    phase_preference = ("during", "before", "after", "")
+    most_preferred_last = sorted(
+        metrics, key=lambda metric: phase_preference.index(metric.phase), reverse=True
+    )
+    preferred = {metric.of: metric for metric in most_preferred_last}  # the last entry wins
+    return [metric for metric in metrics if preferred[metric.of] == metric]
 
 
 def _parse_quantity(text: object) -> tuple[str, str]:

@@ -77,7 +77,10 @@ def group_table(groups: Sequence[Group], metrics: Sequence[Metric]) -> Table:
 def trial_table(
     trials: Sequence[Mapping[str, Any]], metrics: Sequence[Metric], *, as_written: bool = False
 ) -> Table:
-    """Return one row per trial and metric. Inconclusive trials have rows without values."""
+    """Return the column names, and one row per trial and metric. Inconclusive trials' rows have no values.
+
+    Each scenario parameter has a column. ``as_written`` keeps its values as the scenario spells them.
+    """
     names, parameter_rows = parameter_cells(trials, _TRIAL_COLUMNS, as_written=as_written)
     rows = []
     for trial, values in zip(trials, parameter_rows, strict=True):
@@ -89,5 +92,6 @@ def trial_table(
         ]
         for metric in metrics:
             measurement = [measured.get(metric, {}).get(key) for key in ("value", "censored", "limit")]
-            rows.append([*columns, *metric, metric.quantity.unit, *measurement])
+            metric_cells = metric.name, metric.of, metric.phase, metric.quantity.unit
+            rows.append([*columns, *metric_cells, *measurement])
     return ["scenario", *names, *_TRIAL_COLUMNS], rows

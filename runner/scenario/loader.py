@@ -240,25 +240,9 @@ def _build_substitution(
             report.add(
                 ("parameters", name), f"'${name}' is a built-in node variable: rename the parameter", key=True
             )
-        if isinstance(value, dict):
-            report.found.append(
-                Problem(
-                    position.file,
-                    position.line,
-                    position.column,
-                    f"parameter '{name}' must be one value, not a mapping",
-                )
-            )
-        # Look for ``$name`` or ``${name}``; ``$$`` is an escaped dollar sign.
-        elif isinstance(value, str) and re.search(r"\$[a-z{]", value.replace("$$", "")):
-            report.found.append(
-                Problem(
-                    position.file,
-                    position.line,
-                    position.column,
-                    f"parameter '{name}' cannot refer to another parameter: write its value",
-                )
-            )
+        # The value may come from ``--param``, so report it at its own position.
+        if message := _parameter_value_problem(name, value):
+            report.found.append(Problem(position.file, position.line, position.column, message))
     unescaped = {
         parameter: _unescape_dollars(raw_value)
         for parameter, raw_value in values.items()
@@ -269,6 +253,16 @@ def _build_substitution(
 
 def _unescape_dollars(value: Any) -> Any:
     return value.replace("$$", "$") if isinstance(value, str) else value
+
+
+def _parameter_value_problem(name: str, value: Any) -> str:
+    """Return why a value is not valid for the parameter ``name``, or "" if it is valid."""
+    if isinstance(value, dict):
+        return f"parameter '{name}' must be one value, not a mapping"
+    # Look for ``$name`` or ``${name}``; ``$$`` is an escaped dollar sign.
+    if isinstance(value, str) and re.search(r"\$[a-z{]", value.replace("$$", "")):
+        return f"parameter '{name}' cannot refer to another parameter: write its value"
+    return ""
 
 
 def _parameter_texts(

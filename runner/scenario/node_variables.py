@@ -35,6 +35,20 @@ def check_node_variables(network: Network, groups: Sequence[ParsedGroup], contex
     """Report the first node of each group for which a list, a partner or an expression is undefined."""
     # Selectors choose from this pool of nodes. The fixed seed makes the check repeatable.
     pool = Pool(describe_nodes(network), random.Random(0))
+    all_nodes = _variables_by_node(network, pool)
+    for parsed, group in zip(groups, network.groups, strict=True):
+        for key, text in _texts_with_variables(group):
+            problems = (
+                _variable_problem(text, group, all_nodes[name], all_nodes, pool) for name in group.members
+            )
+            if problem := next(filter(None, problems), None):
+                context.report.add((*parsed.loc, *key), problem)
+        for key, problem in _list_problems(group, all_nodes, pool):
+            context.report.add((*parsed.loc, *key), problem, key=True)
+
+
+def _variables_by_node(network: Network, pool: Pool) -> Mapping[str, Mapping[str, str]]:
+    """Return the variables of each node in the pool, as far as they are known before the run."""
     group_by_node = {name: group for group in network.groups for name in group.members}
     # Values that exist only at run time get placeholders. Saved values may be used in arithmetic.
     saved_placeholders = {step.save: "1" for step in network.setup if step.save}
@@ -48,15 +62,7 @@ def check_node_variables(network: Network, groups: Sequence[ParsedGroup], contex
     topology_variables = [topology.VARIABLE] if network.topology else []
     for name, values in all_nodes.items():
         values |= dict.fromkeys([*group_by_node[name].lists, *topology_variables], "")
-    for parsed, group in zip(groups, network.groups, strict=True):
-        for key, text in _texts_with_variables(group):
-            problems = (
-                _variable_problem(text, group, all_nodes[name], all_nodes, pool) for name in group.members
-            )
-            if problem := next(filter(None, problems), None):
-                context.report.add((*parsed.loc, *key), problem)
-        for key, problem in _list_problems(group, all_nodes, pool):
-            context.report.add((*parsed.loc, *key), problem, key=True)
+    return all_nodes
 
 
 def check_templates(network: Network, groups: Sequence[ParsedGroup], context: Context) -> None:
@@ -94,15 +100,12 @@ def _variable_problem(
 ) -> str | None:
     """Return why an expression or partner variable in the text is undefined for one node, or None.
 
-    ``values`` has that node's variables. Its key ``GROUP.`` gives the name of the node's partner in GROUP.
-
-    ``all_nodes`` has the variables of every node. ``pool.participants.layers`` has the groups that form
-    participants, which can be used as ``$GROUP.VARIABLE``.
+    ``values`` has that node's variables, and ``all_nodes`` those of every node. ``pool.participants.layers``
+    has the groups that form participants, which can be used as ``$GROUP.VARIABLE``.
     """
     for match in _TOKEN.finditer(text):
         tree = arithmetic.parse(match["arithmetic"] or "")
-        name, partner_variable = match["name"], match["part"]  # ``$name`` or ``$name.part``
-        partner_key = f"{name}."
+        name = match["name"]  # of ``$name`` or ``$name.part``
         if tree is not None:
             try:
                 arithmetic.evaluate(tree, values)
@@ -111,16 +114,30 @@ def _variable_problem(
                 return f"cannot compute '{match[0]}' for {values['name']}: {reason}"
         elif name in values or name in pool.participants.nodes:
             continue
-        elif name in pool.participants.layers and not partner_variable:
-            return f"'${name}' is a group: name a variable of the partner, such as ${name}.address"
-        elif name in pool.participants.layers and partner_key not in values:
-            return f"{values['name']} has no single partner in '{name}': use 'lists', or a node's name"
-        elif name in pool.participants.layers and partner_variable not in all_nodes[values[partner_key]]:
-            partner_values = all_nodes[values[partner_key]]
-            available = [f"${name}.{key}" for key in partner_values if not key.endswith(".")]
-            return f"unknown variable '{match[0]}'{nearest_or_all(match[0], available)}"
+        elif name in pool.participants.layers and (problem := _partner_problem(match, values, all_nodes)):
+            return problem
         elif name == "participant" and pool.participants.declared:
             return f"{values['name']} belongs to no participant: add '{group.name}' to 'participants'"
+    return None
+
+
+def _partner_problem(
+    match: re.Match[str], values: Mapping[str, str], all_nodes: Mapping[str, Mapping[str, str]]
+) -> str | None:
+    """Return why a matched ``$GROUP.VARIABLE`` is undefined for the node with these ``values``, or None.
+
+    It is a variable of the node's partner: the node in GROUP that belongs to the same participant.
+    """
+    group_name, variable = match["name"], match["part"]
+    if not variable:
+        return f"'${group_name}' is a group: name a variable of the partner, such as ${group_name}.address"
+    partner_key = f"{group_name}."  # a key that ends with a dot holds the name of a partner
+    if partner_key not in values:
+        return f"{values['name']} has no single partner in '{group_name}': use 'lists', or a node's name"
+    partner_values = all_nodes[values[partner_key]]
+    if variable not in partner_values:
+        available = [f"${group_name}.{key}" for key in partner_values if not key.endswith(".")]
+        return f"unknown variable '{match[0]}'{nearest_or_all(match[0], available)}"
     return None
 
 

@@ -90,29 +90,15 @@ def _report_errors(
         if detail["loc"] and isinstance(detail["loc"][0], str):
             invalid_keys.add(detail["loc"][0])
         path = _document_path(raw, detail["loc"])
-        is_key = False
-        if detail["type"] == "extra_forbidden":
-            message = _unknown_key(str(detail["loc"][-1]), _allowed_keys(cls, detail["loc"][:-1]), subject)
-            is_key = True
-        elif detail["type"] == "missing":
+        if detail["type"] == "missing":
             parent = _value_at(raw, path)
             # A misspelt key is reported as unknown, so it is not also reported as missing.
             if isinstance(parent, dict) and misspelt(
                 str(detail["loc"][-1]), parent, _allowed_keys(cls, detail["loc"][:-1])
             ):
                 continue
-            message = _missing_message(cls, detail["loc"], subject)
             incomplete.add(loc + path)
-        elif detail["type"] == "union_tag_not_found":
-            path, is_key, message = _missing_tag_problem(cls, detail["loc"], path, _value_at(raw, path))
-        else:
-            message = _format_error(detail)
-            value = _value_at(raw, path)
-            # If the error's type is the name of one of the mapping's keys, point at that key.
-            if isinstance(value, dict) and detail["type"] in value:
-                path, is_key = (*path, detail["type"]), True
-            elif detail["type"] == "union_tag_invalid":
-                path = (*path, "type")
+        path, is_key, message = _locate_problem(cls, detail, raw, path, subject)
         by_loc.setdefault((loc + path, is_key), []).append(message)
     for (error_loc, is_key), messages in by_loc.items():
         # Several messages for one value are the alternatives of a union, unless fields are missing.
@@ -123,6 +109,30 @@ def _report_errors(
 
 def _unknown_key(name: str, known: list[str], subject: str) -> str:
     return f"unknown key '{name}'" + (f" in {subject}" if subject else "") + nearest_or_all(name, known)
+
+
+def _locate_problem(
+    cls: type[BaseModel], detail: Any, raw: Any, path: Loc, subject: str
+) -> tuple[Loc, bool, str]:
+    """Return (document path, whether it points at a key, message) for the pydantic error ``detail``.
+
+    The error arose at ``path`` while validating ``raw`` as ``cls``. ``subject`` names ``raw`` in messages.
+    """
+    kind, error_loc = detail["type"], detail["loc"]
+    if kind == "extra_forbidden":
+        return path, True, _unknown_key(str(error_loc[-1]), _allowed_keys(cls, error_loc[:-1]), subject)
+    if kind == "missing":
+        return path, False, _missing_message(cls, error_loc, subject)
+    if kind == "union_tag_not_found":
+        return _missing_tag_problem(cls, error_loc, path, _value_at(raw, path))
+    message = _format_error(detail)
+    value = _value_at(raw, path)
+    # If the error's type is the name of one of the mapping's keys, point at that key.
+    if isinstance(value, dict) and kind in value:
+        return (*path, kind), True, message
+    if kind == "union_tag_invalid":
+        return (*path, "type"), False, message
+    return path, False, message
 
 
 def _missing_message(cls: type[BaseModel], error_loc: tuple[Any, ...], subject: str) -> str:

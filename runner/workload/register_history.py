@@ -75,11 +75,8 @@ class RegisterHistory:
                 key = self._keys[register_index] = register_key(self.prefix, register_index)
             # ``text`` is the value that a read returned, or the value that a compare-and-set expected.
             value, expected = (text, None) if kind == READ else (written_value(stream, number), text)
-            # As a self-test, some compare-and-set requests expect a value that is never written. The test
-            # passes (``rejects_unwritten``) only if every such request is rejected with a conflict.
-            if expected == NEVER_WRITTEN and outcome in (OK, CONFLICT):
-                has_failed_before = self.rejects_unwritten is False  # None until the first result
-                self.rejects_unwritten = outcome == CONFLICT and not has_failed_before
+            if expected == NEVER_WRITTEN:
+                self._record_self_test(outcome)
             start, end = start_us / 1e6, end_us / 1e6
             operations.append(
                 Operation(start, end, _KINDS[kind], key, value, expected, _OUTCOMES[outcome], node)
@@ -91,6 +88,15 @@ class RegisterHistory:
         self._batches.append(
             _Batch(clock["host"], float(clock["offset_s"]), float(clock["error_s"]), operations)
         )
+
+    def _record_self_test(self, outcome: str) -> None:
+        """Record the outcome of a compare-and-set that expected a value that is never written.
+
+        Such requests test the workload itself: each one that is answered must be rejected with a conflict.
+        """
+        if outcome in (OK, CONFLICT):
+            has_failed_before = self.rejects_unwritten is False  # None until the first result
+            self.rejects_unwritten = outcome == CONFLICT and not has_failed_before
 
     def write_outage(self, nodes: Collection[str], start: float, end: float) -> tuple[float, int]:
         """Return the last time in a range at which a node served a write, and the failed writes since then.

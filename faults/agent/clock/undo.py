@@ -68,17 +68,12 @@ def _restore(result_fd: int, record: Mapping[str, Any]) -> None:
     # Repeat, because a process with a patched clock may fork meanwhile. Only the last round's problems count.
     for _ in range(rounds):
         tracer_by_pid = _patched_processes(int(record["inode"]))
-        # Leave out processes of other tracers. ``keeper`` is the pid of the tracer that applied this skew.
-        restorable = {
-            pid: tracer_pid
-            for pid, tracer_pid in tracer_by_pid.items()
-            if not tracer_pid or tracer_pid == record["keeper"]
-        }
-        untraced = [pid for pid, tracer in restorable.items() if not tracer]
+        untraced = [pid for pid, tracer_pid in tracer_by_pid.items() if not tracer_pid]
+        # ``keeper`` is the pid of the tracer that applied this skew. Other tracers' processes are ignored.
         problems = [
             f"process {pid} is still traced by the clock tracer ({tracer_pid})"
-            for pid, tracer_pid in restorable.items()
-            if tracer_pid
+            for pid, tracer_pid in tracer_by_pid.items()
+            if tracer_pid and tracer_pid == record["keeper"]
         ]
         if not untraced:
             break

@@ -60,11 +60,8 @@ def lost_time(
         (before.nodes[name], latest) for name, latest in after.nodes.items() if name in before.nodes
     ]
     waited_s = _median_wait_s(node_readings, elapsed_s)
-    # Delays that the nodes cause themselves, by using the CPUs, are not the host's. So the host can have
-    # withheld at most the time that is left after the CPU use of all nodes, extrapolated from the sample.
-    sampled_used_s = sum(_used_s(earlier, later) for earlier, later in node_readings)
-    used_s = sampled_used_s * node_count / max(1, len(node_readings))
-    withheld_s = elapsed_s - used_s / capacity
+    # Delays that the nodes cause themselves, by using the CPUs, are not the host's.
+    withheld_s = elapsed_s - _busy_s(node_readings, node_count, capacity)
     delays = _delays_by_cause(host_delays, waited_s, elapsed_s)
     cause = max(delays, key=delays.__getitem__)
     lost_s = min(max(delays[cause], late_s), withheld_s)
@@ -80,6 +77,18 @@ def lost_time(
 def _used_s(before: NodeDelays, after: NodeDelays) -> float:
     """Return the CPU time that a node's processes used between two readings."""
     return sum(max(0.0, cpu_s - before.cpu_s.get(pid, cpu_s)) for pid, cpu_s in after.cpu_s.items())
+
+
+def _busy_s(
+    node_readings: Sequence[tuple[NodeDelays, NodeDelays]], node_count: int, capacity: float
+) -> float:
+    """Estimate for how many seconds ``node_count`` nodes kept all ``capacity`` cores busy.
+
+    ``node_readings`` has the (earlier, later) counters of a sample of those nodes.
+    """
+    sampled_used_s = sum(_used_s(earlier, later) for earlier, later in node_readings)
+    used_s = sampled_used_s * node_count / max(1, len(node_readings))
+    return used_s / capacity
 
 
 def _median_wait_s(node_readings: Sequence[tuple[NodeDelays, NodeDelays]], elapsed_s: float) -> float:

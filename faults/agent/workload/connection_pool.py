@@ -322,21 +322,24 @@ class Pool:
                 break
             waiting.popleft()
             self._failed(token, False, self._queue_timeout_reason)  # False: nothing was sent
-        # Only connections that are not idle can time out. Use a copy, because a timeout removes its entry.
-        any_busy = len(self._idle) < len(self._connections)
-        connections_to_check = self._connections[:] if any_busy else []
-        # A connection's ``token`` identifies its request in flight.
-        for connection in connections_to_check:
-            if connection.connecting:
-                if now - connection.last_active_at > _CONNECT_TIMEOUT_S:
-                    self._queue_timeout_reason = "timeout"
-                    self._discard(connection)
-            elif connection.token is not None and connection.deadline <= now:
-                self.broken(connection, "timeout")
+        self._expire_busy_connections(now)
         while self._idle and now - self._idle[0].last_active_at > _IDLE_S:
             self._discard(self._idle[0])
         if waiting:
             self._connect()
+
+    def _expire_busy_connections(self, now: float) -> None:
+        """Drop the connections that take too long to connect, or whose request in flight is overdue."""
+        if len(self._idle) >= len(self._connections):  # all are idle
+            return
+        for connection in self._connections[:]:  # a copy, because a timeout removes its entry
+            has_request = connection.token is not None
+            if connection.connecting:
+                if now - connection.last_active_at > _CONNECT_TIMEOUT_S:
+                    self._queue_timeout_reason = "timeout"
+                    self._discard(connection)
+            elif has_request and connection.deadline <= now:
+                self.broken(connection, "timeout")
 
     def _discard(self, connection: Connection) -> None:
         if connection.connecting:

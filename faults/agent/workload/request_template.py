@@ -81,18 +81,9 @@ class Template:
 
         Its Content-Length is that of the filled-in body, if ``$number`` has ``digits`` digits.
         """
-        base64_length = (self._key_length + 2) // 3 * 4  # 4 characters per 3 bytes, rounded up
-        value_lengths = {
-            "key": self._key_length,
-            "key_base64": base64_length,
-            "key_hex": 2 * self._key_length,
-        }
-        value_lengths |= {"word": _WORD_LENGTH, "number": digits}
         data = self.query.data
         body = data[self._head_length :].decode()
-        body_length = len(_PLACEHOLDER.sub("", body).encode()) + sum(
-            value_lengths[name] for name in _PLACEHOLDER.findall(body)
-        )
+        body_length = self._filled_length(body, digits)
         head = _CONTENT_LENGTH.sub(rb"\g<1>%d" % body_length, data[: self._head_length], count=1)
         # Escape literal percent signs for the ``%`` operator. ``DOLLAR`` is the marker for a literal "$".
         template = (head + body.encode()).replace(b"%", b"%%").decode()
@@ -101,6 +92,18 @@ class Template:
         self._key_only_count = len(self._placeholders) if set(self._placeholders) <= {"key"} else 0
         # The format is valid below this request number; without $number, in effect forever.
         self._next_power_of_ten = 10**digits if "number" in self._placeholders else 1 << 62
+
+    def _filled_length(self, body: str, digits: int) -> int:
+        """Return the size in bytes of ``body`` once it is filled in, if ``$number`` has ``digits`` digits."""
+        value_lengths = {
+            "key": self._key_length,
+            "key_base64": (self._key_length + 2) // 3 * 4,  # 4 characters per 3 bytes, rounded up
+            "key_hex": 2 * self._key_length,
+            "word": _WORD_LENGTH,
+            "number": digits,
+        }
+        literal_length = len(_PLACEHOLDER.sub("", body).encode())
+        return literal_length + sum(value_lengths[name] for name in _PLACEHOLDER.findall(body))
 
     def filled(self, fill: Callable[[str], str]) -> bytes:
         """Return the serialized request, with ``fill`` substituting the variables of its head and body."""

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from math import ceil
 from typing import Any, NamedTuple
 
 from faults.fields import has_selector
 from runner.judge.expressions import conjuncts
 from runner.predicates.available import Available
+from runner.predicates.predicate import Predicate
 from runner.predicates.progress import Progress
 from runner.scenario.model import Expectation, Named, Scenario
 from runner.scenario.windows import within_and_hold
@@ -39,8 +41,7 @@ def availability_of(scenario: Scenario) -> Availability | None:
     """Return how soon the nodes that have a quorum must make progress during faults; None if not known.
 
     Use the scenario's own ``available`` predicate if it has one. Otherwise derive the limit from the
-    deadlines of its ``after`` expectations, but only if the network declares its ``quorum``: only such a
-    network promises to work without the other nodes.
+    deadlines of its ``after`` expectations.
     """
     units = scenario.network.units
     predicates = [
@@ -50,10 +51,6 @@ def availability_of(scenario: Scenario) -> Availability | None:
         if isinstance(part, Named)
     ]
 
-    def deadline_s(expectation: Expectation) -> float:
-        within_s, _hold_s = within_and_hold(expectation, units)
-        return within_s
-
     # An 'always' expectation takes precedence.
     always_first = sorted(predicates, key=lambda pair: pair[0].phase != "always")
     for expectation, predicate in always_first:
@@ -61,6 +58,22 @@ def availability_of(scenario: Scenario) -> Availability | None:
             return Availability(
                 predicate.within.seconds(units), predicate.fact, is_stated=expectation.phase == "always"
             )
+    return _derived_availability(scenario, predicates)
+
+
+def _derived_availability(
+    scenario: Scenario, predicates: Sequence[tuple[Expectation, Predicate]]
+) -> Availability | None:
+    """Derive the availability from the deadlines of the ``after`` expectations; None if that is impossible.
+
+    ``predicates`` has the scenario's required predicates, each with its expectation. The network must declare
+    its ``quorum``: only such a network promises to work without the other nodes.
+    """
+
+    def deadline_s(expectation: Expectation) -> float:
+        within_s, _hold_s = within_and_hold(expectation, scenario.network.units)
+        return within_s
+
     deadlines = [deadline_s(expectation) for expectation in scenario.expect if expectation.phase == "after"]
     if not deadlines or "quorum" not in scenario.resolved["network"]:
         return None

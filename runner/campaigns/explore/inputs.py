@@ -41,26 +41,30 @@ def load_space(
 
     ``steps`` is the most steps in a schedule. Raises SetupError if the file is invalid or empty.
     """
-    network = scenario.network
     outages = [] if faults else _outages(scenario)
     if faults:
         templates = _read_steps(faults, scenario)
     else:
-        files = ["faults.yaml"]
-        if not why_no_disk_faults(network):
-            files.append("disk_faults.yaml")
-        templates = [step for file in files for step in _read_steps(Path(__file__).parent / file)]
-        templates += [*upgrades(network), *operation_steps(scenario, allow_exec=allow_exec), *outages]
+        templates = [*_default_steps(scenario, allow_exec=allow_exec), *outages]
     # The search space marks the default steps and the long outages by their indexes in ``templates``.
     default_indexes = frozenset(() if faults else range(len(templates)))
     return SearchSpace(
         templates,
         steps,
         election_s=_election_s(scenario),
-        units=network.units,
+        units=scenario.network.units,
         defaults=default_indexes,
         outages=frozenset(range(len(templates) - len(outages), len(templates))),  # they come last
     )
+
+
+def _default_steps(scenario: Scenario, *, allow_exec: bool) -> list[dict[str, Any]]:
+    """Return the step templates of the built-in faults, and of the scenario's upgrades and operations."""
+    files = ["faults.yaml"]
+    if not why_no_disk_faults(scenario.network):
+        files.append("disk_faults.yaml")
+    built_in = [step for file in files for step in _read_steps(Path(__file__).parent / file)]
+    return [*built_in, *upgrades(scenario.network), *operation_steps(scenario, allow_exec=allow_exec)]
 
 
 def _outages(scenario: Scenario) -> list[dict[str, Any]]:
@@ -105,48 +109,57 @@ def _step_problem(
     """Return why a step, or one of its options, can never be planned; "" if all can.
 
     ``template`` is a step that may contain choices (``{any: [OPTION, …]}``), and may refer to the
-    ``named_steps``. Below, ``picks`` has the index of the selected option for each choice.
+    ``named_steps``.
     """
-
-    def concrete_step(step: Mapping[str, Any], picks: Sequence[int]) -> dict[str, Any]:
-        """Replace each choice in a step with its picked option. The step starts at 0 s by default."""
-        return {
-            "at": "0s",
-            **SearchSpace([step]).written(GeneratedStep(template=0, picks=tuple(picks), at_s=0)),
-        }
-
-    def planning_problem(picks: Sequence[int]) -> str:
-        """Return why the template cannot be planned with these options, or "" if it can."""
-        step = concrete_step(template, picks)
-        # The steps whose name occurs in this step, each with the first option of every choice.
-        referenced_steps = [
-            concrete_step(other, [0] * len(list(choices_in(other))))
-            for other in named_steps
-            if str(other["name"]) in str(step)
-        ]
-        if step.get("for") == "rest":  # it would never end, but 'after: faults' needs a fault that does
-            step["for"] = "1h"
-        # Plan the step alone and after the steps that it names, with three seeds. One success is enough.
-        attempts = (
-            plan_timeline(scenario, [*extra_steps, step], seed)
-            for extra_steps in ([], referenced_steps)
-            for seed in range(3)
+    for allowed_options in _each_option_fixed(template):
+        variants = islice(product(*allowed_options), MAX_VARIANTS)
+        problems = (
+            _planning_problem(_concrete_step(template, picks), scenario, named_steps) for picks in variants
         )
-        return _first_if_all_fail(reason for _, reason in attempts)
-
-    all_options = [range(len(options)) for options in choices_in(template)]
-    # Test each option of each choice: fix that option, and let the other choices vary. Each test lists the
-    # allowed options of every choice.
-    tests = [
-        [*all_options[:choice], [option], *all_options[choice + 1 :]]
-        for choice, indices in enumerate(all_options)
-        for option in indices
-    ]
-    for allowed_options in tests or [[]]:  # a step without choices is tested once
-        problems = map(planning_problem, islice(product(*allowed_options), MAX_VARIANTS))
         if problem := _first_if_all_fail(problems):
             return problem
     return ""
+
+
+def _each_option_fixed(template: Mapping[str, Any]) -> Iterator[list[Sequence[int]]]:
+    """Fix each option of each of a step's choices in turn, and yield the allowed option indexes per choice.
+
+    Two choices of two options give ``[[0], [0, 1]]``, ``[[1], [0, 1]]``, ``[[0, 1], [0]]`` and
+    ``[[0, 1], [1]]``. A step without choices gives one empty list.
+    """
+    all_options = [range(len(options)) for options in choices_in(template)]
+    if not any(all_options):
+        yield []
+    for choice, indexes in enumerate(all_options):
+        for option in indexes:
+            yield [*all_options[:choice], [option], *all_options[choice + 1 :]]
+
+
+def _concrete_step(template: Mapping[str, Any], picks: Sequence[int]) -> dict[str, Any]:
+    """Replace each choice in a step with the option at its index in ``picks``. The default start is 0 s."""
+    generated = GeneratedStep(template=0, picks=tuple(picks), at_s=0)
+    return {"at": "0s", **SearchSpace([template]).written(generated)}
+
+
+def _planning_problem(
+    step: dict[str, Any], scenario: Scenario, named_steps: Sequence[Mapping[str, Any]]
+) -> str:
+    """Return why a step cannot be planned, or "" if it can. The step may refer to the ``named_steps``."""
+    # The steps whose name occurs in this step, each with the first option of every choice.
+    referenced_steps = [
+        _concrete_step(other, picks=[0] * len(list(choices_in(other))))
+        for other in named_steps
+        if str(other["name"]) in str(step)
+    ]
+    if step.get("for") == "rest":  # it would never end, but 'after: faults' needs a fault that does
+        step = {**step, "for": "1h"}
+    # Plan the step alone and after the steps that it names, with three seeds. One success is enough.
+    attempts = (
+        plan_timeline(scenario, [*extra_steps, step], seed)
+        for extra_steps in ([], referenced_steps)
+        for seed in range(3)
+    )
+    return _first_if_all_fail(reason for _, reason in attempts)
 
 
 def _first_if_all_fail(problems: Iterator[str]) -> str:

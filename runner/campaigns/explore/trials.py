@@ -211,11 +211,7 @@ class TrialRunner:
             timeout_s = 0 if can_start_another or is_finished else POLL_INTERVAL_S
             for ended in pool.wait(timeout_s):
                 if not has_stopped():
-                    result = next(
-                        entry.result
-                        for entry in pool.history.entries.values()
-                        if entry.attempt.trial == ended.key
-                    )
+                    result = _result_of(ended.key, pool)
                     yield self._accept(self._running.pop(ended.key), result, ended)
 
     def _end(self, pool: TrialPool) -> None:
@@ -265,14 +261,7 @@ class TrialRunner:
             # ``_inputs`` is None until a trial is conclusive, so the network may be unable to start at all.
             if self._inputs is None and not result.began:
                 raise SearchError(result.reasons[0], ended.code)
-        # Step name → targets. An occurrence of a repeated step is named STEP.NUMBER.
-        victims = {fault.name.partition(".")[0]: fault.targets for fault in faults}
-        steps = [replace(step, victims=victims.get(self.space.name(step), ())) for step in schedule]
-        started_rounds = [step.round for step in steps if self.space.name(step) in victims]
-        # If no fault started, assume that a conclusive trial ran all rounds, and any other only the first.
-        fallback_round = schedule[-1].round if result.counts else schedule[0].round
-        last_round = max(started_rounds, default=fallback_round)
-        executed = tuple(step for step in steps if step.round <= last_round)
+        executed = self._executed_steps(schedule, faults, is_conclusive=result.counts)
         fault_summary = "; ".join(
             " + ".join(map(self.space.kind, round_steps)) for round_steps in rounds_of(executed)
         )
@@ -280,6 +269,19 @@ class TrialRunner:
         trial = Trial(schedule, executed, result, verdict)
         self._discard_node_data(trial)
         return trial
+
+    def _executed_steps(
+        self, schedule: Schedule, faults: Sequence[FaultVerdict], *, is_conclusive: bool
+    ) -> Schedule:
+        """Return the steps, with their victims, up to the last round in which one of ``faults`` started."""
+        # Step name → targets. An occurrence of a repeated step is named STEP.NUMBER.
+        victims = {fault.name.partition(".")[0]: fault.targets for fault in faults}
+        steps = [replace(step, victims=victims.get(self.space.name(step), ())) for step in schedule]
+        started_rounds = [step.round for step in steps if self.space.name(step) in victims]
+        # If no fault started, assume that a conclusive trial ran all rounds, and any other only the first.
+        fallback_round = schedule[-1].round if is_conclusive else schedule[0].round
+        last_round = max(started_rounds, default=fallback_round)
+        return tuple(step for step in steps if step.round <= last_round)
 
     def _symptom(self, trial: Trial) -> str:
         """Return a key that is equal for trials that failed in the same way; "" if the trial did not fail.
@@ -320,6 +322,11 @@ def stored_verdict(run: Path) -> Verdict | None:
         return Verdict.from_json(read_json(RunDirectory(run).verdict))
     except (OSError, ValueError):
         return None
+
+
+def _result_of(trial: GateTrial, pool: TrialPool) -> Result:
+    """Return the result of a trial that the pool has finished."""
+    return next(entry.result for entry in pool.history.entries.values() if entry.attempt.trial == trial)
 
 
 def _started_faults(verdict: Verdict | None, until_s: float = math.inf) -> list[FaultVerdict]:

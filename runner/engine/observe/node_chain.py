@@ -109,12 +109,11 @@ class NodeChain:
                 continue
             points = lookup.new_points.get(self.fact, [])
             if lookup.definition.batched:
-                if lookup.requested_height in empty_heights:
-                    points.append([lookup.requested_height, EMPTY])
+                empty_height = lookup.requested_height if lookup.requested_height in empty_heights else None
             else:
                 empty_height = self.slots.add_result(lookup.requested_height, lookup.result(self.fact))
-                if empty_height is not None:
-                    points.append([empty_height, EMPTY])
+            if empty_height is not None:
+                points.append([empty_height, EMPTY])
             # A block above the tip is not final yet, or is on a chain that the node has left.
             lookup.new_points[self.fact] = [
                 block for block in points if self.last_height is not None and block[0] <= self.last_height

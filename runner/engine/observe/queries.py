@@ -111,17 +111,17 @@ def build_queries(
     for name in names:
         group = with_node_ports(groups[name], name)
         specs = queries_of(scenario.network, group)
-        # Fact paths with variables differ from node to node, so these queries cannot be shared.
+        is_shareable = group is groups[name]  # a node with its own ports has its own copy of the group
+        # Fact paths with variables differ from node to node too.
         if put_of is not None and any("$" in str(spec.facts) for spec in specs):
             specs = tuple(replace(spec, facts=map_strings(spec.facts, put_of[name])) for spec in specs)
-            queries = _group_queries(specs, group, scenario.network.units, watched)
-        # This node has its own ports, so it cannot share its group's queries.
-        elif group is not groups[name]:
-            queries = _group_queries(specs, group, scenario.network.units, watched)
-        elif group.name in by_group:
+            is_shareable = False
+        if is_shareable and group.name in by_group:
             queries = by_group[group.name]
         else:
-            queries = by_group[group.name] = _group_queries(specs, group, scenario.network.units, watched)
+            queries = _group_queries(specs, group, scenario.network.units, watched)
+            if is_shareable:
+                by_group[group.name] = queries
         by_node[name] = tuple(
             replace(query, key=f"{name}/{index}" if index else name, node=name)
             for index, query in enumerate(queries)

@@ -87,16 +87,11 @@ class Membership:
         lowest, highest, away = {}, {}, set()
         for node in {node for change in sent for node in change.nodes}:
             node_changes = [change for change in sent if node in change.nodes]
-            # Of the changes that have succeeded, the one sent last overrides those that were done before it
-            # was sent. Any other change may be the one in effect.
+            # Any change may be in effect, unless the latest successful one has overridden it.
             last_success_sent = max(
                 (change.sent for change in node_changes if change.done <= t), default=-inf
             )
-            possible = [
-                change
-                for change in node_changes
-                if change.done > last_success_sent or change.sent >= last_success_sent
-            ]
+            possible = [change for change in node_changes if not _is_overridden(change, last_success_sent)]
             stakes = [change.stake for change in possible]
             # Until a change has succeeded, the node may still have its original stake.
             if last_success_sent == -inf:
@@ -105,3 +100,8 @@ class Membership:
             if any(change.leaves for change in possible):
                 away.add(node)
         return Members(lowest, highest, frozenset(away))
+
+
+def _is_overridden(change: _Change, success_sent: float) -> bool:
+    """Return whether a change was complete when a later, successful one was sent, at ``success_sent``."""
+    return change.done <= success_sent and change.sent < success_sent

@@ -50,15 +50,8 @@ def inputs_of(files: Sequence[str]) -> list[str]:
         file, base = pending.pop()
         # ``keys`` is the path of mapping keys that leads to the YAML scalar ``node``.
         for keys, node in _scalars(file, _SKIPPED):
-            text = node.value
-            is_mount = keys[-1] in _MOUNT_KEYS and text.startswith(".")
-            is_path = is_mount or keys[-1] in _PATH_KEYS
-            if not is_path or os.path.isabs(text):
-                continue
-            # A mount may be written as SOURCE:TARGET.
-            path = os.path.normpath(os.path.join(base, text.partition(":")[0]))
-            contains_project = os.path.commonpath([path, project]) == path
-            if contains_project or not os.path.exists(path):
+            path = _named_input(keys[-1], node.value, base, project)
+            if path is None:
                 continue
             paths.add(path)
             # Included and extended Compose files are scanned too, each once.
@@ -66,6 +59,21 @@ def inputs_of(files: Sequence[str]) -> list[str]:
                 visited.add(os.path.realpath(path))
                 pending.append((path, os.path.dirname(path)))
     return sorted(paths)
+
+
+def _named_input(key: str, text: str, base: str, project: str) -> str | None:
+    """Return the existing path that the Compose entry ``key: text`` names relative to ``base``, if any.
+
+    An absolute path, or a folder that contains the folder ``project``, gives None.
+    """
+    is_mount = key in _MOUNT_KEYS and text.startswith(".")
+    is_path = is_mount or key in _PATH_KEYS
+    if not is_path or os.path.isabs(text):
+        return None
+    # A mount may be written as SOURCE:TARGET.
+    path = os.path.normpath(os.path.join(base, text.partition(":")[0]))
+    contains_project = os.path.commonpath([path, project]) == path
+    return None if contains_project or not os.path.exists(path) else path
 
 
 def resolved_inputs(model: Mapping[str, Any], project: str) -> list[str]:
@@ -89,7 +97,8 @@ def _is_input(path: Path, project: str) -> bool:
     ``_HOST_FOLDERS``, such as /proc, change all the time, so they count only inside the project.
     """
     is_top_level = len(path.parts) <= 2  # such as /data
-    if not os.path.isfile(path) and (is_top_level or not os.path.isdir(path)):
+    is_file_or_subfolder = os.path.isfile(path) or (not is_top_level and os.path.isdir(path))
+    if not is_file_or_subfolder:
         return False
     contains_project = Path(project).is_relative_to(path)
     if contains_project:
@@ -122,11 +131,18 @@ def variables_of(files: Sequence[str]) -> set[str]:
                 visited.add(os.path.realpath(path))
                 pending.append((path, os.path.dirname(path)))
     for path in filter(os.path.isfile, env_files):
-        with suppress(OSError):
-            text = input_files.read_text(Path(path), MAX_INVENTORY_BYTES)
-            text = re.sub(r"(?m)^[ \t]*#.*", "", text)  # drop comment lines
-            names.update(_INTERPOLATION.findall(text), _WITHOUT_VALUE.findall(text))
+        names.update(_env_file_variables(path))
     return names - {""}  # an escaped dollar sign ($$) matches with an empty name
+
+
+def _env_file_variables(path: str) -> list[str]:
+    """Return the variables that a readable environment file interpolates or lists without a value."""
+    try:
+        text = input_files.read_text(Path(path), MAX_INVENTORY_BYTES)
+    except OSError:
+        return []
+    text = re.sub(r"(?m)^[ \t]*#.*", "", text)  # drop comment lines
+    return [*_INTERPOLATION.findall(text), *_WITHOUT_VALUE.findall(text)]
 
 
 def _inherited(keys: tuple[str, ...], node: yaml.ScalarNode) -> list[str]:

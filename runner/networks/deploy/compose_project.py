@@ -176,15 +176,17 @@ class ComposeProject:
             output = result.out + result.err
             result.checked("its pre_stop hook or 'docker compose stop'")
         except NetworkError as error:
-            running_ids = {container.id for container in self.containers() if container.state == "running"}
-            named = [container for container in with_hooks if f"{container.name} Error" in output]
-            still_running = [container for container in with_hooks if container.id in running_ids]
-            may_retry = self._backend.is_abandoned()
-            # Blame the containers that Compose's output names, else those that still run, else all.
-            for container in named or still_running or with_hooks:
-                self._backend.ledger.failed(
-                    stop_of(container), code=None, text=str(error), may_retry=may_retry
-                )
+            self._record_stop_failure(with_hooks, error, output)
+
+    def _record_stop_failure(self, with_hooks: Sequence[Container], error: NetworkError, output: str) -> None:
+        """Record that Compose, which printed ``output``, failed to stop the containers ``with_hooks``."""
+        running_ids = {container.id for container in self.containers() if container.state == "running"}
+        named = [container for container in with_hooks if f"{container.name} Error" in output]
+        still_running = [container for container in with_hooks if container.id in running_ids]
+        may_retry = self._backend.is_abandoned()
+        # Blame the containers that Compose's output names, else those that still run, else all.
+        for container in named or still_running or with_hooks:
+            self._backend.ledger.failed(stop_of(container), code=None, text=str(error), may_retry=may_retry)
 
     def _run(self, model: Model, arguments: Sequence[str], meanwhile: Meanwhile) -> ToolResult:
         """Run a Compose command. The model may hold secrets, so it is passed on stdin."""
@@ -206,13 +208,7 @@ class ComposeProject:
             others = {container.name: container for container in self.containers()}
             if (old_container := others.pop(name, None)) is None:
                 raise NetworkError(f"another process removed the container {name}")
-            # Compose cannot start one of several replicas separately, so a replica is always recreated.
-            is_replica = old_container.labels[SERVICE] != compose_model.own_service(
-                self._model, service, name
-            )
-            has_never_run = old_container.state == "created"
-            can_stay = has_never_run and old_container.image_id == digest and not wipe and not is_replica
-            if can_stay:
+            if self._can_stay(old_container, service, digest, wipe=wipe):
                 return Replacement()
             sidecars = [
                 others.pop(sidecar_name) for sidecar_name in self._sidecars(name) if sidecar_name in others
@@ -224,6 +220,14 @@ class ComposeProject:
             wiped = set(volumes[name].values()) if wipe else set()
             self._recreate(name, digest, volumes, wiped)
             return result
+
+    def _can_stay(self, container: Container, service: str, digest: str, *, wipe: bool) -> bool:
+        """Return whether a node's container is as good as a new one from the image ``digest``."""
+        # Compose cannot start one of several replicas separately, so a replica is always recreated.
+        own_service = compose_model.own_service(self._model, service, container.name)
+        is_replica = container.labels[SERVICE] != own_service
+        has_never_run = container.state == "created"
+        return has_never_run and container.image_id == digest and not wipe and not is_replica
 
     def _recreate(
         self, name: str, digest: str, volumes: Mapping[str, Mapping[str, str]], wiped: set[str]

@@ -36,6 +36,8 @@ from runner.scenario.model import All, Expectation, Is, Named, That
 MIN_DURATION_BY_CLAIM = {"cut": 0.5, "port_cut": 0.5, "shaped": 1.0, "starved": 1.0, "dns": 1.0}
 """Minimum verifiable seconds per claim, if above ``MIN_DURATION_S``. Not applied to flaps."""
 MIN_DURATION_S = 0.3
+_ROUNDING_S = 1e-9
+"""The allowance for rounding errors in scheduled times."""
 QUORUM_PREDICATES = frozenset({"progress", "fresh_final"})
 _START = attrgetter("start_s")
 
@@ -108,6 +110,7 @@ def _no_op_faults(plan: Plan) -> Iterator[str]:
 
 def _no_op_event(plan: Plan, occurrence: PlannedOccurrence) -> str:
     """Return why a momentary fault has no effect on any of its targets, or an empty string."""
+    is_start = "started" in occurrence.fault.claims()
     for span in occurrence.spans:
         # The network just before the event.
         before = model_at(plan, span.start_s - 1e-6)
@@ -118,15 +121,12 @@ def _no_op_event(plan: Plan, occurrence: PlannedOccurrence) -> str:
             target for target in occurrence.chosen.targets if span.units is None or target in span.units
         }
         # A ``start`` step needs a target that has not been started yet; any other fault needs a running one.
-        if "started" in occurrence.fault.claims():
-            if targets & not_started:
-                return ""
-        elif targets - down - not_started:
+        affected = targets & not_started if is_start else targets - down - not_started
+        if affected:
             return ""
-    starts = "started" in occurrence.fault.claims()
-    return (
-        "all of its targets are already running" if starts else "none of its targets is running at that time"
-    )
+    if is_start:
+        return "all of its targets are already running"
+    return "none of its targets is running at that time"
 
 
 def _no_op_upgrade(plan: Plan, occurrence: PlannedOccurrence) -> str:
@@ -173,7 +173,8 @@ def _no_op_effect(plan: Plan, occurrence: PlannedOccurrence, times: Sequence[flo
         if occurrence.end_s is not None and at >= occurrence.end_s and not outlasts_step:
             break
         others = [other for other in plan.index.within(at, at) if other is not occurrence]
-        if not _equivalent(model_at(plan, at), model_at(plan, at, among=others), shaped):
+        with_fault, without_fault = model_at(plan, at), model_at(plan, at, among=others)
+        if not _equivalent(with_fault, without_fault, shaped):
             return ""
         is_no_op_alone = is_no_op_alone and _equivalent(
             model_at(plan, at, among=[occurrence]), healthy_model(plan, at), shaped
@@ -189,12 +190,10 @@ def _no_op_effect(plan: Plan, occurrence: PlannedOccurrence, times: Sequence[flo
         return "other faults cut its links for its whole duration"
     if not is_no_op_alone:
         return "overlapping faults already have the same effect"
-    unstarted = set(occurrence.chosen.targets) - set(healthy_model(plan, occurrence.start_s).nodes)
-    return (
-        "its targets have not been started"
-        if unstarted == set(occurrence.chosen.targets)
-        else "its settings leave the network unchanged"
-    )
+    started_nodes = healthy_model(plan, occurrence.start_s).nodes
+    if set(occurrence.chosen.targets).isdisjoint(started_nodes):
+        return "its targets have not been started"
+    return "its settings leave the network unchanged"
 
 
 def _equivalent(model: NetworkModel, other: NetworkModel, shaped: bool) -> bool:
@@ -209,7 +208,8 @@ def _equivalent(model: NetworkModel, other: NetworkModel, shaped: bool) -> bool:
 def _parts(model: NetworkModel, shaped: bool) -> Iterator[object]:
     """Yield the comparable parts of a model: its node conditions by kind, then its link conditions.
 
-    Without ``shaped``, the link conditions are only the cuts.
+    Without ``shaped``, the link conditions are only the cuts. Parts are computed lazily, so that a comparison
+    of two models can stop at the first difference.
     """
     all_nodes = set(model.nodes)
     for kind in node_condition_kinds().values():  # a version also applies to nodes that start later
@@ -237,19 +237,23 @@ def _too_short(plan: Plan) -> Iterator[str]:
             for span in occurrence.spans
             if span.end_s is not None and span.end_s > span.start_s
         ]
-        # 1e-9 allows for rounding errors in the scheduled times.
-        if active_durations and min(active_durations) < min_s - 1e-9:
+        if active_durations and min(active_durations) < min_s - _ROUNDING_S:
             explanation = f"too short to verify that it took effect (minimum: {min_s:g}s)"
             yield f"{occurrence.name}: the fault lasts {min(active_durations):g}s, {explanation}"
         if step.flap is not None:
-            pauses = [
-                later.start_s - earlier.end_s
-                for earlier, later in pairwise(occurrence.spans)
-                if earlier.end_s is not None
-            ]
-            if pauses and min(pauses) < MIN_DURATION_S - 1e-9:
-                explanation = f"too short to verify that it was healed (minimum: {MIN_DURATION_S:g}s)"
-                yield f"{occurrence.name}: the flapping fault is off for {min(pauses):g}s, {explanation}"
+            yield from _short_pauses(occurrence)
+
+
+def _short_pauses(occurrence: PlannedOccurrence) -> Iterator[str]:
+    """Warn if a flapping fault is off too briefly to verify that it was healed."""
+    pauses = [
+        later.start_s - earlier.end_s
+        for earlier, later in pairwise(occurrence.spans)
+        if earlier.end_s is not None
+    ]
+    if pauses and min(pauses) < MIN_DURATION_S - _ROUNDING_S:
+        explanation = f"too short to verify that it was healed (minimum: {MIN_DURATION_S:g}s)"
+        yield f"{occurrence.name}: the flapping fault is off for {min(pauses):g}s, {explanation}"
 
 
 def _empty_windows(plan: Plan) -> Iterator[str]:
@@ -274,15 +278,7 @@ def _disturbed_recovery_windows(plan: Plan) -> Iterator[str]:
             if window.closes_s is None:
                 continue
             for occurrence in plan.index.within(window.opens_s, window.closes_s):
-                if {occurrence.step, occurrence.name} & set(expectation.despite):
-                    continue
-                # A Chaos Toolkit probe only observes, so it does not delay recovery.
-                if (occurrence.fault.toolkit_activity() or {}).get("type") == "probe":
-                    continue
-                if (
-                    occurrence.name == window.occurrence
-                    or not window.opens_s <= occurrence.start_s < window.closes_s
-                ):
+                if not _disturbs_recovery(occurrence, expectation, window):
                     continue
                 yield (
                     f"{expectation.name}: the recovery window (within + hold) lasts from {window.opens_s:g}s"
@@ -290,6 +286,19 @@ def _disturbed_recovery_windows(plan: Plan) -> Iterator[str]:
                     f" {occurrence.start_s:g}s: start that fault later, shorten 'within' or 'hold', or add"
                     f" 'despite: {occurrence.step}'"
                 )
+
+
+def _disturbs_recovery(
+    occurrence: PlannedOccurrence, expectation: Expectation, window: PlannedWindow
+) -> bool:
+    """Return whether a fault starts in another's recovery window, and the expectation does not allow that."""
+    assert window.closes_s is not None
+    if {occurrence.step, occurrence.name} & set(expectation.despite):
+        return False
+    # A Chaos Toolkit probe only observes, so it does not delay recovery.
+    if (occurrence.fault.toolkit_activity() or {}).get("type") == "probe":
+        return False
+    return occurrence.name != window.occurrence and window.opens_s <= occurrence.start_s < window.closes_s
 
 
 def _quorum_killed(plan: Plan, predicted: Sequence[PlannedPhase]) -> Iterator[str]:
@@ -388,25 +397,29 @@ def _contradicts(
     nodes = _running_targets(plan, predicate, phase, occurrence)
     if getattr(predicate, "share", "all") != "all" or not nodes:
         return ""
-    if predicate.name in QUORUM_PREDICATES:
-        quorate = frozenset().union(*phase.quorate)
-        if without_quorum := [node for node in nodes if node not in quorate]:
-            problem = (
-                "no node can reach a quorum"
-                if not quorate
-                else f"{abbreviate(without_quorum, 4)} cannot reach a quorum"
-            )
-            return f"expects '{leaf.text or predicate.name}', but {problem} {_describe_interval(phase)}"
-    if predicate.name == "connected":
-        occupied_components = {
-            index for node in nodes for index, component in enumerate(phase.components) if node in component
-        }
-        if len(occupied_components) > 1:
-            split = (
-                f"the network is split into {len(occupied_components)} components {_describe_interval(phase)}"
-            )
-            return f"expects '{leaf.text or predicate.name}', but {split}"
-    return ""
+    problem = (
+        _missing_quorum(nodes, phase) if predicate.name in QUORUM_PREDICATES else _separation(nodes, phase)
+    )
+    if not problem:
+        return ""
+    return f"expects '{leaf.text or predicate.name}', but {problem} {_describe_interval(phase)}"
+
+
+def _missing_quorum(nodes: Sequence[str], phase: PlannedPhase) -> str:
+    """Describe which of the nodes cannot reach a quorum in a phase; return "" if all can."""
+    quorate = frozenset().union(*phase.quorate)
+    without_quorum = [node for node in nodes if node not in quorate]
+    if not without_quorum:
+        return ""
+    if not quorate:
+        return "no node can reach a quorum"
+    return f"{abbreviate(without_quorum, 4)} cannot reach a quorum"
+
+
+def _separation(nodes: Sequence[str], phase: PlannedPhase) -> str:
+    """Describe over how many components the nodes are spread in a phase; return "" if at most one."""
+    occupied = sum(any(node in component for node in nodes) for component in phase.components)
+    return f"the network is split into {occupied} components" if occupied > 1 else ""
 
 
 def _component_mismatch(expression: Is, phase: PlannedPhase) -> str:

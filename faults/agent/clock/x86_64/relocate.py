@@ -59,59 +59,69 @@ def decode(code: bytes, at: int) -> Instruction:
 
 def _decode(code: bytes, start: int) -> Instruction:
     """Decode one instruction in encoding order: prefixes, opcode, operands and immediate."""
-    cursor = start
-    is_16_bit = False
-    rex_prefix = 0
-    while code[cursor] in (0x66, 0xF2, 0xF3):  # operand-size and repeat prefixes
-        is_16_bit |= code[cursor] == 0x66
-        cursor += 1
-    if 0x40 <= code[cursor] <= 0x4F:  # REX prefix
-        rex_prefix = code[cursor]
-        cursor += 1
+    cursor, is_16_bit, is_64_bit = _decode_prefixes(code, start)
     full_immediate_size = 2 if is_16_bit else 4
     opcode = code[cursor]
     cursor += 1
     if 0x50 <= opcode <= 0x5F or opcode == 0x90:  # push, pop, nop
         return Instruction(cursor - start)
     if 0x70 <= opcode <= 0x7F:  # conditional jump, 8-bit displacement
-        return Instruction(
-            cursor + 1 - start, "branch", distance=_signed(code, cursor, 1), condition=opcode & 15
-        )
-    if opcode == 0xEB:  # jmp rel8
-        return Instruction(cursor + 1 - start, "jump", distance=_signed(code, cursor, 1))
-    if opcode == 0xE9:  # jmp rel32
-        return Instruction(cursor + 4 - start, "jump", distance=_signed(code, cursor, 4))
+        distance = _signed(code, cursor, size=1)
+        return Instruction(cursor + 1 - start, "branch", distance=distance, condition=opcode & 0x0F)
+    if opcode in (0xEB, 0xE9):  # jmp rel8, jmp rel32
+        size = 1 if opcode == 0xEB else 4
+        return Instruction(cursor + size - start, "jump", distance=_signed(code, cursor, size))
     if 0xB8 <= opcode <= 0xBF:  # mov register, immediate
-        if rex_prefix & 8:  # REX.W: a 64-bit immediate
-            return Instruction(cursor + 8 - start)
-        return Instruction(cursor + full_immediate_size - start)
+        return Instruction(cursor + (8 if is_64_bit else full_immediate_size) - start)
     immediate_size = 0
     if opcode == 0x0F:  # two-byte opcode
         opcode = code[cursor]
         cursor += 1
         if 0x80 <= opcode <= 0x8F:  # conditional jump, 32-bit displacement
-            return Instruction(
-                cursor + 4 - start, "branch", distance=_signed(code, cursor, 4), condition=opcode & 15
-            )
+            distance = _signed(code, cursor, size=4)
+            return Instruction(cursor + 4 - start, "branch", distance=distance, condition=opcode & 0x0F)
         if opcode not in _PLAIN_0F:
             raise RelocationError(f"unsupported opcode 0f {opcode:02x}")
-    elif opcode in _IMM8:
-        immediate_size = 1
-    elif opcode in _IMM32:
-        immediate_size = full_immediate_size
-    elif opcode in (0xF6, 0xF7):  # test has an immediate; not/neg/mul/div have none
-        operand_size = 1 if opcode == 0xF6 else full_immediate_size
-        is_test = ((code[cursor] >> 3) & 7) < 2  # the reg field of ModRM selects the operation
-        immediate_size = operand_size if is_test else 0
-    elif not (opcode in _PLAIN or (opcode < 0x40 and (opcode & 7) < 4)):
-        # Not one of the arithmetic instructions on registers and memory.
-        raise RelocationError(f"unsupported opcode {opcode:02x}")
+    else:
+        immediate_size = _immediate_size(opcode, code, cursor, full_immediate_size)
+    # The remaining instructions have a ModRM byte at ``cursor``, which describes their operands.
     operands_size, is_rip_relative = _operands(code, cursor)
+    length = cursor + operands_size + immediate_size - start
     if is_rip_relative:
-        return Instruction(
-            cursor + operands_size + immediate_size - start, "memory", field=cursor + 1 - start
-        )
-    return Instruction(cursor + operands_size + immediate_size - start)
+        return Instruction(length, "memory", field=cursor + 1 - start)  # the displacement follows ModRM
+    return Instruction(length)
+
+
+def _immediate_size(opcode: int, code: bytes, modrm_offset: int, full_size: int) -> int:
+    """Return how many bytes of immediate follow a one-byte opcode's operands. Raises RelocationError.
+
+    ``full_size`` is the size of a full-width immediate: 4, or 2 after an operand-size prefix.
+    """
+    if opcode in _IMM8:
+        return 1
+    if opcode in _IMM32:
+        return full_size
+    if opcode in (0xF6, 0xF7):  # test has an immediate; not/neg/mul/div have none
+        operand_size = 1 if opcode == 0xF6 else full_size
+        is_test = ((code[modrm_offset] >> 3) & 7) < 2  # the reg field of ModRM selects the operation
+        return operand_size if is_test else 0
+    is_arithmetic = opcode < 0x40 and (opcode & 7) < 4  # add, xor, cmp etc. on registers and memory
+    if opcode in _PLAIN or is_arithmetic:
+        return 0
+    raise RelocationError(f"unsupported opcode {opcode:02x}")
+
+
+def _decode_prefixes(code: bytes, start: int) -> tuple[int, bool, bool]:
+    """Skip an instruction's prefixes. Return (opcode offset, is 16-bit operand, is 64-bit operand)."""
+    cursor = start
+    is_16_bit = is_64_bit = False
+    while code[cursor] in (0x66, 0xF2, 0xF3):  # operand-size and repeat prefixes
+        is_16_bit |= code[cursor] == 0x66
+        cursor += 1
+    if 0x40 <= code[cursor] <= 0x4F:  # REX prefix
+        is_64_bit = bool(code[cursor] & 8)  # REX.W
+        cursor += 1
+    return cursor, is_16_bit, is_64_bit
 
 
 def _operands(code: bytes, modrm_offset: int) -> tuple[int, bool]:
@@ -139,6 +149,17 @@ def jump(source: int, target: int) -> bytes:
     return b"\xe9" + struct.pack("<i", target - source - JUMP)
 
 
+def _branch(source: int, target: int, condition: int) -> bytes:
+    """Encode a six-byte conditional jump from ``source`` to ``target``, with a 32-bit displacement."""
+    return bytes((0x0F, 0x80 | condition)) + struct.pack("<i", target - source - 6)
+
+
+def _shift_displacement(encoded: bytes, offset: int, *, by: int) -> bytes:
+    """Return an instruction with ``by`` added to its 32-bit RIP-relative displacement at ``offset``."""
+    displacement = _signed(encoded, offset, size=4) + by
+    return encoded[:offset] + struct.pack("<i", displacement) + encoded[offset + 4 :]
+
+
 def move(image: bytes, entry: int, place: int) -> RelocatedPrologue:
     """Relocate the instructions that overlap the first five bytes at ``entry`` to ``place``.
 
@@ -155,17 +176,10 @@ def move(image: bytes, entry: int, place: int) -> RelocatedPrologue:
         new_offsets[old_offset] = new_offset = place + len(code)
         encoded = image[old_offset : old_offset + instruction.length]
         target = old_offset + instruction.length + instruction.distance  # of a branch or jump
-        # Adjust a RIP-relative operand, whose 32-bit displacement is at the offset ``field``.
         if instruction.kind == "memory":
-            displacement = _signed(encoded, instruction.field, 4) + old_offset - new_offset
-            encoded = (
-                encoded[: instruction.field]
-                + struct.pack("<i", displacement)
-                + encoded[instruction.field + 4 :]
-            )
+            encoded = _shift_displacement(encoded, instruction.field, by=old_offset - new_offset)
         elif instruction.kind == "branch":
-            # Always use the 6-byte form, whose displacement has 32 bits.
-            encoded = bytes((0x0F, 0x80 | instruction.condition)) + struct.pack("<i", target - new_offset - 6)
+            encoded = _branch(new_offset, target, instruction.condition)
         elif instruction.kind == "jump":
             if old_offset + instruction.length < entry + JUMP:
                 raise RelocationError("cannot relocate the code after a jump: it may be a branch target")

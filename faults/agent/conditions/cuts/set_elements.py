@@ -8,13 +8,14 @@ Port-specific partitions use the same elements in both cases.
 from __future__ import annotations
 
 import struct
-from collections.abc import Hashable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Hashable, Iterable, Mapping, Sequence
+from itertools import product
 
 from faults.agent.conditions.cuts.desired_partitions import Blocks, DesiredPartitions, refuse_unknown
 from faults.agent.discovery.location import NodeLocation, pack_address
 from faults.agent.discovery.remote_nodes import PEER
 from faults.agent.monitor.node_registry import probe_ports
-from faults.agent.ports import numbers
+from faults.agent.ports import Port, numbers
 
 Sets = Mapping[str, frozenset[bytes]]
 """The set elements of one namespace, by set name. Omitted sets are empty."""
@@ -85,8 +86,8 @@ def _add_port_cuts(
 ) -> None:
     """Add the nftables set elements of port-specific partitions to each receiver's sets in ``sets_by_inode``.
 
-    A block is a group of nodes. The ``to`` sets drop packets to the receiver's cut ports, and the ``from``
-    sets drop packets from the sender's cut ports.
+    Each entry of ``desired.port_cut`` cuts some ports from one block (group of nodes) to another. It gives
+    the blocks as indices into ``desired.port_blocks``.
     """
     refuse_unknown(desired, locations)
     ports_by_pair: dict[tuple[int, int], frozenset[Hashable]] = {}
@@ -97,20 +98,35 @@ def _add_port_cuts(
     for from_block, to_block, cut_ports in desired.port_cut:
         senders = [locations[name] for name in desired.port_blocks[from_block]]
         for receiver in (locations[name] for name in desired.port_blocks[to_block]):
-            receiver_ports = numbers(receiver.ports, cut_ports)
-            if receiver.has_no_namespace:  # it has no network namespace now
-                continue
-            for sender in senders:
-                if sender is receiver:
-                    continue
-                # Include the sender's link-local and the receiver's secondary addresses.
-                pairs = _address_pairs(
-                    (*addresses[sender.name], *sender.link_local_addresses),
-                    (receiver.address, *receiver.others),
-                )
-                sets = sets_by_inode.setdefault(receiver.inode, {})
-                for direction, ports in (("to", receiver_ports), ("from", numbers(sender.ports, cut_ports))):
-                    _add_port_elements(sets, direction, pairs, ports)
+            _add_receiver_port_cuts(receiver, senders, cut_ports, addresses, sets_by_inode)
+
+
+def _add_receiver_port_cuts(
+    receiver: NodeLocation,
+    senders: Sequence[NodeLocation],
+    cut_ports: Collection[Port],
+    addresses: Addresses,
+    sets_by_inode: dict[int, dict[str, set[bytes]]],
+) -> None:
+    """Add the elements that cut one receiver from the senders, on ``cut_ports``, to its namespace's sets.
+
+    The ``to`` sets drop packets to the receiver's cut ports, and the ``from`` sets drop packets from the
+    sender's cut ports.
+    """
+    receiver_ports = numbers(receiver.ports, cut_ports)
+    if receiver.has_no_namespace:
+        return
+    for sender in senders:
+        if sender is receiver:
+            continue
+        # Include the sender's link-local and the receiver's secondary addresses.
+        pairs = _address_pairs(
+            (*addresses[sender.name], *sender.link_local_addresses), (receiver.address, *receiver.others)
+        )
+        sets = sets_by_inode.setdefault(receiver.inode, {})
+        sender_ports = numbers(sender.ports, cut_ports)
+        _add_port_elements(sets, "to", pairs, receiver_ports)
+        _add_port_elements(sets, "from", pairs, sender_ports)
 
 
 def _addresses_by_node(locations: Mapping[str, NodeLocation]) -> Addresses:
@@ -229,23 +245,28 @@ def _reject_same_address(
         return cut.get((block_of[sender], block_of[receiver]))
 
     for names in sharing_groups:
-        for first in names:
-            for second in names:
-                if first != second and cut_between(first, second):
-                    raise ValueError(
-                        f"{first} and {second} have the same address: they cannot be partitioned from each "
-                        "other"
-                    )
-        # In each direction, every other node must be cut from all members of the group in the same way.
-        for peer in node_addresses:
-            if peer in names:
-                continue
-            for treatments in (
-                {cut_between(member, peer) for member in names},
-                {cut_between(peer, member) for member in names},
-            ):
-                if len(treatments) > 1:
-                    raise ValueError(
-                        f"{' and '.join(names)} have the same address: {peer} cannot be partitioned from "
-                        "only one of them"
-                    )
+        _require_same_cuts(names, node_addresses.keys(), cut_between)
+
+
+def _require_same_cuts(
+    names: Sequence[str], all_nodes: Iterable[str], cut_between: Callable[[str, str], Hashable]
+) -> None:
+    """Raise ValueError unless the cuts treat the nodes ``names``, which share an address, as one node.
+
+    ``cut_between(sender, receiver)`` returns how a link is cut, or None if it is not.
+    """
+    for first, second in product(names, repeat=2):
+        if first != second and cut_between(first, second):
+            raise ValueError(
+                f"{first} and {second} have the same address: they cannot be partitioned from each other"
+            )
+    for peer in all_nodes:
+        if peer in names:
+            continue
+        cuts_to_peer = {cut_between(member, peer) for member in names}
+        cuts_from_peer = {cut_between(peer, member) for member in names}
+        if len(cuts_to_peer) > 1 or len(cuts_from_peer) > 1:
+            raise ValueError(
+                f"{' and '.join(names)} have the same address: {peer} cannot be partitioned from "
+                "only one of them"
+            )

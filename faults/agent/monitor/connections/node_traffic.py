@@ -51,12 +51,7 @@ class NodeTraffic:
         pairs = crossing(partition["blocks"], [cut[:2] for cut in partition["cut"]])
         ports = ports_between(partition["blocks"], partition["cut"])
         counters = self._counters.setdefault(key, {})
-        local_nodes = {node_name for pair in pairs for node_name in pair} - self._nodes.remote.keys()
-        table = yield from self._sockets.table(local_nodes)
-        streams = [*table.streams(pairs), *table.relayed(pairs)]
-        streams = at_ports(streams, ports, self._nodes.ports) if ports else streams
-        # A connection may be listed in either direction. Its sender is the end whose packets are cut.
-        senders = {sender if (sender, receiver) in pairs else receiver for sender, receiver, _, _ in streams}
+        senders = yield from self._connected_senders(pairs, ports)
         errors = []
         slice_end = monotonic() + SLICE_S
         # Count packets at the remaining local senders.
@@ -75,6 +70,18 @@ class NodeTraffic:
                 yield None
                 slice_end = monotonic() + SLICE_S
         return {"senders": sorted(senders), "errors": errors[:1]}
+
+    def _connected_senders(self, pairs: set[Pair], ports: Mapping[Pair, set[Port]]) -> Task[set[str]]:
+        """Find the senders of the cut (sender, receiver) ``pairs`` that have a TCP connection on their link.
+
+        For a pair in ``ports``, only connections on those ports count.
+        """
+        local_nodes = {node_name for pair in pairs for node_name in pair} - self._nodes.remote.keys()
+        table = yield from self._sockets.table(local_nodes)
+        streams = [*table.streams(pairs), *table.relayed(pairs)]
+        streams = at_ports(streams, ports, self._nodes.ports) if ports else streams
+        # A connection may be listed in either direction. Its sender is the end whose packets are cut.
+        return {sender if (sender, receiver) in pairs else receiver for sender, receiver, _, _ in streams}
 
     def release(self, key: str) -> None:
         """Remove a key's counters in the background, because each removal waits for an RCU grace period."""
@@ -123,24 +130,34 @@ class NodeTraffic:
         remote_nodes = self._nodes.remote.values()
         peers = [other for other in (*self._nodes, *remote_nodes) if (node.name, other.name) in pairs]
         for peer in peers:
-            blocked = ports.get((node.name, peer.name))  # None if the whole link is cut
-            peer_addresses = _packed_addresses(peer)
-            blocked_local_ports = numbers(self._nodes.ports_of(node.name), blocked or ())
-            blocked_peer_ports = numbers(self._nodes.ports_of(peer.name), blocked or ())
-            for source, target, source_port, target_port in flows:
-                if source not in own_addresses or target not in peer_addresses:
-                    continue
-                is_cut = (
-                    blocked is None or source_port in blocked_local_ports or target_port in blocked_peer_ports
-                )
-                if not is_cut:
-                    continue
-                if self._nodes.is_probe_port(node, source_port) or self._nodes.is_probe_port(
-                    peer, target_port
-                ):
-                    continue
+            if self._has_cut_flow(node, peer, flows, own_addresses, ports.get((node.name, peer.name))):
                 yield node.name, peer.name
-                break
+
+    def _has_cut_flow(
+        self,
+        node: WatchedNode,
+        peer: WatchedNode,
+        flows: list[tuple[bytes, bytes, int, int]],
+        own_addresses: set[bytes],
+        cut_ports: set[Port] | None,
+    ) -> bool:
+        """Return whether a flow goes from ``node`` to ``peer`` on a cut port, and is not a probe.
+
+        ``own_addresses`` are the packed addresses of ``node``. ``cut_ports`` is None if all ports are cut.
+        """
+        peer_addresses = _packed_addresses(peer)
+        cut_own_ports = numbers(self._nodes.ports_of(node.name), cut_ports or ())
+        cut_peer_ports = numbers(self._nodes.ports_of(peer.name), cut_ports or ())
+        for source, target, source_port, target_port in flows:
+            if source not in own_addresses or target not in peer_addresses:
+                continue
+            is_cut = cut_ports is None or source_port in cut_own_ports or target_port in cut_peer_ports
+            if not is_cut:
+                continue
+            if self._nodes.is_probe_port(node, source_port) or self._nodes.is_probe_port(peer, target_port):
+                continue
+            return True
+        return False
 
 
 def _close_counters(counters: list[UdpCounters]) -> None:
@@ -166,19 +183,19 @@ def _selectors(*, attempts: bool) -> list[list[bytes]]:
         return [nft.load_meta(nft.META_L4PROTO, register), nft.same(register, bytes([number]))]
 
     def tcp_flag(flag: bytes) -> list[bytes]:
-        # Byte 13 of the TCP header holds the flags, and byte 12 the header length.
-        is_set = [nft.load_transport(13, 1, register), nft.masked(register, flag), nft.same(register, flag)]
+        load_flags = nft.load_transport(offset=13, length=1, register=register)
+        is_set = [load_flags, nft.masked(register, flag), nft.same(register, flag)]
         return [*protocol(socket.IPPROTO_TCP), *is_set]
 
     udp = protocol(socket.IPPROTO_UDP)
-    # The kernel's SYNs always have TCP options, whereas a probe's SYN has none.
-    handshake = [*tcp_flag(_SYN), nft.load_transport(12, 1, register), nft.differs(register, _NO_TCP_OPTIONS)]
-    return [
-        # A datagram whose payload, which follows the 8-byte header, does not start with the probe prefix.
-        [*udp, nft.load_transport(8, len(PROBE_PREFIX), register), nft.differs(register, PROBE_PREFIX)],
-        # A datagram that is too short to hold the 4-byte probe prefix: its length field, at byte 4, is at
-        # most 11 (0x0b), which includes the header.
-        [*udp, nft.load_transport(4, 2, register), nft.between(register, b"\0\0", b"\0\x0b")],
-        tcp_flag(_PUSH),
-        *([handshake] if attempts else ()),
-    ]
+    load_udp_length = nft.load_transport(offset=4, length=2, register=register)
+    load_udp_prefix = nft.load_transport(offset=8, length=len(PROBE_PREFIX), register=register)
+    load_tcp_header_length = nft.load_transport(offset=12, length=1, register=register)
+    udp_with_other_prefix = [*udp, load_udp_prefix, nft.differs(register, PROBE_PREFIX)]
+    # A datagram of at most 11 (0x0b) bytes has no room for the 4-byte prefix after its 8-byte header.
+    udp_too_short_for_prefix = [*udp, load_udp_length, nft.between(register, b"\0\0", b"\0\x0b")]
+    selectors = [udp_with_other_prefix, udp_too_short_for_prefix, tcp_flag(_PUSH)]
+    if attempts:
+        # The kernel's SYNs always have TCP options, whereas a probe's SYN has none.
+        selectors.append([*tcp_flag(_SYN), load_tcp_header_length, nft.differs(register, _NO_TCP_OPTIONS)])
+    return selectors

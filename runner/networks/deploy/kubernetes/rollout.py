@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
@@ -66,14 +66,20 @@ class Rollout:
             try:
                 yield tick
             except Missing as error:
-                # Helm failed. Add the state of the last blocked pod, or else the last warning event.
-                self._pods = namespace.changed_since(PODS, since)
-                blocked = [pod for pod in self._pods if _phase(pod) != "Succeeded" and obstacle(pod)]
-                if blocked:
-                    last_blocked = blocked[-1]
-                    cause = failures.get(last_blocked["metadata"]["uid"]) or explain(namespace, last_blocked)
-                    raise NetworkError(f"{error}; {cause}") from None
-                raise NetworkError("; ".join([str(error), *self._warnings()[-1:]])) from None
+                self._pods = namespace.changed_since(PODS, since)  # includes the pods that Helm has deleted
+                raise NetworkError(self._explain_helm_error(error, failures)) from None
+
+    def _explain_helm_error(self, error: Missing, failures: Mapping[str, str]) -> str:
+        """Return Helm's error with the state of the last blocked pod, or else the last warning event.
+
+        ``failures`` has explanations that were saved earlier, by pod UID.
+        """
+        blocked = [pod for pod in self._pods if _phase(pod) != "Succeeded" and obstacle(pod)]
+        if not blocked:
+            return "; ".join([str(error), *self._warnings()[-1:]])
+        last_blocked = blocked[-1]
+        cause = failures.get(last_blocked["metadata"]["uid"]) or explain(self._namespace, last_blocked)
+        return f"{error}; {cause}"
 
     def wait_for_nodes(self, *, ready: bool) -> None:
         """Wait until all nodes run, or until they pass their readiness probes if ``ready``."""
