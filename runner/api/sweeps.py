@@ -103,13 +103,7 @@ def _new_sweep(
     (scenario,) = loading.load(
         [file], network=network, params=param_pairs, sets=sets, allow_exec=session.allow_exec
     )
-    plain_values = arguments.to_json(values or {})
-    if not isinstance(plain_values, dict):
-        raise InputError(f"values: expected a dict such as {{'loss': ['0%', '5%']}}, got {values!r}")
-    value_texts = {
-        name: [*map(arguments.text, value)] if isinstance(value, list) else arguments.text(value)
-        for name, value in plain_values.items()
-    }
+    value_texts = _values_as_text(values)
     has_no_seed = seed is None and scenario.seed is None
     swept_values = sweep_setup.swept_values(file, scenario, value_texts)
     max_trials, max_time_s = parse_budget(None if budget == "" else budget)
@@ -134,6 +128,17 @@ def _new_sweep(
         loading.sweep_problems(file, definition.values, network, definition.params, sets, drivers.survey)
     )
     return definition
+
+
+def _values_as_text(values: Mapping[str, object] | None) -> dict[str, list[str] | str]:
+    """Convert each swept parameter's value, or list of values, to text. Raises InputError."""
+    plain_values = arguments.to_json(values or {})
+    if not isinstance(plain_values, dict):
+        raise InputError(f"values: expected a dict such as {{'loss': ['0%', '5%']}}, got {values!r}")
+    return {
+        name: [*map(arguments.text, value)] if isinstance(value, list) else arguments.text(value)
+        for name, value in plain_values.items()
+    }
 
 
 def _describe_size(definition: Sweep, chosen: int) -> str:

@@ -113,13 +113,18 @@ def measurement_to_json(metric: Metric, one: Measurement) -> dict[str, Any]:
 
 
 def estimate(trials: Sequence[Mapping[Metric, Measurement]]) -> list[dict[str, Any]]:
-    """Return a group's ``quantities`` from the measurements of its conclusive trials. None means censored."""
+    """Estimate each metric's median from the measurements of a group's conclusive trials.
+
+    The entries are the group's ``quantities``, in the order of ``QUANTITIES``. A value of None in an entry is
+    censored: it is only known to exceed some limit.
+    """
     order = list(QUANTITIES)
-    metrics = sorted(
-        dict.fromkeys(metric for trial in trials for metric in trial),
-        key=lambda metric: order.index(metric.name),
-    )
-    return [_estimate(m, [trial[m] for trial in trials if m in trial]) for m in metrics]
+    metrics = dict.fromkeys(metric for trial in trials for metric in trial)
+    estimates = []
+    for metric in sorted(metrics, key=lambda metric: order.index(metric.name)):
+        measurements = [trial[metric] for trial in trials if metric in trial]
+        estimates.append(_estimate(metric, measurements))
+    return estimates
 
 
 def _estimate(metric: Metric, measurements: Sequence[Measurement]) -> dict[str, Any]:

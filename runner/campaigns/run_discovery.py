@@ -91,6 +91,7 @@ def find(paths: Sequence[Path]) -> FoundRuns:
         if not os.path.exists(path):
             discovered.unread[str(path)] = "there is no such folder"
             continue
+        # Every run that the search finds is added to ``visited``, and every problem to ``unread``.
         count_before = len(visited) + len(discovered.unread)
         folder = path if path.is_dir() else path.parent
         _search_folder(folder, discovered, visited, campaign_results=None, levels_left=MAX_DEPTH)

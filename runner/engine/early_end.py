@@ -48,12 +48,7 @@ class EarlyEnd:
             return ""
         self._next_check_at = now + self._every_s
         pending = self._watch.pending(now)
-        # A violation can be final only for an ``always`` expectation or in a window that has closed.
-        violated = [
-            status
-            for status in pending
-            if status.answer is Answer.VIOLATED and (status.phase == "always" or status.state == "closed")
-        ]
+        violated = _possibly_final_violations(pending)
         # Without expectations, ``closes_at`` gives a time just after the last fault's end.
         faults_end_s = closes_at(plan, ())
         are_windows_finished = self._are_recovery_windows_finished(pending)
@@ -69,11 +64,8 @@ class EarlyEnd:
             return "violated"
         # The judge has not confirmed this live violation of an ``always`` expectation, but it still may.
         may_fail = any(status.phase == "always" for status in violated)
-        if (
-            seems_decided
-            and not may_fail
-            and _is_certain(verdict, at, since_faults_s=at - (faults_end_s or 0.0))
-        ):
+        since_faults_s = at - (faults_end_s or 0.0)
+        if seems_decided and not may_fail and _is_certain(verdict, at, since_faults_s):
             return "decided"
         self._every_s = min(2 * self._every_s, MAX_INTERVAL_S)  # judging a large network is slow
         return ""
@@ -84,6 +76,15 @@ class EarlyEnd:
         expected = {expectation.name for expectation in self._scenario.expect if expectation.phase == "after"}
         are_all_opened = expected <= {status.name for status in windows}
         return are_all_opened and all(status.state in ("held", "closed") for status in windows)
+
+
+def _possibly_final_violations(statuses: Sequence[ExpectationStatus]) -> list[ExpectationStatus]:
+    """Return the violations that can be final: of an ``always`` expectation, or in a closed window."""
+    return [
+        status
+        for status in statuses
+        if status.answer is Answer.VIOLATED and (status.phase == "always" or status.state == "closed")
+    ]
 
 
 def _is_certain(verdict: Verdict, timeline_s: float, since_faults_s: float) -> bool:
@@ -107,9 +108,12 @@ def _is_certain(verdict: Verdict, timeline_s: float, since_faults_s: float) -> b
         return False
     if not all(_is_past(fault, timeline_s) for fault in no_effect):
         return False
-    # A fault without a proved effect settles the verdict. If only the evidence of heals is missing, wait
-    # ``HEAL_EVIDENCE_S`` for it.
-    return not unverified or bool(no_effect) or since_faults_s > HEAL_EVIDENCE_S
+    if not unverified:
+        return True
+    if no_effect:
+        return True  # that fault stays unverified, whatever other evidence arrives
+    # Only the evidence of heals is missing, so wait a limited time for it.
+    return since_faults_s > HEAL_EVIDENCE_S
 
 
 def _is_past(fault: FaultVerdict, timeline_s: float) -> bool:

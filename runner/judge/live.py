@@ -193,32 +193,36 @@ class LiveJudge:
             return self._steady_by_responses(now)
         pending_reasons = []
         for expectation in expectations:
-            streak = self._before_streaks[expectation.name]
-            within_s, hold_s = within_and_hold(expectation, self._units, self.history.hold_s())
-            sampled_at = self.history.snapshot.t
-            has_held_long_enough = streak.since is not None and sampled_at - streak.since >= hold_s - SLACK_S
-            if has_held_long_enough:
-                continue
-            deadline = (self.history.first_sample or now) + within_s
-            # The expectation fails if its streak of passes had not begun by the deadline.
-            if now > deadline and (streak.since is None or streak.since > deadline):
-                return SteadyStatus(
-                    reached=False,
-                    failed=True,
-                    reason=f"{expectation.name}: not met within {within_s:g} s: {streak.last.reason}",
-                )
-            if streak.since is None:
-                pending_reasons.append(streak.last.reason)
-            else:
-                pending_reasons.append(
-                    f"{expectation.name} has held for {sampled_at - streak.since:.1f} s of {hold_s:g} s"
-                )
+            status = self._streak_status(expectation, self.history.snapshot.t, now)
+            if status.failed:
+                return status
+            if not status.reached:
+                pending_reasons.append(status.reason)
         if pending_reasons:
             return SteadyStatus(False, reason="; ".join(dict.fromkeys(pending_reasons)))
         # All have held. Allow up to the longest ``within`` for learning the block interval.
         limits = (within_and_hold(expectation, self._units) for expectation in expectations)
         allowance_s = max(within for within, _ in limits)
         return self._await_intervals(now, allowance_s) or SteadyStatus(True, learnt=self.learnt())
+
+    def _streak_status(self, expectation: Expectation, sampled_at: float, now: float) -> SteadyStatus:
+        """Check whether one ``before`` expectation has held long enough, as of the sample at ``sampled_at``.
+
+        It must hold without interruption for its ``hold`` time. It fails if that streak has not begun
+        ``within`` its time limit, which counts from the first sample.
+        """
+        streak = self._before_streaks[expectation.name]
+        within_s, hold_s = within_and_hold(expectation, self._units, self.history.hold_s())
+        if streak.since is not None and sampled_at - streak.since >= hold_s - SLACK_S:
+            return SteadyStatus(reached=True)
+        deadline = (self.history.first_sample or now) + within_s
+        if now > deadline and (streak.since is None or streak.since > deadline):
+            reason = f"{expectation.name}: not met within {within_s:g} s: {streak.last.reason}"
+            return SteadyStatus(reached=False, failed=True, reason=reason)
+        if streak.since is None:
+            return SteadyStatus(reached=False, reason=streak.last.reason)
+        reason = f"{expectation.name} has held for {sampled_at - streak.since:.1f} s of {hold_s:g} s"
+        return SteadyStatus(reached=False, reason=reason)
 
     def _steady_by_responses(self, now: float) -> SteadyStatus:
         """Check the steady state of a scenario without ``before`` expectations: all nodes must respond."""
@@ -333,24 +337,30 @@ class LiveJudge:
 
     def _evaluate_after(self, snapshot: Snapshot) -> None:
         """Update the ``after`` expectations whose recovery windows are open with the latest sample."""
-        for expectation in (candidate for candidate in self._scenario.expect if candidate.phase == "after"):
-            for fault_name, opens, fault_began_at in self._opened_windows(expectation):
-                recovery = self._recovery(expectation, fault_name, opens, fault_began_at)
-                self._recoveries[expectation.name, fault_name] = recovery
-                if recovery.wants(snapshot.t):  # this sample can change the result
-                    # The window of ``after: faults`` belongs to all faults. A fault that does not belong to
-                    # the window may excuse a relapse, from the time ``excused_from`` on.
-                    own_faults = self.history.occurrences if fault_name == "faults" else [fault_name]
-                    others = other_faults(
-                        self.history.occurrences.values(), own_faults, opens, expectation.despite
-                    )
-                    self._feed(recovery, snapshot.t, fault_name, others.excused_from)
+        for expectation in self._scenario.expect:
+            if expectation.phase == "after":
+                self._update_recovery_windows(expectation, snapshot.t)
         # Also update the recoveries that steps with ``after_recovery`` wait for.
         self._awaited_recoveries = [
             followed for followed in self._awaited_recoveries if not followed.is_closed(snapshot.t)
         ]
-        for recovery in (followed for followed in self._awaited_recoveries if followed.wants(snapshot.t)):
-            self._feed(recovery, snapshot.t, occurrence="", excused_from=inf)
+        for recovery in self._awaited_recoveries:
+            if recovery.wants(snapshot.t):  # this sample can change the result
+                self._feed(recovery, snapshot.t, occurrence="", excused_from=inf)
+
+    def _update_recovery_windows(self, expectation: Expectation, t: float) -> None:
+        """Pass the latest sample, taken at ``t``, to each opened window of an ``after`` expectation."""
+        occurrences = self.history.occurrences
+        for fault_name, opens, fault_began_at in self._opened_windows(expectation):
+            recovery = self._recovery(expectation, fault_name, opens, fault_began_at)
+            self._recoveries[expectation.name, fault_name] = recovery
+            if not recovery.wants(t):  # this sample cannot change the result
+                continue
+            # The window of ``after: faults`` belongs to all faults.
+            own_faults = occurrences if fault_name == "faults" else [fault_name]
+            # From ``excused_from`` on, a relapse is attributed to a fault that is not the window's own.
+            others = other_faults(occurrences.values(), own_faults, opens, expectation.despite)
+            self._feed(recovery, t, fault_name, others.excused_from)
 
     def _recovery(
         self, expectation: Expectation, occurrence: str, opens: float, fault_began_at: float
@@ -427,26 +437,31 @@ class LiveJudge:
         phases = {expectation.phase for expectation in self._scenario.expect}
         if snapshot is None:
             return False
-        if "always" not in phases:
-            # Only a ``during`` expectation waits, and only while a node uses a grace that ``ready.within``
-            # extended. ``slow_starts`` has each node's (start, latest sample) of such graces.
-            latest_graces = (spans[-1] for spans in memory.slow_starts.values())
-            return "during" in phases and any(until >= snapshot.t for _, until in latest_graces)
-        # Under ``always``, check each node that was ever down. ``spans`` holds its (start, end) downtimes.
-        for name, spans in memory.down.items():
-            node = snapshot.nodes.get(name)
-            if node is None:
-                continue
-            if node.status == "starting" or node.grace != "none":
-                return True
-            is_up = node.answers and node.unready is None
-            _, resumed_at = spans[-1] if spans else (None, None)
-            just_resumed = resumed_at is not None and not exceeds_resolution(
-                snapshot.t - resumed_at, memory.sample_s
-            )
-            if just_resumed and not is_up:
-                return True
-        return False
+        if "always" in phases:
+            # ``memory.down`` has the nodes that were ever down.
+            return any(self._is_start_undecided(name, snapshot) for name in memory.down)
+        # Otherwise only a ``during`` expectation waits, and only while a node uses a grace that
+        # ``ready.within`` extended. ``slow_starts`` has each node's (start, latest sample) of such graces.
+        latest_graces = (spans[-1] for spans in memory.slow_starts.values())
+        return "during" in phases and any(until >= snapshot.t for _, until in latest_graces)
+
+    def _is_start_undecided(self, name: str, snapshot: Snapshot) -> bool:
+        """Return whether it is too early to tell if a node that was down has come back.
+
+        That is so while the node is starting or in its start-up grace. If it is still unresponsive or not
+        ready after that, it remains so for one more resolution.
+        """
+        node = snapshot.nodes.get(name)
+        if node is None:
+            return False
+        if node.status == "starting" or node.grace != "none":
+            return True
+        if node.answers and node.unready is None:
+            return False
+        memory = self.history.memory
+        downtimes = memory.down[name]
+        _, resumed_at = downtimes[-1] if downtimes else (None, None)
+        return resumed_at is not None and not exceeds_resolution(snapshot.t - resumed_at, memory.sample_s)
 
     def _times(self, expectation: Expectation, begins: float, ends: float | None) -> WindowTimes:
         return window_times(expectation, self._units, begins, ends)
@@ -482,39 +497,62 @@ class LiveJudge:
         # ``after: faults`` has one window, which opens once every step has been planned and has ended.
         if expectation.of == "faults":
             end_times = [end for _, end in ends if end is not None]
-            planned_counts = Counter(occurrence.step for occurrence in self.history.occurrences.values())
-            has_unplanned_steps = any(
-                planned_counts[step.name] < (step.repeat.times if step.repeat else 1)
-                for step in self._scenario.timeline
-            )
-            if not occurrences or has_unplanned_steps or len(end_times) < len(occurrences):
+            have_all_ended = len(end_times) == len(occurrences)
+            if not occurrences or self._has_unplanned_steps() or not have_all_ended:
                 return []
             return [("faults", max(end_times), min(occurrence.start for occurrence in occurrences))]
         return [(occurrence.name, end, occurrence.start) for occurrence, end in ends if end is not None]
 
+    def _has_unplanned_steps(self) -> bool:
+        """Return whether any timeline step has fewer occurrences so far than the scenario specifies."""
+        planned_counts = Counter(occurrence.step for occurrence in self.history.occurrences.values())
+        return any(
+            planned_counts[step.name] < (step.repeat.times if step.repeat else 1)
+            for step in self._scenario.timeline
+        )
+
     def _statuses(self, expectation: Expectation, now: float) -> list[ExpectationStatus]:
         """Return the provisional status of each window of an expectation."""
-        name, phase = expectation.name, expectation.phase
-        if phase == "before":
-            streak = self._before_streaks[name]
-            held_s = 0.0 if streak.since is None else now - streak.since
-            state: Literal["open", "held"] = "open" if self.history.zero is None else "held"
-            return [ExpectationStatus(name, phase, "", state, streak.last.answer, streak.last.reason, held_s)]
-        if phase == "always":
-            if self.history.zero is None:
-                return [
-                    ExpectationStatus(name, phase, "", "waits", Answer.UNKNOWN, "waits for the steady state")
-                ]
-            timeline_start = self.history.zero
-            # The window has no fault of its own, so its opening serves as the fault's start.
-            finding = self._evaluate(expectation.that, "always", timeline_start, timeline_start)
-            return [ExpectationStatus(name, phase, "", "open", finding.answer, finding.reason)]
-        if phase == "during":
+        if expectation.phase == "before":
+            return [self._before_status(expectation, now)]
+        if expectation.phase == "always":
+            return [self._always_status(expectation)]
+        if expectation.phase == "during":
             return [
                 self._during_status(expectation, occurrence, now)
                 for occurrence in self._occurrences(expectation)
             ]
         return [self._after_status(expectation, *window, now) for window in self._opened_windows(expectation)]
+
+    def _before_status(self, expectation: Expectation, now: float) -> ExpectationStatus:
+        """Return the status of a ``before`` expectation: open until the timeline begins, and then held."""
+        streak = self._before_streaks[expectation.name]
+        has_timeline_begun = self.history.zero is not None
+        return ExpectationStatus(
+            name=expectation.name,
+            phase="before",
+            occurrence="",
+            state="held" if has_timeline_begun else "open",
+            answer=streak.last.answer,
+            reason=streak.last.reason,
+            held_for_s=0.0 if streak.since is None else now - streak.since,
+        )
+
+    def _always_status(self, expectation: Expectation) -> ExpectationStatus:
+        """Return the status of an ``always`` expectation: waiting until the timeline begins, then open."""
+        name, timeline_start = expectation.name, self.history.zero
+        if timeline_start is None:
+            reason = "waits for the steady state"
+            return ExpectationStatus(
+                name, "always", occurrence="", state="waits", answer=Answer.UNKNOWN, reason=reason
+            )
+        # The window has no fault of its own, so its opening serves as the fault's start.
+        finding = self._evaluate(
+            expectation.that, "always", since=timeline_start, fault_began_at=timeline_start
+        )
+        return ExpectationStatus(
+            name, "always", occurrence="", state="open", answer=finding.answer, reason=finding.reason
+        )
 
     def _during_status(
         self, expectation: Expectation, occurrence: Occurrence, now: float

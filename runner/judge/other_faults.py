@@ -70,12 +70,7 @@ def other_faults(
         for occurrence in all_occurrences
         if occurrence.name not in own_faults and _last_effect(occurrence) >= own_end
     ]
-    excuses = [
-        (at, occurrence.name)
-        for occurrence in other_occurrences
-        if (at := _excuses_from(occurrence, own_end, despite)) < inf
-    ]
-    excused_from, excusing = min(excuses, default=(inf, ""))
+    excused_from, excusing = _first_excuse(other_occurrences, own_end, despite)
     return OtherFaults(
         overlap=bool(other_occurrences),
         excusing=excusing,
@@ -95,6 +90,20 @@ def _last_effect(occurrence: Occurrence) -> float:
         (inf if interval.end is None else interval.end for interval in occurrence.intervals),
         default=occurrence.start,
     )
+
+
+def _first_excuse(others: list[Occurrence], own_end: float, despite: Collection[str]) -> tuple[float, str]:
+    """Return the earliest time from which one of these faults excuses a relapse, and that fault's name.
+
+    ``own_end`` is the end of the window's own fault, and ``despite`` names the earlier faults that may
+    also excuse one. Without an excuse, the time is infinite and the name is empty.
+    """
+    excuses = []
+    for occurrence in others:
+        excused_from = _excuses_from(occurrence, own_end, despite)
+        if excused_from < inf:
+            excuses.append((excused_from, occurrence.name))
+    return min(excuses, default=(inf, ""))
 
 
 def _excuses_from(occurrence: Occurrence, own_end: float, despite: Collection[str]) -> float:

@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import SplitResult, urlsplit
 
+from faults.fault import NodeInfo
 from faults.fields import Duration
 from runner.networks.base import Driver, Meanwhile, NetworkError, group_of, nothing
 from runner.networks.command_variables import UnknownVariable, node_variables, substitute
@@ -40,16 +41,20 @@ def wait_ready(driver: Driver, group: Group, meanwhile: Meanwhile = nothing, fol
         meanwhile()
         waiting = unready(driver, ready, waiting, log_offsets, folder)
         if waiting and time.monotonic() > deadline:
-            # For an HTTP check, query the first node once more, in case it has a specific problem to report.
-            cause = _http_failures(driver, ready, waiting[:1], folder).get(waiting[0]) if ready.http else None
-            raise NetworkError(
-                f"{', '.join(waiting[:5])}{' …' if len(waiting) > 5 else ''} not ready within "
-                f"{ready.within}: "
-                f"{cause or describe_failure(ready)}{_log_hint(driver, waiting[0])}"
-            ).caused_by("node_not_ready")
+            raise _timeout_error(driver, ready, waiting, folder)
         if waiting:
             _raise_if_exited(driver, waiting, absent_since)
             time.sleep(POLL_S)
+
+
+def _timeout_error(driver: Driver, ready: Ready, names: list[str], folder: Path) -> NetworkError:
+    """Return the error for nodes that did not become ready in time, with the cause at the first of them."""
+    first = names[0]
+    # For an HTTP check, query that node once more, in case it has a specific problem to report.
+    cause = _http_failures(driver, ready, [first], folder).get(first) if ready.http else None
+    listing = ", ".join(names[:5]) + (" …" if len(names) > 5 else "")
+    detail = f"{cause or describe_failure(ready)}{_log_hint(driver, first)}"
+    return NetworkError(f"{listing} not ready within {ready.within}: {detail}").caused_by("node_not_ready")
 
 
 def unready(
@@ -94,12 +99,7 @@ def _http_failures(driver: Driver, ready: Ready, names: list[str], folder: Path)
         }
         try:
             if url.scheme == "https":
-                # Certificate paths may use ``$data``, but not every driver has data directories.
-                data_folder_of = getattr(driver, "data_of", lambda _: None)
-                data = data_folder_of(name)
-                variables = node_variables(nodes[name], run="", data=str(data or ""), ports={}, saved={})
-                substitution = NodeSubstitution(driver, partial(substitute, values=variables, others={}))
-                query["tls"] = resolve_tls(ready.tls or TlsFields(), folder, substitution)
+                query["tls"] = _tls_settings(driver, ready, nodes[name], folder)
             queries.append(query)
         except (TlsUnavailable, UnknownVariable) as error:  # the node may still write its certificate
             failures[name] = str(error)
@@ -109,6 +109,19 @@ def _http_failures(driver: Driver, ready: Ready, names: list[str], folder: Path)
         if not 200 <= response["status"] < 400:
             failures[name] = response["why"] if response.get("why", "").startswith("TLS: ") else ""
     return {name: failures[name] for name in names if name in failures}  # in the order of ``names``
+
+
+def _tls_settings(driver: Driver, ready: Ready, node: NodeInfo, folder: Path) -> dict[str, Any]:
+    """Return the ``tls`` field of a node's HTTPS check. Raises TlsUnavailable or UnknownVariable.
+
+    Certificate paths may use the node's variables, and are relative to ``folder``.
+    """
+    # Not every driver has data directories, to which ``$data`` refers.
+    data_folder_of = getattr(driver, "data_of", lambda _: None)
+    data_folder = data_folder_of(node.name)
+    variables = node_variables(node, run="", data=str(data_folder or ""), ports={}, saved={})
+    substitution = NodeSubstitution(driver, partial(substitute, values=variables, others={}))
+    return resolve_tls(ready.tls or TlsFields(), folder, substitution)
 
 
 def _url(driver: Driver, ready: Ready, name: str) -> SplitResult:

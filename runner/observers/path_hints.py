@@ -25,16 +25,15 @@ def explain_missing(document: Any, name: str, definition: Any, height: int | Non
     block height, if any.
     """
     paths = list(facts.json_paths({name: definition}))
-    # Peer lists (named with ``PREFIX``), sets and lists of points need a collection. The last two are defined
-    # by a mapping, as is a negation (``not``), which needs a single value like all other facts.
-    wants_list = name.startswith(PREFIX) or (isinstance(definition, Mapping) and "not" not in definition)
+    wants_list = _needs_collection(name, definition)
     if isinstance(definition, Mapping) and "each" in definition:
         # For a list of blocks, examine its first item, or else the path of the list itself.
         items = find(document, definition["each"], height)
         if items and isinstance(items, list):
             return explain_missing(items[0], name, definition["point"], height)
         paths = [definition["each"]]
-    present = dict(islice(_walk(document), _MAX_PATHS))
+    present = dict(islice(_walk(document), _MAX_PATHS))  # the document's paths, with their values
+    # Suggest only paths whose value has a suitable type.
     value_types = (list, dict) if wants_list else (str, int, float)
     candidates = [path for path, value in present.items() if isinstance(value, value_types)]
     for path in paths:
@@ -50,12 +49,22 @@ def explain_missing(document: Any, name: str, definition: Any, height: int | Non
     return facts.read(document, {name: definition}, height).why, ""
 
 
+def _needs_collection(name: str, definition: Any) -> bool:
+    """Return whether a fact is read from a list or mapping, rather than from a single value."""
+    if name.startswith(PREFIX):  # a peer list
+        return True
+    # A mapping defines a set or a list of blocks, unless it is the negation (``not``) of a single value.
+    return isinstance(definition, Mapping) and "not" not in definition
+
+
 def nearest_series(selector: str, metrics: str) -> str:
     """Return the series in Prometheus text that resembles a selector most, or an empty string."""
-    # Metric name → the labels of its first series, in braces. Reversing lets the first one win.
-    series = dict(reversed(re.findall(r"^([a-zA-Z_:][\w:]*)(\{.*\}|)\s", metrics, re.MULTILINE)))
-    name = nearest(re.split(r"[{.]", selector)[0], islice(series, _MAX_PATHS))
-    return name + series[name] if name else ""
+    # Each series is (metric name, labels in braces or an empty string).
+    series = re.findall(r"^([a-zA-Z_:][\w:]*)(\{.*\}|)\s", metrics, re.MULTILINE)
+    labels_by_name = dict(reversed(series))  # reversed, so that each metric's first series wins
+    wanted_name = re.split(r"[{.]", selector)[0]
+    name = nearest(wanted_name, islice(labels_by_name, _MAX_PATHS))
+    return name + labels_by_name[name] if name else ""
 
 
 def nearest(wanted: str, paths: Iterable[str]) -> str:
@@ -65,14 +74,16 @@ def nearest(wanted: str, paths: Iterable[str]) -> str:
 
 
 def _similarity(expected: str, path: str) -> float:
-    """Score two paths from 0 to 1: three quarters by their last segments, one by their whole text."""
-    normalized = [re.sub(r"[^a-z0-9.]", "", text[-200:].lower()) for text in (expected, path)]
-    short, long = sorted((text.rpartition(".")[2] for text in normalized), key=len)
-    # A segment of four or more characters that is part of the other one scores at least 0.8.
-    last_segment_score = max(
-        SequenceMatcher(None, short, long).ratio(), 0.8 if len(short) > 3 and short in long else 0.0
-    )
-    return 0.75 * last_segment_score + 0.25 * SequenceMatcher(None, normalized[0], normalized[1]).ratio()
+    """Score the similarity of two paths from 0 to 1: 75% by their last segments, 25% by their whole text."""
+    # Ignore case and all punctuation except dots, and limit the length.
+    expected_text, path_text = (re.sub(r"[^a-z0-9.]", "", text[-200:].lower()) for text in (expected, path))
+    last_segments = [text.rpartition(".")[2] for text in (expected_text, path_text)]
+    shorter, longer = sorted(last_segments, key=len)
+    last_segment_score = SequenceMatcher(None, shorter, longer).ratio()
+    if len(shorter) > 3 and shorter in longer:  # as with "height" and "blockheight"
+        last_segment_score = max(last_segment_score, 0.8)
+    whole_path_score = SequenceMatcher(None, expected_text, path_text).ratio()
+    return 0.75 * last_segment_score + 0.25 * whole_path_score
 
 
 def _walk(document: Any) -> Iterator[tuple[str, Any]]:

@@ -130,13 +130,13 @@ def schedule_own_spans(timing: Timing, moments: Sequence[tuple[Unit, float, floa
     duration_s = _actual_duration(timing)
     intervals: list[tuple[float, float | None, Unit]] = []
     for unit, start_offset, end_offset in moments:
-        since, until = (
-            _clamp_offset(offset, duration_s, timing.lasting_s) for offset in (start_offset, end_offset)
-        )
-        if since is not None:
-            intervals.append(
-                (round_time(start + since), None if until is None else round_time(start + until), unit)
-            )
+        actual_start_offset = _clamp_offset(start_offset, duration_s, planned_s=timing.lasting_s)
+        actual_end_offset = _clamp_offset(end_offset, duration_s, planned_s=timing.lasting_s)
+        if actual_start_offset is None:
+            continue  # the fault was healed before this interval began
+        interval_start = round_time(start + actual_start_offset)
+        interval_end = None if actual_end_offset is None else round_time(start + actual_end_offset)
+        intervals.append((interval_start, interval_end, unit))
     end = None if duration_s is None else round_time(start + duration_s)
     return SpanSchedule(_merge_spans(intervals), end_s=end, heals_s=end)
 

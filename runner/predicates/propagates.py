@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
+from math import inf
 from typing import Annotated, Self
 
 from pydantic import BeforeValidator, Field, model_validator
@@ -22,6 +23,8 @@ _NO_MESSAGES = (
     "check that 'match' fits the nodes' log lines, send messages with a workload, or raise 'interval'"
 )
 _IMPRECISE = "lower the nodes' log level, so that their logs are read without delay"
+_NEVER = (inf, inf)
+"""The arrival interval of a message that a node has not logged."""
 
 
 class Propagates(NodePredicate, name="propagates", short="match"):
@@ -87,11 +90,7 @@ class Propagates(NodePredicate, name="propagates", short="match"):
         interval_s = self.interval.seconds(view.units)
         # In 'before', earlier messages count too, because the hold may be shorter than ``latency``.
         window_start = 0.0 if view.phase == "before" else view.span_start
-        # The messages first logged after ``newly_due_from`` are newly due. That time reaches back beyond the
-        # previous sample, so that no deadline falls between two samples.
-        previous_sample_t, _ = view.memory.last_two_sample_times
-        since_previous_sample_s = view.now.t - previous_sample_t
-        newly_due_from = due_until - view.sample_s - max(view.sample_s, since_previous_sample_s)
+        newly_due_from = _newly_due_from(view, due_until)
         # Also search one whole message interval, to fall back to the latest message if none is newly due.
         since = max(window_start, min(newly_due_from, due_until - interval_s))
         candidates = view.memory.logs.arrivals[self.pattern].between(since, due_until)
@@ -106,14 +105,24 @@ class Propagates(NodePredicate, name="propagates", short="match"):
         gaps = [Gap(f"{node}: {gap.text}", gap.remedy) for node, gap in log_gaps.items()]
         if view.memory.logs.arrivals[self.pattern].undated(newly_due_from, due_until):
             gaps.append(Gap("the logs were read too late to time the messages", _IMPRECISE))
+        return self._check_deliveries(view, targets, messages, log_gaps, gaps)
+
+    def _check_deliveries(
+        self,
+        view: View,
+        targets: Sequence[str],
+        messages: Sequence[Message],
+        log_gaps: Mapping[str, Gap],
+        gaps: list[Gap],
+    ) -> Evidence:
+        """Check that each message reached the required ``share`` of the targets in time.
+
+        ``log_gaps`` has the nodes whose logs are incomplete. ``gaps`` has the coverage gaps found so far, and
+        gets another one for each message whose result is uncertain.
+        """
         deliveries = 0
         for message in messages:
-            # A node that was down is excused, unless the window has a deadline for its recovery.
-            receivers = [
-                node
-                for node in targets
-                if view.has_deadline or not view.memory.was_down(node, message.latest)
-            ]
+            receivers = _required_receivers(view, targets, message)
             timely_count, late_nodes = self._classify(view, message, receivers, log_gaps)
             # A receiver that is neither certainly in time nor certainly late is counted both ways.
             possible_counts = range(timely_count, len(receivers) - len(late_nodes) + 1)
@@ -156,15 +165,36 @@ class Propagates(NodePredicate, name="propagates", short="match"):
         The message was first logged between its ``earliest`` and ``latest``, and each arrival is an
         (earliest, latest) interval too. ``unread`` has the nodes whose logs have gaps.
         """
-        latency_s, timely_count, late_nodes = self.latency.seconds(view.units), 0, []
+        latency_s = self.latency.seconds(view.units)
         deadline = message.latest + latency_s
+        timely_count = 0
+        late_nodes: list[str] = []
         for node in receivers:
-            arrival = message.arrivals.get(node)
-            if arrival is None or arrival[0] > deadline:  # even its earliest possible time is too late
+            earliest_arrival, latest_arrival = message.arrivals.get(node, _NEVER)
+            if node not in message.arrivals or earliest_arrival > deadline:
                 # A late or missing line proves a delay only if the log is complete up to the deadline.
                 if node not in unread and view.memory.logs.read_until.get(node, 0) >= deadline:
                     late_nodes.append(node)
             # Take the longest possible delay, but allow for the precision with which both lines are dated.
-            elif arrival[1] - message.earliest <= latency_s + 2 * RESOLUTION_S:
+            elif latest_arrival - message.earliest <= latency_s + 2 * RESOLUTION_S:
                 timely_count += 1
         return timely_count, late_nodes
+
+
+def _newly_due_from(view: View, due_until: float) -> float:
+    """Return the time after which a message must have been first logged to be newly due at this sample.
+
+    Messages first logged by ``due_until`` are due. The period between the two times reaches back beyond the
+    previous sample, so that no message's deadline falls between two samples.
+    """
+    previous_sample_t, _ = view.memory.last_two_sample_times
+    since_previous_sample_s = view.now.t - previous_sample_t
+    return due_until - view.sample_s - max(view.sample_s, since_previous_sample_s)
+
+
+def _required_receivers(view: View, targets: Sequence[str], message: Message) -> list[str]:
+    """Return the targets that must receive a message.
+
+    A node that was down need not receive it, unless the window has a deadline for the node's recovery.
+    """
+    return [node for node in targets if view.has_deadline or not view.memory.was_down(node, message.latest)]

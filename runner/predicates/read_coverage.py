@@ -39,10 +39,11 @@ def read_coverage(load: WorkloadHistory, view: View) -> Evidence:
     possible_pairs = sum(_readers_of(load, writer) for writer in load.streams)
     pair_coverage = Coverage("writer-reader pairs", len(pairs_with_reads), required=possible_pairs, minimum=0)
     # Look for unread pairs only after the run, because until then the latest reads are still in flight.
-    recovering = {
-        reader: _recoveries(load, view, reader) for reader in reads.readers if load.run_has_finished
-    }
-    gap = next(_unread_pairs(load, view, recovering), None) if load.run_has_finished else None
+    recovering: dict[str, list[Span]] = {}  # reader → the periods in which it need not serve reads
+    gap = None
+    if load.run_has_finished:
+        recovering = {reader: _recoveries(load, view, reader) for reader in reads.readers}
+        gap = next(_unread_pairs(load, view, recovering), None)
     caveats = recovery_caveats(recovering)
     if len(pairs_with_reads) < possible_pairs and not gap:
         caveats.append("pairs with a stopped node, without a quorum or with too few writes were not read")
@@ -99,12 +100,18 @@ def _unread_pairs(load: WorkloadHistory, view: View, recovering: Mapping[str, li
                 # can take ``rotation_s`` longer to reach a reader on another host.
                 inner_span = start + _EDGE_S, end - _EDGE_S - reads.rotation_s
                 if stream.acknowledged_between(*inner_span) >= min_writes:
-                    detail = f" ({reads.failures[reader]})" if reader in reads.failures else ""
-                    yield Gap(
-                        f"{reader} served no read of the writes to {writer} "
-                        f"from {view.at(start)} to {view.at(end)}{detail}",
-                        f"find out why 'read' fails at {reader}; if by design, omit it from 'read.at'",
-                    )
+                    yield _unread_gap(load, view, writer, reader, (start, end))
+
+
+def _unread_gap(load: WorkloadHistory, view: View, writer: str, reader: str, period: Span) -> Gap:
+    """Describe a period in which a reader served no read of a writer's keys, with its error if known."""
+    start, end = period
+    failures = load.reads.failures
+    detail = f" ({failures[reader]})" if reader in failures else ""
+    return Gap(
+        f"{reader} served no read of the writes to {writer} from {view.at(start)} to {view.at(end)}{detail}",
+        f"find out why 'read' fails at {reader}; if by design, omit it from 'read.at'",
+    )
 
 
 def _silences(
@@ -116,21 +123,26 @@ def _silences(
     still ``recovering`` from a fault. An interval is long if it exceeds the time resolution plus the time
     that keys need to reach readers on other hosts (``rotation_s``).
     """
-    times = load.reads.times_by_reader.get(reader, {}).get(writer)
-    excused = sorted([*view.memory.loads.excused.get(reader, ()), *recovering])
-    for start, end in subtract((view.since, view.now.t), excused):
-        for silent_from, silent_to in pairwise([start, *(times.times(start, end) if times else ()), end]):
+    pair_reads = load.reads.times_by_reader.get(reader, {}).get(writer)
+    unavailable = sorted([*view.memory.loads.excused.get(reader, ()), *recovering])
+    for start, end in subtract((view.since, view.now.t), unavailable):
+        read_times = pair_reads.times(start, end) if pair_reads else ()
+        for silent_from, silent_to in pairwise([start, *read_times, end]):
             if silent_to - silent_from > RESOLUTION_S + load.reads.rotation_s:
                 yield silent_from, silent_to
 
 
 def _ended_early(load: WorkloadHistory, view: View) -> Iterator[Gap]:
-    """Yield a gap if reads ended long before the writes did; old journals do not name their readers."""
-    times_by_pair = (times for writers in load.reads.times_by_reader.values() for times in writers.values())
+    """Yield a gap if the last read of any node came long before the writes ended.
+
+    This replaces the check of each reader for old journals, which do not name their readers.
+    """
     until = min(view.now.t, load.stopped)
-    last_read = max(
-        (t for times in times_by_pair for t in times.times(view.since, view.now.t)[-1:]), default=until
-    )
+    last_read_of_each_pair: list[float] = []
+    for reads_by_writer in load.reads.times_by_reader.values():
+        for pair_reads in reads_by_writer.values():
+            last_read_of_each_pair.extend(pair_reads.times(view.since, view.now.t)[-1:])
+    last_read = max(last_read_of_each_pair, default=until)
     unread = sum(stream.acknowledged_between(last_read, until) for stream in load.streams.values())
     # Require both a long silence and many writes that were acknowledged during it.
     if until - last_read > load.timeout + STOPPED_S and unread >= _MIN_UNREAD_WRITES:

@@ -113,11 +113,13 @@ def within_coverage(
     missing = {} if graph in OBSERVED_GRAPHS or not targets else missing_lists(view, graph)
     if not missing:
         return evidence
-    # If lists are mutual, the only edges that can be hidden are those between two nodes without a list.
+    # If peers list each other (``is_mutual``), only an edge between two nodes without a list can be hidden.
+    # No such edge exists if just one list is missing, and none touches a node that has its own list.
     known_edges_suffice = (local or len(missing) == 1) and current_graph(view, graph).is_mutual
     pending = all(outcome is Observed.PENDING for outcome, _ in missing.values())
-    gap = Observed.PENDING if pending else Observed.GAP, f"depends on the peer list of {names(list(missing))}"
-    # The evidence is about the whole graph, so it either stands or becomes a gap at every target.
+    unknown_outcome = Observed.PENDING if pending else Observed.GAP
+    gap = (unknown_outcome, f"depends on the peer list of {names(list(missing))}")
+    # Without ``nodes``, the evidence is about the whole graph: it stands or becomes a gap at every target.
     if evidence.nodes is None:
         if known_edges_suffice and missing.keys().isdisjoint(targets):
             return evidence

@@ -30,8 +30,23 @@ def longest_gap(view: View, targets: Sequence[str]) -> int:
     running on its side of a partition, so the side with the least stake has the longest gaps.
     """
     layers = view.memory.layers
-    if view.phase != "during" or not (stakes := layers.proposers):  # proposer → its stake
+    if view.phase != "during" or not layers.proposers:
         return 0
+    filled_fraction = _least_filled_fraction(view, targets)
+    # A run of n missed slots has the probability (1 - filled_fraction) ** n. Take the shortest run for which
+    # that is at most ``RARE``, plus the slot of the next block.
+    misses_slots = filled_fraction < 1 - 1e-9  # allows for floating-point error
+    return 1 + ceil(log(RARE) / log(1 - filled_fraction)) if misses_slots else 0
+
+
+def _least_filled_fraction(view: View, targets: Sequence[str]) -> float:
+    """Return the fraction of slots that get a block on the targets' weakest side of a partition.
+
+    That is the side's fraction of all stake, counting only the proposers that are running. Sides without such
+    a proposer are ignored. If no side has a target, all sides are considered.
+    """
+    layers = view.memory.layers
+    stakes = layers.proposers  # proposer → its stake
     reachability = graph_algorithms.as_reach(view.now.model.get("cuts"), tuple(view.now.nodes))
     running_proposers = tuple(filter(view.is_running, stakes))
     sides = graph_algorithms.reach_components(reachability, running_proposers)
@@ -43,8 +58,4 @@ def longest_gap(view: View, targets: Sequence[str]) -> int:
         sum(stakes[node] for node in side if all(map(view.is_running, layers.partners(node))))
         for side in sides_with_targets or sides
     )
-    filled_fraction = min((stake / sum(stakes.values()) for stake in active_stakes if stake), default=1.0)
-    # A run of n missed slots has the probability (1 - filled_fraction) ** n. Take the shortest run for which
-    # that is at most ``RARE``, plus the slot of the next block.
-    misses_slots = filled_fraction < 1 - 1e-9  # allows for floating-point error
-    return 1 + ceil(log(RARE) / log(1 - filled_fraction)) if misses_slots else 0
+    return min((stake / sum(stakes.values()) for stake in active_stakes if stake), default=1.0)

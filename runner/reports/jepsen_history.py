@@ -19,7 +19,20 @@ def jepsen_history(operations: Iterable[Operation]) -> Iterator[str]:
     A Jepsen process has one operation in flight, and none after an indefinite write. Requests overlap, so
     each gets the lowest process number that is free.
     """
-    # Each event is (time, is completion, process, type, operation).
+    for index, (t, _, process, event_type, operation) in enumerate(_sorted_events(operations)):
+        is_read_without_result = operation.kind == READ and event_type != "ok"
+        value = _edn(None if is_read_without_result else operation.value)
+        if operation.kind == CAS:  # a compare-and-set has the value [expected new]
+            value = f"[{_edn(operation.expected)} {value}]"
+        yield (
+            f"{{:index {index}, :time {round(t * 1e9)}, :type :{event_type}, :process {process}, "
+            f":f :{operation.kind}, "
+            f":value [{_edn(operation.key)} {value}], :node {_edn(operation.node)}}}\n"
+        )
+
+
+def _sorted_events(operations: Iterable[Operation]) -> list[tuple[float, bool, int, str, Operation]]:
+    """Return all invocations and completions as (time, is completion, process, type, operation)."""
     events = []
     for process, operation in _with_processes(operations):
         events.append((operation.start, False, process, "invoke", operation))
@@ -28,16 +41,7 @@ def jepsen_history(operations: Iterable[Operation]) -> Iterator[str]:
         completion_type = "fail" if is_failed_read else _TYPES.get(operation.outcome, "fail")
         events.append((operation.end, True, process, completion_type, operation))
     events.sort(key=lambda event: event[:3])  # by time, with invocations first, then by process
-    for index, (t, _, process, event_type, operation) in enumerate(events):
-        is_read_without_result = operation.kind == READ and event_type != "ok"
-        value = _edn(None if is_read_without_result else operation.value)
-        if operation.kind == CAS:
-            value = f"[{_edn(operation.expected)} {value}]"
-        yield (
-            f"{{:index {index}, :time {round(t * 1e9)}, :type :{event_type}, :process {process}, "
-            f":f :{operation.kind}, "
-            f":value [{_edn(operation.key)} {value}], :node {_edn(operation.node)}}}\n"
-        )
+    return events
 
 
 def _with_processes(operations: Iterable[Operation]) -> Iterator[tuple[int, Operation]]:

@@ -17,18 +17,9 @@ def format_probe(exchanges: Sequence[Exchange], paint: Paint, *, full: bool = Fa
 
     Unless ``full`` is set, nodes with the same result are shown once, and long responses are truncated.
     """
-    # A section has one node's exchanges of one ``role``, which is the purpose of the requests.
-    sections: dict[tuple[str, str], list[Exchange]] = {}
-    for exchange in exchanges:
-        sections.setdefault((exchange.role, exchange.node), []).append(exchange)
-    sections_by_result: dict[str, list[list[Exchange]]] = {}
-    for (role, node), section in sections.items():
-        # Results are equal if they have the same errors, fact names and missing facts. Values may differ.
-        results = [(item.error, list(item.facts), item.missing) for item in section]
-        group_key = repr((role, node if full else results))  # as text, because the results are not hashable
-        sections_by_result.setdefault(group_key, []).append(section)
     lines = []
-    for first, *others in sections_by_result.values():
+    # A section is one node's exchanges. Print the first of each group, and only name the other nodes.
+    for first, *others in _group_sections(exchanges, keep_nodes_apart=full):
         lines.append(paint(clean(f"{first[0].node}: {first[0].role}"), "bold"))
         lines += [line for exchange in first for line in _lines(exchange, paint, full=full)]
         if others:
@@ -36,12 +27,34 @@ def format_probe(exchanges: Sequence[Exchange], paint: Paint, *, full: bool = Fa
             note = f" (with other values of {differing}; see --full)" if differing else ""
             lines.append(clean(f"  likewise: {format_names(section[0].node for section in others)}{note}"))
         lines.append("")
+    return "\n".join([*lines, _summary_line(exchanges, paint)])
+
+
+def _group_sections(exchanges: Sequence[Exchange], *, keep_nodes_apart: bool) -> list[list[list[Exchange]]]:
+    """Split the exchanges into sections, and group the sections that have the same role and result.
+
+    A section has one node's exchanges of one ``role``, which is the purpose of the requests. With
+    ``keep_nodes_apart``, each section forms a group of its own.
+    """
+    sections: dict[tuple[str, str], list[Exchange]] = {}
+    for exchange in exchanges:
+        sections.setdefault((exchange.role, exchange.node), []).append(exchange)
+    sections_by_result: dict[str, list[list[Exchange]]] = {}
+    for (role, node), section in sections.items():
+        # Results are equal if they have the same errors, fact names and missing facts. Values may differ.
+        results = [(item.error, list(item.facts), item.missing) for item in section]
+        # The key is text, because the results are not hashable.
+        group_key = repr((role, node if keep_nodes_apart else results))
+        sections_by_result.setdefault(group_key, []).append(section)
+    return list(sections_by_result.values())
+
+
+def _summary_line(exchanges: Sequence[Exchange], paint: Paint) -> str:
+    """Return a line that counts the requests, the nodes and any failures."""
     failed = sum(not exchange.ok for exchange in exchanges)
-    total = f"{count(len(exchanges), 'request')} to {count(len({item.node for item in exchanges}), 'node')}"
-    result_line = (
-        paint(f"problems in {failed} of {total}", "red") if failed else paint(f"ok: {total}", "green")
-    )
-    return "\n".join([*lines, result_line])
+    nodes = {exchange.node for exchange in exchanges}
+    total = f"{count(len(exchanges), 'request')} to {count(len(nodes), 'node')}"
+    return paint(f"problems in {failed} of {total}", "red") if failed else paint(f"ok: {total}", "green")
 
 
 def _differing_facts(shown: Sequence[Exchange], others: Sequence[Sequence[Exchange]]) -> list[str]:

@@ -16,6 +16,7 @@ from runner.scenario.parse_context import Context
 from runner.scenario.problems import Loc, nearest_or_all
 
 if TYPE_CHECKING:
+    from runner.networks.inventory.allowlist import Machine
     from runner.networks.inventory.config import ConsulService
 
 SOURCES = ("inventory", "terraform", "consul")
@@ -46,12 +47,7 @@ def read_hosts(network: dict[str, Any], loc: Loc, place: dict[str, Any], context
     # If the lookup below fails, this empty inventory prevents follow-up errors about each group's 'host'.
     context.hosts = hosts_by_selector(())
     if "ssh_config" in place:
-        config = resolve_path(place["ssh_config"], (*loc, "ssh_config"), context)
-        # A stored run has the resolved path. It may be judged on another machine, which lacks the file.
-        is_resolved = place["ssh_config"] == str(config)
-        if not is_resolved and not config.is_file():
-            context.report.add((*loc, "ssh_config"), f"'{place['ssh_config']}' is not a file")
-        place["ssh_config"] = network["ssh_config"] = str(config)
+        place["ssh_config"] = network["ssh_config"] = _resolve_ssh_config(place["ssh_config"], loc, context)
     sources = [key for key in SOURCES if key in place]
     if not sources:
         return
@@ -77,6 +73,17 @@ def read_hosts(network: dict[str, Any], loc: Loc, place: dict[str, Any], context
     context.about_hosts = {host.name: host for host in hosts}
 
 
+def _resolve_ssh_config(path: str, network_loc: Loc, context: Context) -> str:
+    """Return the absolute path of the network's ``ssh_config``, and report a problem if it is not a file."""
+    loc = (*network_loc, "ssh_config")
+    config = resolve_path(path, loc, context)
+    # A stored run has the resolved path. It may be judged on another machine, which lacks the file.
+    is_resolved = path == str(config)
+    if not is_resolved and not config.is_file():
+        context.report.add(loc, f"'{path}' is not a file")
+    return str(config)
+
+
 def _inventory_hosts(settings: Mapping[str, Any], loc: Loc, context: Context) -> Sequence[Host]:
     """Return the hosts of an inline list or an Ansible inventory file."""
     inventory, inventory_loc = settings["inventory"], (*loc, "inventory")
@@ -98,19 +105,11 @@ def _inventory_hosts(settings: Mapping[str, Any], loc: Loc, context: Context) ->
 
 def _discover_hosts(source: str, settings: Mapping[str, Any], loc: Loc, context: Context) -> Sequence[Host]:
     """Return the allowed hosts of a Terraform state or Consul catalog, and report the lookup."""
-    from runner.networks.inventory import consul, terraform  # lazy: imports an HTTP client
     from runner.networks.inventory.allowlist import allowed_hosts, list_names, report_lines
-    from runner.networks.inventory.config import ConsulService, TerraformState
 
     source_settings, source_loc = settings[source], (*loc, source)
     try:
-        if source == "terraform":
-            state = TerraformState(**source_settings)
-            origin = state.path
-            machines = terraform.read(resolve_path(state.path, source_loc, context), state)
-        else:
-            service = ConsulService(**source_settings)
-            origin, machines = consul.read(service, _consul_token(service, source_loc, context))
+        origin, machines = _read_machines(source, source_settings, source_loc, context)
     except OSError as error:
         context.report.add(source_loc, f"'{source_settings['path']}' cannot be read: {error.strerror}")
         return ()
@@ -141,6 +140,23 @@ def _normalize_address(address: str) -> str:
     """Normalize an address: lower case, without scheme and trailing slash."""
     without_scheme = address.strip().split("://", maxsplit=1)[-1]
     return without_scheme.rstrip("/").lower()
+
+
+def _read_machines(
+    source: str, settings: Mapping[str, Any], loc: Loc, context: Context
+) -> tuple[str, list[Machine]]:
+    """Return a description of the ``terraform`` or ``consul`` source at ``loc``, and all its machines.
+
+    Raises OSError or InventoryError.
+    """
+    from runner.networks.inventory import consul, terraform  # lazy: imports an HTTP client
+    from runner.networks.inventory.config import ConsulService, TerraformState
+
+    if source == "terraform":
+        state = TerraformState(**settings)
+        return state.path, terraform.read(resolve_path(state.path, loc, context), state)
+    service = ConsulService(**settings)
+    return consul.read(service, _consul_token(service, loc, context))
 
 
 def _consul_token(service: ConsulService, loc: Loc, context: Context) -> str:
@@ -203,22 +219,37 @@ def assign_hosts(words: str | list[str] | None, count: int, loc: Loc, context: C
         if words is not None:
             context.report.add(loc, "'host' is for networks on several hosts (driver: ssh)", key=True)
         return ()
-    # ``context.hosts`` maps each selector (a host, an inventory group or ``ALL``) to its hosts.
-    selected: list[str] = []
-    for selector in ensure_list(words) or [ALL]:
-        # An inventory without hosts has been reported already.
-        if selector not in context.hosts and context.hosts.get(ALL):
-            text = f"'{selector}' is not a host or group in the inventory"
-            context.report.add(loc, text + nearest_or_all(selector, list(context.hosts)))
-        selected += [host for host in context.hosts.get(selector, ()) if host not in selected]
+    selected = _select_hosts(ensure_list(words) or [ALL], context.hosts, loc, context)
     # ``unusable_hosts`` maps each host with unknown connection settings to the reason. Such a host is an
     # error only if it gets a node, or if it is the first host that one of the given selectors matches.
     first_of_each = [host for selector in ensure_list(words) for host in context.hosts.get(selector, ())[:1]]
     required_hosts = (*selected[:count], *first_of_each)
     if unusable := next((host for host in required_hosts if host in context.unusable_hosts), None):
         context.report.add(loc, f"the inventory cannot be used: {context.unusable_hosts[unusable]}")
-    assigned = tuple(selected[i % len(selected)] for i in range(count)) if selected else ()
-    position = context.report.value_position(loc[:-1])  # of the group
+    _warn_of_unused_hosts(selected, count, group_loc=loc[:-1], context=context)
+    return tuple(selected[i % len(selected)] for i in range(count)) if selected else ()
+
+
+def _select_hosts(
+    selectors: Sequence[str], inventory: Mapping[str, Sequence[str]], loc: Loc, context: Context
+) -> list[str]:
+    """Return the distinct hosts that the selectors match, in order, and report unknown selectors.
+
+    ``inventory`` maps each valid selector (a host, an inventory group or ``ALL``) to its hosts.
+    """
+    selected: list[str] = []
+    for selector in selectors:
+        # An inventory without hosts has been reported already.
+        if selector not in inventory and inventory.get(ALL):
+            text = f"'{selector}' is not a host or group in the inventory"
+            context.report.add(loc, text + nearest_or_all(selector, list(inventory)))
+        selected += [host for host in inventory.get(selector, ()) if host not in selected]
+    return selected
+
+
+def _warn_of_unused_hosts(selected: list[str], count: int, group_loc: Loc, context: Context) -> None:
+    """Warn if a group of ``count`` nodes selects more hosts than it has nodes."""
+    position = context.report.value_position(group_loc)
     if count < len(selected):
         context.report.notes.append(
             f"{position.file}:{position.line}: warning: 'count' is {count}, "
@@ -226,7 +257,6 @@ def assign_hosts(words: str | list[str] | None, count: int, loc: Loc, context: C
             f"hosts, so it has no node on {abbreviate(selected[count:], 5, ' …')}; "
             f"set count: {len(selected)}, or narrow 'host'"
         )
-    return assigned
 
 
 def describe_shortage(assigned: Sequence[str]) -> str:

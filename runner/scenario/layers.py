@@ -3,10 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from typing import NamedTuple
 
 from runner.predicates.layers import Declaration
 from runner.scenario.model import Network, Observe
 from runner.scenario.observe import facts_of, queries_of
+
+
+class _FactUnit(NamedTuple):
+    """The unit in which a group reports a fact. ``layer`` is the group's layer, or empty."""
+
+    fact: str
+    unit: str
+    group: str
+    layer: str
 
 
 def layer_of(queries: Sequence[Observe]) -> str:
@@ -39,19 +49,24 @@ def _facts(queries: Sequence[Observe]) -> frozenset[str]:
 def unit_conflicts(network: Network) -> Iterator[str]:
     """Yield a problem for each fact that groups of one layer report in different units."""
     groups = [(group.name, queries_of(network, group)) for group in network.groups if not group.helper]
-    # One entry for each distinct (fact, unit) of each group. Each entry is compared with the earlier ones.
-    units = [
-        (fact, unit, name, layer_of(queries))
-        for name, queries in groups
+    declared = [
+        _FactUnit(fact, unit, group, layer_of(queries))
+        for group, queries in groups
         for fact, unit in dict.fromkeys(pair for query in queries for pair in query.units.items())
     ]
-    for index, (fact, unit, group, layer) in enumerate(units):
-        for other_fact, other_unit, other_group, other_layer in units[:index]:
-            layers_differ = layer and other_layer and layer != other_layer
-            is_comparable = other_group != group and not layers_differ
-            if other_fact == fact and other_unit != unit and is_comparable:
+    for index, later in enumerate(declared):
+        for earlier in declared[:index]:
+            if _units_conflict(earlier, later):
                 yield (
-                    f"'{fact}' has the unit '{other_unit}' in the group '{other_group}' and '{unit}' in the "
-                    f"group '{group}': rename one of the facts, or give each group its own 'layer'"
+                    f"'{later.fact}' has the unit '{earlier.unit}' in the group '{earlier.group}' and "
+                    f"'{later.unit}' in the group '{later.group}': rename one of the facts, or give each "
+                    "group its own 'layer'"
                 )
                 break
+
+
+def _units_conflict(first: _FactUnit, second: _FactUnit) -> bool:
+    """Return whether two groups report one fact in different units, without being in different layers."""
+    if first.layer and second.layer and first.layer != second.layer:
+        return False
+    return first.group != second.group and first.fact == second.fact and first.unit != second.unit

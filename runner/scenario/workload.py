@@ -118,11 +118,7 @@ def _read_one_workload(
             return None
         send: RequestTemplate | None = preset.send
     else:
-        send = parse_request(fields.send, raw["send"], (*loc, "send"), context)
-        if send is not None and "$height" in str(send.ask):  # ``ask`` is the request's query
-            context.report.add(
-                (*loc, "send"), "'$height' reads a block, so it is allowed in 'find' but not in 'send'"
-            )
+        send = _read_custom_send(fields.send, raw["send"], (*loc, "send"), context)
     # A register workload reads and overwrites shared keys. Any other workload writes unique keys, which
     # ``find`` reads back in the final audit, and ``read`` during the run.
     register = preset.register if preset else None
@@ -143,11 +139,37 @@ def _read_one_workload(
         reject_register_variables(filter(None, (send, find, read)), node_variables, loc, context)
     if send is None:
         return None
-    # A client program receives the keys on its input. Any other request needs a variable to be unique.
-    needs_variable = (find or read) and send.program == () and preset is None
-    if needs_variable and "$" not in request_text(send):
+    if preset is None and (find or read):
+        _require_unique_writes(send, (*loc, "send"), context)
+    return _build_workload(fields, preset, send=send, find=find, read=read, register=register)
+
+
+def _read_custom_send(fields: SendFields, raw: Any, loc: Loc, context: Context) -> RequestTemplate | None:
+    """Parse a ``send`` request that does not use a preset, and report any ``$height`` in it."""
+    send = parse_request(fields, raw, loc, context)
+    if send is not None and "$height" in str(send.ask):  # ``ask`` is the request's query
+        context.report.add(loc, "'$height' reads a block, so it is allowed in 'find' but not in 'send'")
+    return send
+
+
+def _require_unique_writes(send: RequestTemplate, loc: Loc, context: Context) -> None:
+    """Report a ``send`` request that has no variable, because identical writes cannot be read back."""
+    # A client program receives the keys on its input, so it needs no variable.
+    if send.program == () and "$" not in request_text(send):
         text = "every request would be the same, so no write could be read back: put '$key' in the request"
-        context.report.add((*loc, "send"), text)
+        context.report.add(loc, text)
+
+
+def _build_workload(
+    fields: WorkloadFields,
+    preset: WorkloadPreset | None,
+    *,
+    send: RequestTemplate,
+    find: RequestTemplate | None,
+    read: RequestTemplate | None,
+    register: Register | None,
+) -> Workload:
+    """Combine a workload's parsed requests with its other fields, and fill in the defaults."""
     return Workload(
         name=fields.name or (preset.name if preset else "load"),
         send=send,
@@ -167,24 +189,36 @@ def _read_one_workload(
 def _preset_with_overrides(
     send: str | SendFields, raw: Any, loc: Loc, context: Context, node_variables: Collection[str]
 ) -> WorkloadPreset | None:
-    """Return the named preset with the workload's overrides, or None if it does not exist."""
+    """Return the named preset with the workload's overrides, or None if it does not exist.
+
+    ``send`` is the preset's name, or has that name in ``use`` next to overrides such as ports.
+    Report each variable that the preset needs and that is neither built in nor in ``node_variables``.
+    """
     use = send if isinstance(send, str) else str(send.use)
     send_loc = (*loc, "send") if isinstance(raw, dict) else loc
     if not isinstance(send, str):
-        for key in sorted(send.model_fields_set - _OF_PRESETS):
-            text = f"'use' and '{key}' cannot be combined in 'send': a preset has its own request"
-            context.report.add((*send_loc, key), text, key=True)
-        check_headers(
-            send, lambda text, *keys, key=True: context.report.add((*send_loc, *keys), text, key=key)
-        )
+        _check_preset_overrides(send, send_loc, context)
         send_loc = (*send_loc, "use")
     preset = _find_preset(use, send_loc, context)
     if preset is None:
         return None
-    for name in sorted(_variables_of(preset) - {*REQUEST_VARIABLES, *NODE_VARIABLES, *node_variables}):
+    available_variables = {*REQUEST_VARIABLES, *NODE_VARIABLES, *node_variables}
+    for name in sorted(_variables_of(preset) - available_variables):
         text = f"preset '{use}' needs '${name}' for each node: add a network 'setup' step with 'save: {name}'"
         context.report.add(send_loc, text)
     return preset if isinstance(send, str) else _override_requests(preset, send)
+
+
+def _check_preset_overrides(send: SendFields, loc: Loc, context: Context) -> None:
+    """Report the keys of ``send`` that cannot be combined with a preset, and any invalid headers."""
+    for key in sorted(send.model_fields_set - _OF_PRESETS):
+        text = f"'use' and '{key}' cannot be combined in 'send': a preset has its own request"
+        context.report.add((*loc, key), text, key=True)
+
+    def report_problem(message: str, *subkeys: str | int, key: bool = True) -> None:
+        context.report.add((*loc, *subkeys), message, key=key)
+
+    check_headers(send, report_problem)
 
 
 def _variables_of(preset: WorkloadPreset) -> set[str]:
@@ -243,6 +277,7 @@ def _read_lookup(
     """
     if fields is None:
         return preset
+    # The workload has a request of its own if it uses one of the keys in ``REQUEST_KINDS``.
     if preset is None or raw[key].keys() & {*REQUEST_KINDS}:
         return _read_custom_lookup(key, fields, raw, loc, context) or preset
     for field in sorted(fields.model_fields_set - {"at", "within", "behind"}):
@@ -263,7 +298,9 @@ def _read_custom_lookup(
     request = parse_request(fields, raw[key], (*loc, key), context)
     if request is None:
         return None
-    if ("$hash" in request_text(request)) != (request.hash is not None):
+    uses_hash_variable = "$hash" in request_text(request)
+    has_hash_method = request.hash is not None
+    if uses_hash_variable != has_hash_method:
         text = (
             "'$hash' and 'hash' must be used together: 'hash' names the RPC method that returns a block's "
             "hash, such as getblockhash"
@@ -275,13 +312,21 @@ def _read_custom_lookup(
         elif not request.by_height:
             text = "the 'find' request must contain '$key', or '$height' to read blocks"
             context.report.add((*loc, key), text, key=True)
-    value_in_block = request.value if request.by_height else None
-    if value_in_block is not None and (
-        value_in_block.json_path or not re.match(r"\$key(?!_base64|_hex)", value_in_block.text)
-    ):
+    if request.by_height and not _has_valid_block_value(request):
         text = "in blocks, 'value' is the transaction's text from its key on: write $key or $key=$number"
         context.report.add((*loc, key, "value"), text)
     return request
+
+
+def _has_valid_block_value(request: RequestTemplate) -> bool:
+    """Return whether a request that reads blocks has no ``value``, or one that can be found in a block.
+
+    Such a value has no JSON path, and begins with the plain ``$key`` rather than an encoded form of it.
+    """
+    value = request.value
+    if value is None:
+        return True
+    return not value.json_path and bool(re.match(r"\$key(?!_base64|_hex)", value.text))
 
 
 def _validate_requests(
@@ -366,15 +411,7 @@ def _parse_preset(file: PresetFile) -> WorkloadPreset | None:
     if not file.has("send", "register" if "register" in file.data else "find"):
         return None
     sections = _restore_arguments(file.data, loc=(), context=file.context)
-    requests: dict[str, RequestTemplate | None] = {}
-    for key, fields_model in _REQUESTS.items():
-        fields = validate_model(fields_model, sections[key], (key,), file.report) if key in sections else None
-        if isinstance(fields, ReadFields):  # ``find`` or ``read``, which need further checks
-            requests[key] = _read_custom_lookup(key, fields, sections, (), file.context)
-        else:
-            requests[key] = (
-                None if fields is None else parse_request(fields, sections[key], (key,), file.context)
-            )
+    requests = {key: _preset_request(file, sections, key) for key in _REQUESTS}
     send, find = requests["send"], requests["find"]
     register = _preset_register(file, sections, send) if send and "register" in sections else None
     if send is None or not (find or register):
@@ -392,6 +429,18 @@ def _parse_preset(file: PresetFile) -> WorkloadPreset | None:
         ran_against=file.ran_against,
         register=register,
     )
+
+
+def _preset_request(file: PresetFile, sections: Any, key: str) -> RequestTemplate | None:
+    """Parse the ``send``, ``find`` or ``read`` section of a preset file; None if it is absent or invalid."""
+    if key not in sections:
+        return None
+    fields = validate_model(_REQUESTS[key], sections[key], (key,), file.report)
+    if fields is None:
+        return None
+    if isinstance(fields, ReadFields):  # ``find`` or ``read``, which need further checks
+        return _read_custom_lookup(key, fields, sections, loc=(), context=file.context)
+    return parse_request(fields, sections[key], (key,), file.context)
 
 
 def _preset_register(file: PresetFile, data: Any, send: RequestTemplate) -> Register | None:

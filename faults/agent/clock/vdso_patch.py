@@ -24,6 +24,8 @@ from faults.agent.clock.supported_architectures import current_architecture
 MAGIC = b"SEATRIAL"
 RING = 4
 _SAVED = struct.Struct("<II8s")
+_LENGTH_FIELD_OFFSET = 12
+"""The offset at which the blob stores its own length, as a 32-bit integer."""
 
 
 @dataclass(frozen=True)
@@ -45,15 +47,16 @@ class PatchPlan:
 
 @functools.cache
 def patch_plan() -> PatchPlan:
-    """Compute the patch from this process's vDSO, which every target's must equal.
+    """Compute the patch from this process's vDSO, which every target's must equal. Raises Refusal.
 
-    Raises Refusal.
+    The patch consists of the injected code (the blob) and a jump at the entry of each time function. The jump
+    leads to the function's stub in the blob, and a trampoline there leads back to the original code.
     """
     architecture = current_architecture()
     _, image = vdso.own_vdso()
     parsed_vdso = vdso.parse(image)
     # The blob goes into the unused space after the loaded segments, rounded up to 64 bytes.
-    blob_offset = -(-parsed_vdso.end // 64) * 64
+    blob_offset = (parsed_vdso.end + 63) // 64 * 64
     if blob_offset + len(architecture.code) > len(image):
         free_bytes = max(0, len(image) - blob_offset)
         raise Refusal(
@@ -67,16 +70,17 @@ def patch_plan() -> PatchPlan:
             raise Refusal(f"this kernel's vDSO has no {function.name}, so clock skew is unavailable")
         stub, trampoline = symbols[f"stub_{function.part}"], symbols[f"original_{function.part}"]
         entry, size = parsed_vdso.functions[function.name]
-        # Build the hook: a jump from the function's entry to the stub, and a trampoline to the original code.
-        hook = architecture.enter(
-            image, HookLayout(entry, size, blob_offset + stub, blob_offset + trampoline, function.call)
+        layout = HookLayout(
+            entry, size, stub=blob_offset + stub, trampoline=blob_offset + trampoline, call=function.call
         )
+        hook = architecture.enter(image, layout)  # builds the jump and the trampoline
         relocated_offsets.update(hook.relocated_boundaries)
         blob[trampoline : trampoline + len(hook.trampoline)] = hook.trampoline
         blob[stub : stub + len(hook.first)] = hook.first  # the stub's new first bytes, if it needs any
         patches.append(hook.patch)
         # Store the overwritten word in the blob, so that any tracer can undo the patch.
-        _SAVED.pack_into(blob, symbols["saved"] + i * _SAVED.size, hook.patch.at, 0, hook.patch.original)
+        saved_word_offset = symbols["saved"] + i * _SAVED.size
+        _SAVED.pack_into(blob, saved_word_offset, hook.patch.at, 0, hook.patch.original)
     return PatchPlan(image, blob_offset, bytes(blob), symbols, tuple(patches), relocated_offsets)
 
 
@@ -209,11 +213,12 @@ class Target:
     def _header(self, image: bytes) -> tuple[int, list[tuple[int, bytes]]]:
         """Return the injected code's length and the original words that the jumps overwrote.
 
-        Every blob version stores these at the same offsets.
+        Each word is paired with its offset in the patched vDSO ``image``. Every version of the injected code
+        (the blob) stores these values at the same offsets. Raises Refusal if they point outside the image.
         """
         blob_offset = patch_plan().blob_offset
         saved_start = blob_offset + patch_plan().symbols["saved"]
-        length = struct.unpack_from("<I", image, blob_offset + 12)[0]  # at byte 12 of the blob
+        (length,) = struct.unpack_from("<I", image, blob_offset + _LENGTH_FIELD_OFFSET)
         saved = image[saved_start : saved_start + len(patch_plan().patches) * _SAVED.size]
         saved_words = [(offset, word) for offset, _, word in _SAVED.iter_unpack(saved)]
         if length > len(image) - blob_offset or any(offset > len(image) - WORD for offset, _ in saved_words):
@@ -233,8 +238,9 @@ class Target:
     def extent(self) -> tuple[int, int]:
         """Return the absolute start and end addresses of the injected code."""
         start = self.base + patch_plan().blob_offset
-        # The blob stores its own length at byte 12.
-        return start, start + struct.unpack("<I", self.read(patch_plan().blob_offset + 12, 4))[0]
+        length_field = self.read(patch_plan().blob_offset + _LENGTH_FIELD_OFFSET, 4)
+        (length,) = struct.unpack("<I", length_field)
+        return start, start + length
 
     def has_jumps(self) -> bool:
         """Return whether all function entries jump to the injected code."""
@@ -262,21 +268,27 @@ class Target:
 
     def write_blob(self, line: Line) -> None:
         """Inject the clock skew code with the parameters ``line``, without redirecting any function yet."""
-        # The parameters go into the first slot of the code's ring.
+        # The code (the blob) has a ring buffer of parameter blocks. These parameters go into the first block.
         blob = bytearray(patch_plan().blob)
         ring = patch_plan().symbols["ring"]
-        blob[ring : ring + BLOCK.size] = line.pack(_tai_ahead())
+        tai_offset_ns = _tai_ahead()  # CLOCK_TAI minus CLOCK_REALTIME
+        blob[ring : ring + BLOCK.size] = line.pack(tai_offset_ns)
         self.write(patch_plan().blob_offset, bytes(blob))
 
     def update(self, line: Line) -> bool:
-        """Switch all threads to the clock skew ``line`` atomically; return False if it was already active."""
-        index, block = self._active_block_index(), line.pack(_tai_ahead())
-        if self._read_block(index) == block:
+        """Switch all threads to the skew parameters ``line``; return False if they were already active.
+
+        The injected code has a ring buffer of parameter blocks, and the index of the active one. The switch
+        is atomic, because the next block is filled first and then activated by writing that one-byte index.
+        """
+        active_index = self._active_block_index()
+        block = line.pack(_tai_ahead())
+        if self._read_block(active_index) == block:
             return False
-        # Fill the next block of the ring first; writing the one-byte index then activates it.
-        index = (index + 1) % RING
-        self.write(patch_plan().blob_offset + patch_plan().symbols["ring"] + index * BLOCK.size, block)
-        self.write(patch_plan().blob_offset + patch_plan().symbols["index"], bytes([index]))
+        next_index = (active_index + 1) % RING
+        plan = patch_plan()
+        self.write(plan.blob_offset + plan.symbols["ring"] + next_index * BLOCK.size, block)
+        self.write(plan.blob_offset + plan.symbols["index"], bytes([next_index]))
         return True
 
     def install_jumps(self) -> None:

@@ -14,7 +14,7 @@ from faults.agent.discovery.location import NodeLocation, pack_address
 from faults.agent.discovery.lookup import FoundProcesses, NotFound, find, read_description
 from faults.agent.discovery.restart_records import RestartRecord
 from faults.agent.discovery.supervisor_state import unit_commands
-from faults.agent.node_state import Node, read_spec
+from faults.agent.node_state import Node, Spec, read_spec
 from faults.agent.processes.members import ExcludedProcesses
 from faults.agent.processes.reconciler import Nodes
 from faults.agent.request_fields import string_field
@@ -141,16 +141,7 @@ class AttachedNodes:
         # Such a node gets a placeholder container ID until a ``refind`` request.
         undiscoverable = bool(raw.get("absent")) and "find" not in raw
         raw = {**raw, "find": {CONTAINER: "0" * 64}} if undiscoverable else raw
-        spec = read_spec(
-            {
-                **raw,
-                **_container_settings(raw),
-                **_unit_settings(raw),
-                "restarts": "never",
-                "spawner": None,
-                "files": {},
-            }
-        )
+        spec = _attached_spec(raw)
         if spec.name in taken_names:
             raise ValueError(f"there are two nodes named {spec.name!r}")
         location = NodeLocation(
@@ -238,6 +229,12 @@ class AttachedNodes:
                 owner[member.pid] = name
 
 
+def _attached_spec(raw: Mapping[str, Any]) -> Spec:
+    """Parse an existing node's description, completed with the settings of its container or systemd unit."""
+    fixed_settings: dict[str, Any] = {"restarts": "never", "spawner": None, "files": {}}
+    return read_spec({**raw, **_container_settings(raw), **_unit_settings(raw), **fixed_settings})
+
+
 def _container_settings(raw: Mapping[str, Any]) -> Mapping[str, Any]:
     """Return a named container's stop and restart commands and its log path.
 
@@ -257,9 +254,10 @@ def _container_settings(raw: Mapping[str, Any]) -> Mapping[str, Any]:
 
 
 def _unit_settings(raw: Mapping[str, Any]) -> Mapping[str, Any]:
-    """Return a systemd unit's commands; only ``state`` if the node has another way to be started.
+    """Return the systemctl commands for a node whose description ``raw`` finds it by systemd unit.
 
-    The result is empty unless the node's description finds it by unit.
+    If the node has its own command line (``run``), restart command (``back``) or supervisor, return only the
+    command that queries the unit (``state``). The result is empty for a node that is found in another way.
     """
     if not isinstance(unit := raw["find"].get("unit"), str):
         return {}

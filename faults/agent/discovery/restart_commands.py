@@ -50,86 +50,114 @@ def run_restart_command(
     this start is pending. If the node exits before any of its processes is seen, ``crashed`` receives the
     exit code instead. ``overdue`` is called if the commands still hold up the start after several seconds.
     """
-    # ``start_if_stopped`` sets these two when it queues the command.
-    state_before_start = SupervisorState()
-    exit_count = 0
-    deadline = now() + _POLICY_S  # until then, the supervisor's restart policy may restart the node itself
+    _CommandRestart(loop, node, awaited, crashed, delegate=delegate, overdue=overdue).begin()
 
-    def finish(error: str, error_type: type[str] = str) -> None:
-        """Fail the start, unless the wait has already ended."""
-        if node.on_external_start is awaited:
-            node.on_external_start = None
-            awaited(None, error_type(f"{node.name} was not restarted: {error}"))
 
-    def await_process() -> None:
+class _CommandRestart:
+    """One restart of a node by its ``back`` command. ``run_restart_command`` describes the callbacks."""
+
+    def __init__(
+        self,
+        loop: Loop,
+        node: Node,
+        awaited: Awaited,
+        crashed: Callable[[int], None] | None,
+        *,
+        delegate: Callable[[], None] | None,
+        overdue: Callable[[], None] | None,
+    ) -> None:
+        self._loop, self._node = loop, node
+        self._on_result, self._on_crash, self._on_overdue = awaited, crashed, overdue
+        # The supervisor's state and the node's exit count at the time when the command is queued.
+        self._state_before_start = SupervisorState()
+        self._exits_before_start = 0
+        # Until this time, the supervisor's restart policy may restart the node itself.
+        self._policy_deadline = now() + _POLICY_S
+        self._start_command = QueuedCommand(
+            argv=node.spec.back, wanted=self._is_pending, ended=self._on_command_ended, delegate=delegate
+        )
+
+    def begin(self) -> None:
+        """Queue the restart command. If the node's supervisor can be queried, first wait for the stop."""
+        loop, node = self._loop, self._node
+        node.on_external_start = self._on_result  # marks this restart as pending
+        self._overdue_timer = loop.after(_OVERDUE_S, self._report_overdue)
+        if node.spec.state:
+            _poll_state(loop, node, self._on_result, self._start_if_stopped, delay_s=0.0)
+        else:
+            _enqueue(loop, node, self._start_command)
+
+    def _is_pending(self) -> bool:
+        """Return whether the node still waits for this restart, which has neither ended nor been replaced."""
+        return self._node.on_external_start is self._on_result
+
+    def _report_overdue(self) -> None:
+        """Report that the restart is taking long, if it is still pending."""
+        if self._on_overdue and self._is_pending():
+            self._on_overdue()
+
+    def _start_if_stopped(self, state: SupervisorState) -> bool:
+        """Queue the restart command and return True, or return False to poll the supervisor's state again.
+
+        A running or restarting node is left to its restart policy until the deadline, because the command
+        would kill the policy's instance.
+        """
+        node = self._node
+        is_active = state.status in ("running", "restarting")
+        if is_active and now() < self._policy_deadline:
+            return False
+        self._state_before_start, self._exits_before_start = state, node.exit_count
+        # The command resets the supervisor's restart counter. Note if that may erase a failed start.
+        if node.restart_offset is not None and is_active:
+            # ``restart_offset`` is the supervisor's restart counter minus the exits that the agent has seen.
+            expected_restarts = node.restart_offset + self._exits_before_start
+            has_failed = (state.restarts or 0) > expected_restarts
+            node.is_counter_lost = has_failed or state.status == "running"
+        _enqueue(self._loop, node, self._start_command)
+        return True
+
+    def _on_command_ended(self, error: str | None) -> None:
+        """Wait for the process. After an error, first query the supervisor, if it has a ``state`` command."""
+        if not error:
+            self._await_process()
+        elif self._node.spec.state:
+            on_state = partial(self._after_command_error, error)
+            _poll_state(self._loop, self._node, self._on_result, on_state, delay_s=0.0)
+        else:
+            self._fail(error, CommandFailure)
+
+    def _after_command_error(self, error: str, state: SupervisorState) -> bool:
+        """Fail the restart with the command's ``error``, unless the node did run; return True to end polling.
+
+        A command such as ``systemctl start`` also fails if the node starts and then crashes.
+        """
+        before = self._state_before_start
+        # ``instance`` changes with each start of the node. An empty ``status`` means an unknown state.
+        if before.status and state.instance not in ("", before.instance):
+            self._await_process()
+        else:
+            self._fail(error, CommandFailure)
+        return True
+
+    def _await_process(self) -> None:
         """Wait for the node's process after the command has run, and watch for an early exit."""
-        overdue_timer.cancel()
+        loop, node = self._loop, self._node
+        self._overdue_timer.cancel()
         # ``restart_offset`` is the supervisor's restart counter minus the exits that the agent has seen. The
         # command has reset that counter to 0, and a restart that was still pending may raise it to 1.
         if node.restart_offset is not None:
-            pending_restarts = int(state_before_start.status != "exited")
-            node.restart_offset = pending_restarts - exit_count
-        loop.after(_APPEAR_TIMEOUT_S, partial(finish, "none of its processes appeared"))
-        if node.spec.state and crashed:
-            _poll_state(loop, node, awaited, partial(_report_exit, node, crashed), delay_s=_POLL_S)
+            pending_restarts = int(self._state_before_start.status != "exited")
+            node.restart_offset = pending_restarts - self._exits_before_start
+        loop.after(_APPEAR_TIMEOUT_S, partial(self._fail, "none of its processes appeared"))
+        if node.spec.state and self._on_crash:
+            on_state = partial(_report_exit, node, self._on_crash)
+            _poll_state(loop, node, self._on_result, on_state, delay_s=_POLL_S)
 
-    def after_failure(error: str, state: SupervisorState) -> bool:
-        """Blame the command only if the node did not run: ``systemctl start`` also fails if it crashes.
-
-        ``state.instance`` changes with each start of the node. Always return True, to end the polling.
-        """
-        if state_before_start.status and state.instance not in ("", state_before_start.instance):
-            await_process()
-        else:
-            finish(error, CommandFailure)
-        return True
-
-    def on_command_ended(error: str | None) -> None:
-        """Wait for the process. After an error, first query the supervisor, if it has a ``state`` command."""
-        if not error:
-            await_process()
-        elif node.spec.state:
-            _poll_state(loop, node, awaited, partial(after_failure, error), delay_s=0.0)
-        else:
-            finish(error, CommandFailure)
-
-    def start_if_stopped(state: SupervisorState) -> bool:
-        """Queue the restart command and return True, or return False to poll the state again.
-
-        A running or restarting node is left to its restart policy until the deadline, because the command
-        would kill the policy's instance. Also set ``node.is_counter_lost`` if the command may erase the
-        supervisor's evidence of a failed start.
-        """
-        nonlocal state_before_start, exit_count
-        is_active = state.status in ("running", "restarting")
-        if is_active and now() < deadline:
-            return False
-        state_before_start, exit_count = state, node.exit_count
-        # The command resets the supervisor's restart counter, which may have shown a failed start.
-        if node.restart_offset is not None and is_active:
-            # ``restart_offset`` is the supervisor's restart counter minus the exits that the agent has seen.
-            expected_restarts = node.restart_offset + exit_count
-            has_failed = (state.restarts or 0) > expected_restarts
-            node.is_counter_lost = has_failed or state.status == "running"
-        _enqueue(loop, node, start_command)
-        return True
-
-    def report_if_pending() -> None:
-        if overdue and node.on_external_start is awaited:
-            overdue()
-
-    start_command = QueuedCommand(
-        argv=node.spec.back,
-        wanted=lambda: node.on_external_start is awaited,
-        ended=on_command_ended,
-        delegate=delegate,
-    )
-    node.on_external_start = awaited
-    overdue_timer = loop.after(_OVERDUE_S, report_if_pending)
-    if node.spec.state:
-        _poll_state(loop, node, awaited, start_if_stopped, delay_s=0.0)
-    else:
-        _enqueue(loop, node, start_command)
+    def _fail(self, error: str, error_type: type[str] = str) -> None:
+        """End the restart, if it is still pending, with no pid and a message of the class ``error_type``."""
+        if self._is_pending():
+            self._node.on_external_start = None
+            self._on_result(None, error_type(f"{self._node.name} was not restarted: {error}"))
 
 
 def _report_exit(node: Node, crashed: Callable[[int], None], state: SupervisorState) -> bool:
@@ -227,7 +255,10 @@ def _enqueue(loop: Loop, node: Node, command: QueuedCommand) -> None:
 
 
 def _run_next(loop: Loop, node: Node) -> None:
-    """Start the first command in the node's queue that is still needed."""
+    """Start the first command in the node's queue that is still needed.
+
+    The command stays at the front of the queue while it runs. When it ends, the next one is started.
+    """
     while node.command_queue and not node.command_queue[0].wanted():
         node.command_queue.pop(0)
     if not node.command_queue:
@@ -246,7 +277,8 @@ def _run_next(loop: Loop, node: Node) -> None:
         finish(error)
 
     def finish(error: str | None) -> None:
-        command.ended(error)  # first, so that a command that it queues does not start twice
+        # Call back before dequeuing: a command that the callback adds to an empty queue would start twice.
+        command.ended(error)
         node.command_queue.pop(0)
         _run_next(loop, node)
 

@@ -35,7 +35,7 @@ from faults.agent.monitor.queries.model import Entry, QueryResult
 from faults.agent.monitor.queries.router import QueryRouter
 from faults.agent.monitor.queries.runner_calls import RunnerCalls
 from faults.agent.monitor.sampler import RoundObserver, SamplingConfig
-from faults.agent.ports import numbers, read_port_references
+from faults.agent.ports import Port, numbers, read_port_references
 from faults.agent.reply import Refused
 from faults.agent.workload.relay import LoadRelay
 
@@ -203,34 +203,41 @@ class Monitor:
         ports = ports_between(partition["blocks"], partition["cut"])  # by pair; empty if all are blocked
         # Only local nodes can be inspected.
         names = list({name for pair in pairs for name in pair if name not in self._nodes.remote})
+        self._loop.task(self._scan_partition(pairs, ports, names), request.ok, request.failed)
 
-        def scan() -> Task[dict[str, Any]]:
-            table = yield from self._sockets.table(names)
-            # Pairs that share a Unix socket or a network namespace can bypass the packet filter.
-            unfiltered = yield from self._sockets.unfiltered_pairs(pairs)
-            # ``streams`` are direct TCP connections, and ``relayed`` those through a proxy.
-            traffic = {"streams": table.streams(pairs), "relayed": table.relayed(pairs)}
-            yield from self._udp.read()
-            traffic["datagrams"] = self._udp.datagrams(pairs)
-            if ports:
-                traffic = {
-                    kind: at_ports(streams, ports, self._nodes.ports) for kind, streams in traffic.items()
-                }
-            # For a port-specific partition, the remaining checks are limited to the blocked port numbers.
-            blocked_ports = {
-                port
-                for (_, receiver), cut in ports.items()
-                for port in numbers(self._nodes.ports_of(receiver), cut)
-            }
-            # An unidentified connection has a remote address that matches no node, for example after NAT.
-            traffic["unidentified"] = unidentified_connections(table, blocked_ports if ports else None)
-            closed = yield from self._sockets.closed_connections(names)
-            # A closed connection is [node, peer, port].
-            traffic["closed"] = [row for row in closed if not ports or row[2] in blocked_ports]
-            traffic |= yield from self._udp.unidentified.report(pairs, blocked_ports if ports else None)
-            return {"at": table.at, "took_s": [monotonic() - table.at], **traffic, **unfiltered}
+    def _scan_partition(
+        self, pairs: set[tuple[str, str]], ports: dict[tuple[str, str], set[Port]], names: list[str]
+    ) -> Task[dict[str, Any]]:
+        """Return the traffic between the separated (sender, receiver) ``pairs`` at the nodes ``names``.
 
-        self._loop.task(scan(), request.ok, request.failed)
+        ``ports`` has the blocked ports of each pair. Unless it is empty, only traffic on those is reported.
+        """
+        table = yield from self._sockets.table(names)
+        # Pairs that share a Unix socket or a network namespace can bypass the packet filter.
+        unfiltered = yield from self._sockets.unfiltered_pairs(pairs)
+        # ``streams`` are direct TCP connections, and ``relayed`` those through a proxy.
+        traffic = {"streams": table.streams(pairs), "relayed": table.relayed(pairs)}
+        yield from self._udp.read()
+        traffic["datagrams"] = self._udp.datagrams(pairs)
+        blocked_ports: set[int] | None = None  # None: all ports
+        if ports:
+            traffic = {kind: at_ports(streams, ports, self._nodes.ports) for kind, streams in traffic.items()}
+            blocked_ports = self._port_numbers(ports)
+        # An unidentified connection has a remote address that matches no node, for example after NAT.
+        traffic["unidentified"] = unidentified_connections(table, blocked_ports)
+        closed = yield from self._sockets.closed_connections(names)
+        # A closed connection is [node, peer, port].
+        traffic["closed"] = [row for row in closed if blocked_ports is None or row[2] in blocked_ports]
+        traffic |= yield from self._udp.unidentified.report(pairs, blocked_ports)
+        return {"at": table.at, "took_s": [monotonic() - table.at], **traffic, **unfiltered}
+
+    def _port_numbers(self, ports_by_pair: dict[tuple[str, str], set[Port]]) -> set[int]:
+        """Return all these ports as numbers. A port name is looked up at the receiver of its pair."""
+        return {
+            number
+            for (_, receiver), ports in ports_by_pair.items()
+            for number in numbers(self._nodes.ports_of(receiver), ports)
+        }
 
     def _do_traffic(self, request: Request) -> None:
         """Report which nodes send traffic on the given links. A request without links stops counting."""

@@ -118,14 +118,14 @@ class RoundObserver:
         self._targets: Sequence[_Target] = ()
         self._round = 0
         self._round_started_at = self._round_due_at = 0.0
-        self._pending_parts = 0  # outstanding parts of this round
+        self._pending_parts = 0  # the scan and queries that this round still waits for
         self._timers: list[MonitorTimer] = []
-        self._table: Table | None = None  # read in this round
+        self._table: Table | None = None  # the socket tables read in this round
         self._alive_endpoints: dict[End, bool] | None = None  # as of the last graph comparison
         self._listening: Mapping[str, list[int]] = {}  # as of the last graph comparison
         self._read_at = 0.0  # when the tables were read last
-        self._shape: tuple[Any, ...] | None = None  # last reported
-        self._reach: dict[str, Any] | None = None  # last reported
+        self._shape: tuple[Any, ...] | None = None  # the structure of the last reported peer graph
+        self._reach: dict[str, Any] | None = None  # the last reported reachability matrix
         self._processes: dict[str, ProcessSummary] = {}  # last reported
         self._current_processes: dict[str, ProcessSummary] = {}  # in this round
         self._is_scanning = False
@@ -205,24 +205,14 @@ class RoundObserver:
         self._round += 1
         round_id = self._round
         self._round_started_at = now = monotonic()
-        next_round_at = due_at + config.every
-        if next_round_at < now:  # skip missed rounds
-            next_round_at += ((now - next_round_at) // config.every + 1) * config.every
-        # The second timer is this round's deadline, shortly before the next round.
-        self._timers = [
-            self._loop.at(next_round_at, lambda: self._begin_round(next_round_at)),
-            self._loop.at(now + _EMIT_FRACTION * (next_round_at - now), lambda: self._close(round_id)),
-        ]
+        self._set_round_timers(round_id, due_at, config.every, now)
         self._current_processes = (
             summarize_processes(self._nodes, self._nodes.own_namespace_inode) if config.processes else {}
         )
         self._table = None
         self._pending_parts = 1  # sending the queries is one part
         self._round_due_at = due_at
-        # Only small single-host networks are scanned, and less often while no fault is near.
-        is_scan_due = not self.is_quiet or now - self._scanned_at > QUIET_SCAN_S
-        is_scannable = len(self._nodes) <= SCANNED_NODES and not self._nodes.remote
-        if config.sweep and is_scan_due and is_scannable:
+        if config.sweep and self._is_scan_due(now):
             self._scanned_at = now
             self._start_scan(round_id)
         # A large network without recent changes reads its connections less often.
@@ -237,6 +227,27 @@ class RoundObserver:
             )
         else:
             self._send_queries(round_id)
+
+    def _set_round_timers(self, round_id: int, due_at: float, interval_s: float, now: float) -> None:
+        """Schedule the round that follows the one due at ``due_at``, and the current round's deadline."""
+        next_round_at = due_at + interval_s
+        if next_round_at < now:
+            missed_rounds = (now - next_round_at) // interval_s + 1
+            next_round_at += missed_rounds * interval_s
+        deadline = now + _EMIT_FRACTION * (next_round_at - now)  # shortly before the next round
+        self._timers = [
+            self._loop.at(next_round_at, lambda: self._begin_round(next_round_at)),
+            self._loop.at(deadline, lambda: self._close(round_id)),
+        ]
+
+    def _is_scan_due(self, now: float) -> bool:
+        """Return whether this round should scan reachability.
+
+        Only small single-host networks are scanned, and less often while no fault is near (``is_quiet``).
+        """
+        is_due = not self.is_quiet or now - self._scanned_at > QUIET_SCAN_S
+        is_scannable = len(self._nodes) <= SCANNED_NODES and not self._nodes.remote
+        return is_due and is_scannable
 
     def _read_connections(self) -> Task[Table | None]:
         """Read the TCP socket tables and the UDP counters; return the tables, or None if they are skipped.
@@ -339,22 +350,27 @@ class RoundObserver:
             timeout = target.entry.timeout or config.timeout
             if target.exchange is not None and now - target.exchange.started_at >= timeout:
                 target.exchange.expire()
-        if self._is_backlogged():
-            return
-        self._emit(
-            {
-                "event": "sample",
-                "at": self._round_started_at,
-                "took_s": now - self._round_started_at,
-                **self._collect_outcomes(),
-                "sockets": self._changed_graph(),
-                **({"udp": udp} if (udp := self._udp.report()) else {}),
-                "reach": self._changed_reach(),
-                "swept": self._scanner.latest.at if self._scanner.latest is not None else None,
-                **self._changed_processes(),
-                **({"unread_s": now - self._read_at} if self._is_unread() else {}),
-            }
-        )
+        if not self._is_backlogged():
+            self._emit(self._build_sample(now))
+
+    def _build_sample(self, now: float) -> dict[str, Any]:
+        """Return the ``sample`` event of the round that ends at ``now``, and mark its content as reported."""
+        sample: dict[str, Any] = {
+            "event": "sample",
+            "at": self._round_started_at,
+            "took_s": now - self._round_started_at,
+            **self._collect_outcomes(),
+            "sockets": self._changed_graph(),
+        }
+        if udp_senders := self._udp.report():
+            sample["udp"] = udp_senders
+        sample["reach"] = self._changed_reach()
+        latest_scan = self._scanner.latest
+        sample["swept"] = None if latest_scan is None else latest_scan.at
+        sample.update(self._changed_processes())
+        if self._is_unread():  # the connections could not be read, so report the age of the last read
+            sample["unread_s"] = now - self._read_at
+        return sample
 
     def _collect_outcomes(self) -> dict[str, Any]:
         """Collect the query outcomes since the last sample.
@@ -386,8 +402,12 @@ class RoundObserver:
                 target.body = body
                 bodies[target.key] = body.decode("utf-8", "replace")
                 timestamps[target.key] = outcome.at
-        fields = {"answers": answers, "bodies": bodies, "stamps": timestamps}
-        return {**fields, **({"asked": heights} if heights else {}), **({"sent": sent_at} if sent_at else {})}
+        fields: dict[str, Any] = {"answers": answers, "bodies": bodies, "stamps": timestamps}
+        if heights:
+            fields["asked"] = heights
+        if sent_at:
+            fields["sent"] = sent_at
+        return fields
 
     def _changed_processes(self) -> dict[str, Any]:
         """Return the state and start time (``born``) of each node that changed since the last sample."""

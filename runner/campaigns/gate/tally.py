@@ -47,31 +47,18 @@ class Tally:
 def tally(gate: Gate, series: Series, own: Sequence[Result], baseline: Baseline | None) -> Tally:
     """Count the outcomes of a series, whose results are ``own``, and compare them with the baseline.
 
-    A result ``counts`` if it is conclusive. An ``undisturbed`` trial is a control run without faults. An
-    ``unhealthy`` trial found the network unhealthy. ``series.times`` is the required number of trials.
+    An ``undisturbed`` trial is a control trial without faults, and an ``unhealthy`` one found the network
+    unhealthy. A result ``counts`` if it is conclusive.
     """
     faulted = [result for result in own if not result.trial.undisturbed]
     controls = [result for result in own if result.trial.undisturbed]
-    held = sum(result.held for result in faulted)
-    violated = sum(result.counts and not result.held for result in faulted)
-    allowed_failures = gate.rules.allowed_failures(series.times)
+    held, violated = _count_held_and_violated(faulted)
     recoveries, identity = recoveries_of(faulted), identity_of(own)
     # Recovery times are only as exact as the longest sampling interval.
     resolution_s = max((result.sampled_s for result in faulted if result.counts), default=0.0)
-    # ``slower`` is the tolerated slowdown of recovery, relative to the baseline.
-    slower_limit = math.inf if gate.rules.slower is None else gate.rules.slower
-    baseline_times: Mapping[str, Sequence[float]] = {}
+    comparisons: dict[str, Comparison] = {}
     if baseline and not incomparable(baseline, series.name, identity):
-        baseline_times = baseline.recoveries[series.name]
-    passes: bool | None
-    if violated > allowed_failures:
-        passes = False
-    elif held >= series.times - allowed_failures:
-        passes = True
-    else:
-        passes = None  # the remaining trials can still decide either way
-    controls_held = sum(result.held for result in controls)
-    controls_violated = sum(result.counts and not result.held for result in controls)
+        comparisons = _compare_recoveries(gate, recoveries, baseline.recoveries[series.name], resolution_s)
     return Tally(
         series=series,
         held=held,
@@ -79,18 +66,46 @@ def tally(gate: Gate, series: Series, own: Sequence[Result], baseline: Baseline 
         inconclusive=sum(not result.counts and not result.unhealthy for result in faulted),
         unhealthy=sum(result.unhealthy for result in own),
         wanted=series.times,
-        passes=passes,
+        passes=_passes(gate, required_trials=series.times, held=held, violated=violated),
         share=wilson_interval(held, held + violated),
-        undisturbed=(controls_held, controls_violated),
+        undisturbed=_count_held_and_violated(controls),
         recoveries=recoveries,
-        comparisons={
-            name: compare(times, baseline_times[name], slower=slower_limit, exact_s=resolution_s)
-            for name, times in recoveries.items()
-            if baseline_times.get(name)
-        },
+        comparisons=comparisons,
         exact_s=resolution_s,
         identity=identity,
     )
+
+
+def _count_held_and_violated(results: Sequence[Result]) -> tuple[int, int]:
+    """Return how many trials held, and how many were conclusive (``counts``) but did not hold."""
+    held = sum(result.held for result in results)
+    violated = sum(result.counts and not result.held for result in results)
+    return held, violated
+
+
+def _passes(gate: Gate, *, required_trials: int, held: int, violated: int) -> bool | None:
+    """Return whether enough trials of a series held; None if the remaining ones can decide either way."""
+    allowed_failures = gate.rules.allowed_failures(required_trials)
+    if violated > allowed_failures:
+        return False
+    if held >= required_trials - allowed_failures:
+        return True
+    return None
+
+
+def _compare_recoveries(
+    gate: Gate,
+    recoveries: Mapping[str, Sequence[float]],
+    baseline_times: Mapping[str, Sequence[float]],
+    resolution_s: float,
+) -> dict[str, Comparison]:
+    """Compare each expectation's recovery times with the baseline's, if the baseline has any."""
+    tolerated_slowdown = math.inf if gate.rules.slower is None else gate.rules.slower
+    return {
+        name: compare(times, baseline_times[name], slower=tolerated_slowdown, exact_s=resolution_s)
+        for name, times in recoveries.items()
+        if baseline_times.get(name)
+    }
 
 
 def recoveries_of(results: Sequence[Result]) -> dict[str, list[float]]:

@@ -37,26 +37,17 @@ def run_all(
     """
     results: dict[int, TrialResult] = {}
     template = template or TrialRequest(scenario="", out=str(options.out), options=options.engine)
-    waiting = list(range(len(files)))
+    waiting = list(range(len(files)))  # the indexes of the files that have not been started
     with Processes[GateTrial](heard, side_by_side=True) as processes:
         pool = TrialPool(processes, jobs, arguments=extra, note=console.note)
         # After a signal or a failure of the pool, only wait for the trials that are running.
         while pool.is_busy or (waiting and not (processes.stopped or pool.failure)):
-            for index in list(waiting):
-                # The pool identifies a trial by its series, here the file's path, and its number.
-                trial = GateTrial(str(files[index]), index + 1)
-                if pool.has_room() and pool.offer(
-                    trial, replace(template, scenario=trial.series), shared[index]
-                ):
-                    waiting.remove(index)
+            _start_waiting_trials(pool, waiting, files, shared, template)
             for ended in pool.wait():
                 result = _trial_result(ended.key.series, ended)
                 results[ended.key.number] = result
                 if not options.quiet:
-                    outcome = result.verdict["verdict"] if result.verdict else "no verdict"
-                    console.note(
-                        f"{len(results)} of {len(files)}  {result.label}: {outcome} (exit {result.exit_code})"
-                    )
+                    _note_progress(result, finished=len(results), total=len(files))
                 if fail_fast and result.exit_code:
                     waiting.clear()
     if len(results) < len(files):
@@ -64,6 +55,33 @@ def run_all(
     if processes.stopped:
         console.note(f"seatrial: ended by {processes.stopped}; the trials that ran have healed")
     return [results[number] for number in sorted(results)], bool(processes.stopped)
+
+
+def _start_waiting_trials(
+    pool: TrialPool,
+    waiting: list[int],
+    files: Sequence[Path],
+    networks: Sequence[str],
+    template: TrialRequest,
+) -> None:
+    """Start each waiting trial that the pool accepts, and remove it from ``waiting``.
+
+    ``waiting`` has indexes into ``files`` and ``networks``, which names each file's existing network, if any.
+    """
+    for index in list(waiting):
+        # The pool identifies a trial by its series, here the file's path, and its number.
+        trial = GateTrial(str(files[index]), index + 1)
+        if not pool.has_room():
+            continue
+        request = replace(template, scenario=trial.series)
+        if pool.offer(trial, request, networks[index]):
+            waiting.remove(index)
+
+
+def _note_progress(result: TrialResult, *, finished: int, total: int) -> None:
+    """Print a trial's outcome, and how many trials have finished."""
+    outcome = result.verdict["verdict"] if result.verdict else "no verdict"
+    console.note(f"{finished} of {total}  {result.label}: {outcome} (exit {result.exit_code})")
 
 
 def _trial_result(label: str, ended: ProcessExit[GateTrial]) -> TrialResult:

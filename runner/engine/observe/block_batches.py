@@ -18,6 +18,13 @@ OLD_OFFSETS = (*range(0, 16 * STRIDE, STRIDE), 192, 256, 384, 512, 1024, 4096)
 """How far below the first observed tip old blocks are read."""
 
 
+def _sample_old_heights(tip: int) -> list[int]:
+    """Return the heights of a sample of blocks below ``tip``, which a deep reorg would replace."""
+    # Round down to a multiple of STRIDE, so that nodes at similar heights read the same blocks.
+    top = (tip - 1) // STRIDE * STRIDE
+    return [top - offset for offset in OLD_OFFSETS if top > offset]
+
+
 class BlockBatches:
     """The heights that await a batch, for one fact at one node."""
 
@@ -35,14 +42,12 @@ class BlockBatches:
 
     def saw_tip(self, height: int) -> None:
         """Record that the node's tip has moved to ``height``, and queue the heights to read because of it."""
-        # At the first tip, choose a sample of older blocks, which a deep reorg would replace.
-        if self._old_heights is None:
-            # Round down to a multiple of STRIDE, so that nodes at similar heights read the same blocks.
-            top = (height - 1) // STRIDE * STRIDE
-            self._old_heights = [top - offset for offset in OLD_OFFSETS if top > offset]
+        if self._old_heights is None:  # this is the run's first tip
+            self._old_heights = _sample_old_heights(height)
         if self._first_tip is None:
             self._first_tip = height
-        # After a small advance, queue every height since the previous tip. After any other move, start over.
+        # ``_tips`` has the last two tips. After a small advance, queue every height since the previous tip,
+        # and the older tip as a block below them. After any other move, start over.
         if self._tips and 0 < height - self._tips[-1] <= MAX_SKIPPED:
             older_tip, previous_tip = self._tips[0], self._tips[-1]  # the same if only one tip is known
             self._height_below_recent = older_tip

@@ -34,13 +34,16 @@ def run_audit(live: AuditContext) -> None:
     The audit is cut short by a signal, a lost agent, or a time limit of ``BUDGET`` request timeouts. Requests
     run in a thread, so that events are processed and the lease is renewed meanwhile.
     """
-    link, started_at, pool = live.driver.link, live.clock.now(), ThreadPoolExecutor(1, "audit")
+    link = live.driver.link
+    started_at = live.clock.now()
+    pool = ThreadPoolExecutor(max_workers=1, thread_name_prefix="audit")
 
     def must_stop(timeout_s: float) -> bool:
         is_over_budget = live.clock.now() - started_at > BUDGET * timeout_s
         return is_over_budget or live.stop.is_requested or live.agent_lost
 
     def fetch(requests: list[dict[str, Any]], timeout_s: float) -> Mapping[str, Any] | None:
+        """Have the agents query the nodes; return the responses, or None if the audit stops or fails."""
         if must_stop(timeout_s):
             return None
         within_s = BUDGET * timeout_s
@@ -50,9 +53,7 @@ def run_audit(live: AuditContext) -> None:
         )
         try:
             while not must_stop(timeout_s):
-                live.process_events(0)
-                live.activities.poll_probes()
-                live.if_reachable(live.lease.renew_if_due)
+                _keep_run_alive(live)
                 if wait([reply], POLL_S).done:
                     return dict(reply.result())
         except LinkError as error:
@@ -67,3 +68,10 @@ def run_audit(live: AuditContext) -> None:
             emit(live.write, AuditEvent, fact=fact, nodes=nodes)
     finally:
         pool.shutdown(wait=False)
+
+
+def _keep_run_alive(live: AuditContext) -> None:
+    """Process pending events, poll the probes and renew the lease, without waiting for new events."""
+    live.process_events(0)
+    live.activities.poll_probes()
+    live.if_reachable(live.lease.renew_if_due)

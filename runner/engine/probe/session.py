@@ -72,11 +72,7 @@ def probe(
     if not allow_exec:
         problems += map(str, exec_problems(scenario))
     observed = {name for group in groups if queries_of(scenario.network, group) for name in group.members}
-    started_groups = (group for group in groups if not group.waits)  # the others wait for a step
-    # By default, probe the first nodes of each group that starts with the network.
-    chosen = list(dict.fromkeys(nodes)) or [
-        name for group in started_groups for name in group.members[:NODES_PER_GROUP]
-    ]
+    chosen = list(dict.fromkeys(nodes)) or _default_nodes(scenario)
     if not problems and not scenario.workload and observed.isdisjoint(chosen):
         problems.append("there is nothing to probe: add 'observe' to the network, or a 'workload'")
     try:
@@ -86,6 +82,12 @@ def probe(
     if problems:
         return ProbeResult(exit_codes.BAD_INPUT, problems=problems)
     return _probe_live(plan, chosen, wait_s, progress)
+
+
+def _default_nodes(scenario: Scenario) -> list[str]:
+    """Return the default nodes to probe: the first few of each group that starts with the network."""
+    started_groups = (group for group in scenario.network.groups if not group.waits)  # others wait for a step
+    return [name for group in started_groups for name in group.members[:NODES_PER_GROUP]]
 
 
 def _probe_live(

@@ -157,17 +157,18 @@ class JournalIndex(Timeline):
             extra_samples[:] = [sample for sample in extra_samples if sample.t < since]
 
     def _end_unobservable_heartbeats(self) -> None:
-        """Mark the heartbeats of each pair as unknown from when either node became unobservable."""
+        """Mark the heartbeats of each pair as unknown from when either node became unobservable.
+
+        Heartbeats are stored as transitions: (time, whether they pass from then on), where None is unknown.
+        """
         for item in (*self.heartbeats.items(), *self.port_beats.items()):
-            # A transition is (time, whether the heartbeats pass from then on); None means unknown.
-            (a, b, *_), transitions = item
-            loss_times = [self.unobservable_since[node] for node in (a, b) if node in self.unobservable_since]
+            (source, destination, *_), transitions = item  # a key of ``port_beats`` has further items
+            pair = source, destination
+            loss_times = [self.unobservable_since[node] for node in pair if node in self.unobservable_since]
             if loss_times:
-                since = min(loss_times)
-                transitions[:] = [
-                    *((t, passes) for t, passes in transitions if t < since),
-                    (since, None),
-                ]
+                lost_at = min(loss_times)
+                before_loss = [(t, passes) for t, passes in transitions if t < lost_at]
+                transitions[:] = [*before_loss, (lost_at, None)]
 
     def waits_for_no_node(self) -> bool:
         """Return whether no restarted node still has to confirm its version.
@@ -277,6 +278,10 @@ class JournalIndex(Timeline):
             if "version" in facts or node in self._version_due:
                 self._record_version(t, node, facts)
         self._record_processes(t, event)
+        self._record_reachability_scan(t, event)
+
+    def _record_reachability_scan(self, t: float, event: SampleEvent) -> None:
+        """Record the reachability scan to which the sample at ``t`` refers, unless it is already known."""
         # ``swept`` is the time of the latest reachability scan, which probes all pairs of nodes.
         scan_time = float(event.get("swept", t))
         # A large or multi-host network is not scanned with each sample. Its reachability is inferred from
@@ -461,14 +466,14 @@ HANDLED = {kind for kind in EVENTS if callable(getattr(JournalIndex, f"_{kind}",
 def node_of(data: run.Node) -> NodeInfo:
     """Parse a node entry of the journal header."""
     return NodeInfo(
-        data["name"],
-        data.get("group") or "nodes",
-        int(data.get("index") or 0),
-        data.get("zone") or "",
-        data.get("host") or "",
-        0.0 if data.get("helper") else float(data.get("stake") or 1.0),
-        data.get("labels") or {},
-        data.get("address") or "",
+        name=data["name"],
+        group=data.get("group") or "nodes",
+        index=int(data.get("index") or 0),
+        zone=data.get("zone") or "",
+        host=data.get("host") or "",
+        stake=0.0 if data.get("helper") else float(data.get("stake") or 1.0),
+        labels=data.get("labels") or {},
+        address=data.get("address") or "",
         helper=bool(data.get("helper")),
         participant=data.get("participant") or "",
         consensus=bool(data.get("consensus")),

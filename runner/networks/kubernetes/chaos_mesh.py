@@ -137,6 +137,7 @@ class ChaosMesh:
         New resources are injected before obsolete ones are deleted. Return the completion time and any
         problems.
         """
+        # ``desired`` and ``_created`` are both keyed by a resource's serialized spec.
         desired = {
             json.dumps(spec, sort_keys=True): spec
             for spec in chaos_mesh_specs.specs(state, self._pod_selector)
@@ -152,13 +153,7 @@ class ChaosMesh:
             # If the injection is not confirmed, the change counts as done when its resources were created.
             done_at = done_at if problems else time.monotonic()
             obsolete = {name for spec_json, name in self._created.items() if spec_json not in desired}
-            if remaining := self._remove(obsolete, GONE_WITHIN_S):
-                problems.append(
-                    f"Chaos Mesh has not finished deleting NetworkChaos {join_names(remaining)} yet"
-                )
-            self._created = {
-                spec_json: name for spec_json, name in self._created.items() if name not in obsolete
-            }
+            problems += self._delete_obsolete(obsolete)
         except NetworkError as error:
             return time.monotonic(), [*problems, f"Chaos Mesh: {error}"]
         if obsolete:  # the change also had to wait for their deletion
@@ -167,6 +162,14 @@ class ChaosMesh:
 
     def _pod_selector(self, nodes: Collection[str]) -> Json:
         return {"pods": {self._namespace: [self._pod_of(node) for node in nodes]}}
+
+    def _delete_obsolete(self, names: Collection[str]) -> list[str]:
+        """Delete resources and forget them; return a problem if some still exist after a short wait."""
+        remaining = self._remove(names, GONE_WITHIN_S)
+        self._created = {spec_json: name for spec_json, name in self._created.items() if name not in names}
+        if remaining:
+            return [f"Chaos Mesh has not finished deleting NetworkChaos {join_names(remaining)} yet"]
+        return []
 
     def _create(self, spec_json: str, spec: Json) -> str:
         """Create a NetworkChaos resource, remember it under its serialized spec, and return its name."""
@@ -198,13 +201,7 @@ class ChaosMesh:
             if not pending:
                 break
             if took_s > INJECTION_TIMEOUT_S or self._is_due():
-                errors = (chaos_mesh_specs.last_failure(resources.get(name, {})) for name in pending)
-                last_error = next(filter(None, errors), "")
-                hint = (
-                    f"its last error: {last_error}"
-                    if last_error
-                    else "check that its controller is running and enabled for this namespace"
-                )
+                hint = _injection_hint([resources.get(name, {}) for name in pending])
                 return [
                     f"Chaos Mesh did not report the injection of NetworkChaos {join_names(pending)} in "
                     f"namespace '{self._namespace}' within {took_s:.1f} s ({hint})"
@@ -299,6 +296,14 @@ class MeshFleet(Fleet):
 
 def _without_links(state: Mapping[str, Any]) -> dict[str, Any]:
     return {part: value for part, value in state.items() if part not in chaos_mesh_specs.PARTS}
+
+
+def _injection_hint(pending_resources: Sequence[Json]) -> str:
+    """Return the last error of the first NetworkChaos resource that has one, or else general advice."""
+    for resource in pending_resources:
+        if last_error := chaos_mesh_specs.last_failure(resource):
+            return f"its last error: {last_error}"
+    return "check that its controller is running and enabled for this namespace"
 
 
 def _merge_began(mesh: Event, agents: Event) -> Event:

@@ -12,7 +12,7 @@ from math import inf
 from typing import Any
 
 from faults.fields import Targets, has_selector
-from runner.networks.description import Network
+from runner.networks.description import Network, Observe
 from runner.observers.expression_checks import problems
 from runner.observers.facts import json_paths
 from runner.plan.model import Plan
@@ -73,19 +73,22 @@ def unobserved_fact_warnings(plan: Plan) -> Iterator[str]:
             if reason:
                 yield f"{expectation.name}: '{_text(expression)}' cannot be evaluated: {reason}"
             elif isinstance(expression, Is) and expression.bound.value in COUNT_FACTS:
-                yield (
-                    f"{expectation.name}: '{expression.bound}' compares with the text "
-                    f"'{expression.bound.value}', not "
-                    f"with that fact: to compare two facts, add {{facts: {{NAME: {expression.bound}}}}} to "
-                    "'observe' and expect NAME"
-                )
+                yield f"{expectation.name}: {_fact_name_as_text_warning(expression)}"
+
+
+def _fact_name_as_text_warning(comparison: Is) -> str:
+    """Return the warning for a comparison whose right side is the name of a fact, but is read as text."""
+    bound = comparison.bound
+    return (
+        f"'{bound}' compares with the text '{bound.value}', not with that fact: "
+        f"to compare two facts, add {{facts: {{NAME: {bound}}}}} to 'observe' and expect NAME"
+    )
 
 
 def _valueless_facts(network: Network) -> Iterator[str]:
     """Warn about facts whose JSON path or derivation can never yield a value.
 
-    A derived fact may use the facts of direct queries and of earlier derivations. That is not checked for a
-    definition with ``each``, which is evaluated per item.
+    A derived fact may use the facts of direct queries and of earlier derivations.
     """
     for group in network.groups:
         queries = queries_of(network, group)
@@ -93,14 +96,23 @@ def _valueless_facts(network: Network) -> Iterator[str]:
         for query in queries:
             if query.prometheus or query.log:  # their facts are not JSON paths
                 continue
-            for name, definition in query.facts.items():
-                per_item = isinstance(definition, Mapping) and "each" in definition
-                # None turns off the check of the fact names that a path reads.
-                usable_facts = available if query.is_derived and not per_item else None
-                for path in json_paths({name: definition}):
-                    for problem in problems(path, usable_facts):
-                        yield f"observe: '{name}' can never have a value: {problem}"
+            yield from _path_warnings(query, available)
             available |= facts_of([query])
+
+
+def _path_warnings(query: Observe, available: frozenset[str]) -> Iterator[str]:
+    """Warn about each defect in the JSON paths of a query's facts.
+
+    A derived fact may use only the ``available`` facts. That is not checked for a definition with ``each``,
+    which is evaluated per item.
+    """
+    for name, definition in query.facts.items():
+        per_item = isinstance(definition, Mapping) and "each" in definition
+        # None turns off the check of the fact names that a path reads.
+        usable_facts = available if query.is_derived and not per_item else None
+        for path in json_paths({name: definition}):
+            for problem in problems(path, usable_facts):
+                yield f"observe: '{name}' can never have a value: {problem}"
 
 
 def _mixed_facts(network: Network) -> Iterator[str]:
@@ -153,25 +165,32 @@ def _unobserved_reason(condition: Is | Named, groups: list[_GroupFacts]) -> str:
     fact = condition.bound.fact if isinstance(condition, Is) else getattr(subject, "fact", None)
     if not isinstance(fact, str):
         return ""
-    if (
-        isinstance(condition, Named)
-        and subject.name in HASH_PREDICATES
-        and not any(fact in group.points for group in groups)
-    ):
+    compares_hashes = isinstance(condition, Named) and subject.name in HASH_PREDICATES
+    # ``points`` are the facts that are collected as a block's height and hash.
+    if compares_hashes and not any(fact in group.points for group in groups):
         return (
             f"no node is queried for the height and hash of '{fact}'; add {fact}: [HEIGHT, HASH] to the"
             " facts in 'observe'"
         )
-    needs_all_nodes = (
-        getattr(subject, "share", "all") == "all"
-        and not _narrows(subject)
-        and getattr(subject, "name", "") not in REPORTING_NODES_ONLY
-    )
+    needs_all_nodes = _needs_all_nodes(subject)
     # ``per`` names a second fact: the counter at whose values the nodes are compared.
     for name in (fact, getattr(subject, "per", None)):
         if name and (reason := _unqueried_reason(name, groups, needs_all_nodes=needs_all_nodes)):
             return reason
     return ""
+
+
+def _needs_all_nodes(subject: Any) -> bool:
+    """Return whether a comparison or predicate needs its fact from every node.
+
+    It does not if a ``share`` of the nodes suffices, if it selects particular nodes, or if it ignores the
+    nodes that do not report the fact.
+    """
+    return (
+        getattr(subject, "share", "all") == "all"
+        and not _narrows(subject)
+        and getattr(subject, "name", "") not in REPORTING_NODES_ONLY
+    )
 
 
 def _unqueried_reason(fact: str, groups: list[_GroupFacts], *, needs_all_nodes: bool) -> str:
@@ -210,14 +229,19 @@ def _impossible_reason(expression: Is | Named, expectation: Expectation, plan: P
         return f"the nodes of {', '.join(selectors)} are not queried for '{fact}'"
     if isinstance(expression, Is):
         return ""
-    proposers = None
-    if plan.participants.declared:
-        # Count the participants that can propose blocks: those with a node that provides the ``parent`` fact.
-        block_producers = Layers(plan.nodes, declarations(network)).providers("parent")
-        proposers = plan.participants.count(
-            node.name for node in plan.nodes if node.name in block_producers and not node.helper
-        )
+    proposers = _count_proposers(plan)
     return expression.predicate.why_undecidable(network.units, _window_s(expectation, plan), proposers)
+
+
+def _count_proposers(plan: Plan) -> int | None:
+    """Return how many participants can propose blocks, or None if the network declares no participants."""
+    if not plan.participants.declared:
+        return None
+    # A participant can propose if one of its nodes provides the ``parent`` fact.
+    block_producers = Layers(plan.nodes, declarations(plan.scenario.network)).providers("parent")
+    return plan.participants.count(
+        node.name for node in plan.nodes if node.name in block_producers and not node.helper
+    )
 
 
 def _window_s(expectation: Expectation, plan: Plan) -> float:

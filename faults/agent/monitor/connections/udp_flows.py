@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import socket
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from time import monotonic
 from typing import Any, NamedTuple
@@ -34,6 +34,15 @@ class _Namespace:
     packets: dict[bytes, bytes] = field(default_factory=dict)
     flows: dict[bytes, _Flow | None] = field(default_factory=dict)
     """Flow key → its nodes, or None if it is not traffic between two nodes."""
+
+
+def _read_packet_counts(counters: UdpCounters, nodes: list[WatchedNode]) -> dict[bytes, bytes]:
+    """Return flow key (addresses and ports) → raw packet count, for the IP versions that the nodes use."""
+    ip_versions = {6 if ":" in address else 4 for node in nodes for address in (node.address, *node.others)}
+    packets: dict[bytes, bytes] = {}
+    for version in ip_versions:
+        packets.update(counters.read(version))
+    return packets
 
 
 class UdpFlows:
@@ -103,17 +112,7 @@ class UdpFlows:
             self.forget_addresses()
         if self._counting or not self._automatic:
             return
-        helper_indices = {
-            watched.index
-            for watched in (*self._nodes, *self._nodes.remote.values())
-            if watched.name in self._helpers
-        }
-        # Helpers are supporting services, such as proxies. A TCP connection between two nodes that are not
-        # helpers shows that the peers use TCP, so their UDP packets need not be counted.
-        if any(
-            helper_indices.isdisjoint((node_of(local_id), node_of(remote_id)))
-            for local_id, _, remote_id, _ in table.ends
-        ):
+        if self._peers_use_tcp(table):
             return
         # Look in each node's namespace for a bound UDP port, other than those of Seatrial's own probes.
         for node in list(self._nodes):
@@ -124,6 +123,22 @@ class UdpFlows:
             if self._counting:
                 return
             yield None  # let the event loop run
+
+    def _peers_use_tcp(self, table: Table) -> bool:
+        """Return whether the table has a TCP connection between two nodes that are not helpers.
+
+        Helpers are supporting services, such as proxies.
+        """
+        helper_indices = {
+            watched.index
+            for watched in (*self._nodes, *self._nodes.remote.values())
+            if watched.name in self._helpers
+        }
+        # ``node_of`` converts the ID of a connection's end to the index of its node.
+        return any(
+            helper_indices.isdisjoint((node_of(local_id), node_of(remote_id)))
+            for local_id, _, remote_id, _ in table.ends
+        )
 
     def read(self) -> Task[None]:
         """Read the UDP packet counters, yielding to the event loop between time slices."""
@@ -181,33 +196,30 @@ class UdpFlows:
         first = nodes[0]
         if first.lacks_namespace or not self._counting:
             return
-        # ``identity`` identifies the namespace. Install its counters at the first read.
-        if first.identity not in self._namespaces:
+        namespace_id = first.identity
+        if namespace_id not in self._namespaces:  # install the counters at the first read
             with self._nodes.inside(first):
-                self._namespaces[first.identity] = _Namespace(UdpCounters(), nodes=set())
-        namespace = self._namespaces[first.identity]
+                self._namespaces[namespace_id] = _Namespace(UdpCounters(), nodes=set())
+        namespace = self._namespaces[namespace_id]
         namespace.nodes = {node.name for node in nodes}
-        packets: dict[bytes, bytes] = {}  # flow key (addresses and ports) → raw packet count
-        ip_versions = {
-            6 if ":" in address else 4 for node in nodes for address in (node.address, *node.others)
-        }
-        for version in ip_versions:
-            packets.update(namespace.counters.read(version))
-        # Identify the nodes of new flows, and forget the flows that have expired.
+        packets = _read_packet_counts(namespace.counters, nodes)
         if namespace.flows.keys() != packets.keys():
-            previous_flows = namespace.flows
-            namespace.flows = {
-                flow_key: previous_flows[flow_key]
-                if flow_key in previous_flows
-                else self._attribute(flow_key, nodes)
-                for flow_key in packets
-            }
+            self._update_flows(namespace, packets, nodes)
         changed_counts = packets.items() - namespace.packets.items()
         for key, _ in changed_counts:
             flow = namespace.flows[key]  # None if the flow does not connect two nodes
             if flow and flow.peering:  # the flow passes the port filter
                 self._senders[flow.target].add(flow.source)
         namespace.packets = packets
+
+    def _update_flows(
+        self, namespace: _Namespace, flow_keys: Iterable[bytes], nodes: list[WatchedNode]
+    ) -> None:
+        """Keep only these flows of the namespace of ``nodes``, and identify the ends of the new ones."""
+        known = namespace.flows
+        namespace.flows = {
+            key: known[key] if key in known else self._attribute(key, nodes) for key in flow_keys
+        }
 
     def _attribute(self, key: bytes, receivers: list[WatchedNode]) -> _Flow | None:
         """Identify the sender and receiver of a UDP flow. Return None unless it connects exactly two nodes.
@@ -226,17 +238,10 @@ class UdpFlows:
         if any(self._nodes.is_probe_port(node, end_port) for node, end_port in ends):
             return None
         source, target = sources[0].name, targets[0].name
-        # For each end: the ports that its node declares, and the port that the flow uses there.
-        end_ports = [(self._nodes.ports_of(node.name), actual) for node, actual in ends]
         # In a shared namespace, a flow to a node with declared ports must use a declared port at one end.
-        if targets[0].shared and self._nodes.ports_of(target):
-            uses_declared_port = any(actual in declared.values() for declared, actual in end_ports)
-            if not uses_declared_port:
-                return None  # the flow belongs to another program on the host
-        # The flow counts as peer traffic unless a port filter is set and matches neither end.
-        peering = self._ports is None or any(
-            actual in numbers(declared, self._ports) for declared, actual in end_ports
-        )
+        if targets[0].shared and self._nodes.ports_of(target) and not self._uses_declared_port(ends):
+            return None  # the flow belongs to another program on the host
+        peering = self._is_peer_traffic(ends)
         if len(sources) > 1 or len(targets) > 1:
             if peering:
                 self._ambiguous[target] = (
@@ -249,6 +254,18 @@ class UdpFlows:
         if self._automatic and self._helpers.isdisjoint((source, target)):
             self._check_for_discovery(target, source_port, port)
         return _Flow(source, target, ports=f"{source_port}>{port} udp", peering=peering)
+
+    def _uses_declared_port(self, ends: list[tuple[WatchedNode, int]]) -> bool:
+        """Return whether any (node, port) end of a flow uses a port that its node declares."""
+        return any(port in self._nodes.ports_of(node.name).values() for node, port in ends)
+
+    def _is_peer_traffic(self, ends: list[tuple[WatchedNode, int]]) -> bool:
+        """Return whether any (node, port) end of a flow matches the port filter, or no filter is set."""
+        port_filter = self._ports
+        if port_filter is None:
+            return True
+        # The filter may name ports, which ``numbers`` looks up in the node's declared ports.
+        return any(port in numbers(self._nodes.ports_of(node.name), port_filter) for node, port in ends)
 
     def _check_for_discovery(self, node: str, source_port: int, port: int) -> None:
         """Mark a node's UDP traffic as ambiguous if this incoming flow may be only peer discovery.

@@ -75,8 +75,9 @@ class QueryRouter:
             for exchange in exchanges:
                 exchange.expire()
 
+        # An expired query also gets an outcome, so this timer ensures that ``done`` is called.
         timer = self._loop.at(monotonic() + timeout, expire_all)
-        if not entries:
+        if not entries:  # no outcome will arrive
             timer.cancel()
             done({})
         exchanges += [self.ask(entry.query, timeout, callback_for(key)) for key, entry in entries.items()]
