@@ -152,11 +152,7 @@ def _with_outputs(
         {name: file for name, file in trial_files.items() if file.is_output}
         for trial_files in (files, *others)
     ]
-    # Nodes keep state in a folder that every trial changes. Elsewhere, a changed file may be a user's edit.
-    own_outputs = outputs_by_trial[0]
-    state_folders = tuple(
-        f"{name}/" for name in own_outputs if all(name in outputs for outputs in outputs_by_trial)
-    )
+    state_folders = _state_folders(outputs_by_trial)
     marked = dict(files)
     all_outputs = [(name, file) for outputs in outputs_by_trial for name, file in outputs.items()]
     for name, file in all_outputs:
@@ -168,6 +164,16 @@ def _with_outputs(
         elif file.kind == "folder" or (name in files and files[name].rewritten):
             marked[name] = replace(files.get(name, file), written=True, rewritten=False)
     return marked
+
+
+def _state_folders(outputs_by_trial: Sequence[Mapping[str, InputFile]]) -> tuple[str, ...]:
+    """Return the path prefixes ("NAME/") of the outputs that every trial changed.
+
+    Nodes keep their state in such folders. Elsewhere, a changed file may be a user's edit.
+    """
+    return tuple(
+        f"{name}/" for name in outputs_by_trial[0] if all(name in outputs for outputs in outputs_by_trial)
+    )
 
 
 def differences(before: Identity, after: Identity, *, ignore_release: bool = False) -> list[str]:
@@ -214,14 +220,7 @@ def conflicts(one: Identity, other: Identity) -> list[str]:
     one_setup, other_setup = _settings_under(one, "network.setup"), _settings_under(other, "network.setup")
     if one_setup and other_setup and one_setup != other_setup:
         return []  # different set-up steps may build different programs at one path
-    one_programs, other_programs = one.programs, other.programs
-    # On different networks, compare only programs of the same name, regardless of their node groups.
-    if _settings_under(one, "network.") != _settings_under(other, "network."):
-        names = {program.name for program in one.programs} & {program.name for program in other.programs}
-        one_programs, other_programs = (
-            tuple(replace(program, group="") for program in programs if program.name in names)
-            for programs in (one.programs, other.programs)
-        )
+    one_programs, other_programs = _comparable_programs(one, other)
     # Compare only the files and the shell variables that both trials have.
     one_files = {file.path: file for file in (one.files or {}).values()}
     other_files = {file.path: file for file in (other.files or {}).values()}
@@ -233,6 +232,21 @@ def conflicts(one: Identity, other: Identity) -> list[str]:
         *_diff_variables(one_variables, other_variables),
     )
     return [text for text, _ in changes]
+
+
+def _comparable_programs(one: Identity, other: Identity) -> tuple[Sequence[Program], Sequence[Program]]:
+    """Return, for each of two trials, the node programs to compare with the other's.
+
+    On different networks, these are only the programs whose name both trials have, without their node groups.
+    """
+    if _settings_under(one, "network.") == _settings_under(other, "network."):
+        return one.programs, other.programs
+    shared_names = {program.name for program in one.programs} & {program.name for program in other.programs}
+
+    def shared_programs(trial: Identity) -> tuple[Program, ...]:
+        return tuple(replace(program, group="") for program in trial.programs if program.name in shared_names)
+
+    return shared_programs(one), shared_programs(other)
 
 
 def _settings_under(identity: Identity, prefix: str) -> dict[str, str]:
@@ -303,8 +317,10 @@ def _is_input(versions: Sequence[InputFile]) -> bool:
         return False
     if not any(file.is_output for file in versions):
         return True
-    # A trial changed it, so it is an output, unless it is a file that the other trial did not write.
-    return versions[0].kind != "folder" and not all(file.written for file in versions)
+    # A trial changed it. A folder is then an output, and so is a file that every trial with a record wrote.
+    is_folder = versions[0].kind == "folder"
+    is_output = is_folder or all(file.written for file in versions)
+    return not is_output
 
 
 def _diff_programs(before: Sequence[Program], after: Sequence[Program]) -> Iterator[tuple[str, bool]]:
@@ -317,7 +333,7 @@ def _diff_programs(before: Sequence[Program], after: Sequence[Program]) -> Itera
     removed, added = _only_in(before, after), _only_in(after, before)
     shared_names = {program.name for program in before} & {program.name for program in after}
     is_replaced = bool(removed and added)
-    # A child that only one trial saw is a short-lived helper, such as a health check.
+    # A child process that only one trial saw is a short-lived helper, such as a health check.
     only_helpers_differ = all(
         program.child and program.name not in shared_names for program in (*removed, *added)
     )
@@ -366,7 +382,11 @@ def _settings(document: Mapping[str, Any]) -> tuple[Mapping[str, str], str]:
         settings[f"{plugin.kind} {plugin.name}"] = f"{plugin.source} {plugin.sha256}"
     leaves = _leaves({**settings, "parameters": recorded_values(origin) or {}}, path="")
     # Make paths relative, so that the settings do not depend on where the project is checked out.
-    return {path: _masked(text.replace(f"{home}/", "./") if home else text) for path, text in leaves}, home
+    values = {}
+    for path, text in leaves:
+        portable_text = text.replace(f"{home}/", "./") if home else text
+        values[path] = _masked(portable_text)
+    return values, home
 
 
 def _masked(value: str) -> str:

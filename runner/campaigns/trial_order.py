@@ -6,7 +6,7 @@ results; control trials come first.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 
 from runner.campaigns.gate.tally import Tally
 from runner.campaigns.model import Gate, GateTrial, Result
@@ -26,10 +26,8 @@ def remaining_trials(
     """Return the trials that could still change the decision, in order, excluding ``running``.
 
     With ``whole``, a series that has already passed still gets its remaining trials.
-
-    A result ``counts`` if it is conclusive, and is ``unhealthy`` if the trial found the network unhealthy.
-    An ``undisturbed`` trial is a control trial, without faults.
     """
+    # A result ``counts`` if it is conclusive. Trials that found the network unhealthy are ignored.
     inconclusive_count = sum(not result.counts and not result.unhealthy for result in results)
     replaces_inconclusive = inconclusive_count <= gate.rules.allowed_inconclusive(gate.trials())
     # An entry is (sort key, position of the series in the gate, trial).
@@ -39,28 +37,47 @@ def remaining_trials(
         series_results = [
             result for result in results if result.trial.series == name and not result.unhealthy
         ]
-        has_conclusive_trial = any(result.counts for result in series_results)
-        if len(series_results) >= MAX_INCONCLUSIVE_ATTEMPTS and not has_conclusive_trial:
-            continue  # the series is abandoned
-        # A series that has passed needs no more trials with faults, unless the rule ``never`` or ``slower``
-        # uses them.
-        has_passed = tally.passes and gate.rules.depends_only_on_counts and not whole
-        required_with_faults = 0 if has_passed else tally.wanted
-        for undisturbed, required in ((True, gate.undisturbed), (False, required_with_faults)):
-            tried = [result for result in series_results if result.trial.undisturbed == undisturbed]
+        if _is_abandoned(series_results):
+            continue
+        required_with_faults = _required_with_faults(gate, tally, whole=whole)
+        for is_control, required in ((True, gate.undisturbed), (False, required_with_faults)):
+            tried = [result for result in series_results if result.trial.undisturbed == is_control]
             # While the allowance lasts, inconclusive trials do not count as done, and so are replaced.
             done = sum(result.counts for result in tried) if replaces_inconclusive else len(tried)
-            running_numbers = _trial_numbers(running, name, undisturbed)
-            used_numbers = _trial_numbers((result.trial for result in results), name, undisturbed)
+            running_numbers = _trial_numbers(running, name, is_control)
+            used_numbers = _trial_numbers((result.trial for result in results), name, is_control)
             next_number = max(running_numbers | used_numbers, default=0) + 1
-            started = done + len(running_numbers)
-            for number, earlier_count in enumerate(range(started, required), next_number):
-                # Sorting by progress, from 0 to 1, interleaves the series. Control trials get a negative key,
-                # so that they come before all others.
-                progress = earlier_count / required
-                sort_key = progress - 1 if undisturbed else progress
-                ordered.append((sort_key, position, GateTrial(name, number, undisturbed)))
+            sort_keys = _sort_keys(done + len(running_numbers), required, is_control=is_control)
+            for number, sort_key in enumerate(sort_keys, start=next_number):
+                ordered.append((sort_key, position, GateTrial(name, number, is_control)))
     return [trial for _, _, trial in sorted(ordered)]
+
+
+def _is_abandoned(series_results: Sequence[Result]) -> bool:
+    """Return whether a series has used up its attempts without a single conclusive result."""
+    has_conclusive_trial = any(result.counts for result in series_results)
+    return len(series_results) >= MAX_INCONCLUSIVE_ATTEMPTS and not has_conclusive_trial
+
+
+def _required_with_faults(gate: Gate, tally: Tally, *, whole: bool) -> int:
+    """Return how many trials with faults the series in ``tally`` needs in total, or 0 if it needs no more.
+
+    A series that has passed needs no more, unless ``whole`` is set or the gate's rule ``never`` or ``slower``
+    uses further trials.
+    """
+    can_stop_early = tally.passes and gate.rules.depends_only_on_counts and not whole
+    return 0 if can_stop_early else tally.wanted
+
+
+def _sort_keys(started: int, required: int, *, is_control: bool) -> Iterator[float]:
+    """Yield a sort key for each of a series' ``required`` trials after the first ``started``.
+
+    The key is the fraction of the trials that precede it, so that sorting interleaves the series. Control
+    trials get negative keys, so that they come before all others.
+    """
+    for earlier_count in range(started, required):
+        progress = earlier_count / required
+        yield progress - 1 if is_control else progress
 
 
 def _trial_numbers(trials: Iterable[GateTrial], series: str, undisturbed: bool) -> set[int]:

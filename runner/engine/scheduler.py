@@ -109,10 +109,10 @@ class Scheduler:
         If ``resend_state`` was called, the current state is sent along with them.
         """
         now = self._clock.timeline()
-        resends: list[PlannedChange] = []
+        # Each change comes with a plain description, by which to tell whether it has already been sent.
         prepared = self._upcoming(now + self._lease_s / 2)
         upcoming = [change for change, _ in prepared]
-        message = [entry for _, entry in prepared]
+        message = [description for _, description in prepared]
         is_resend_requested = bool(self._pending_callbacks)
         if message == self._last_message and not is_resend_requested:
             return
@@ -121,6 +121,7 @@ class Scheduler:
         # Replacing a change that is about to start could apply it twice.
         if any(change.at_s <= now + GUARD_S for change in pending):
             return
+        resends: list[PlannedChange] = []
         # A change that is due carries the full state, so no resend is needed then.
         if is_resend_requested and not any(change.at_s <= now for change in upcoming):
             # A change at the time -inf is applied on arrival.
@@ -223,27 +224,39 @@ class Scheduler:
             return
         self._started.add(event["key"])
         self._started_until = max(self._started_until, change.at_s)
-        # Each entry begins with its change's key.
+        # The change is no longer pending. An entry of the last message is (key, time, state, events).
         self._last_message = [entry for entry in self._last_message if entry[0] != event["key"]]
         # A change from a superseded plan was applied anyway: schedule a correction.
         if change.key.startswith(PLANNED_KEY_PREFIX) and change.model != model_at(self.plan, change.at_s):
             self._correction_times = (round_time(self._clock.timeline() + INTERACTIVE_LEAD_S),)
-        # The times at which the change was due, at which it began to be applied, and at which it was
-        # complete.
         due, at, done = (self._clock.from_monotonic(event[key]) for key in ("asked", "at", "done"))
         # ``_latest`` is (change, start) of the change that started last. A slower, earlier one may be
         # reported after it.
         if self._latest is None or at >= self._latest[1]:
             self._latest, self.model = (change, at), change.model
-        zero = self._clock.zero or 0.0
+        self._journal_change(change, event, due=due, at=at, done=done)
+        for listener in self.on_begun:
+            listener(change, at)
+            if self._latest[0] is not change:  # listeners must end on the state that is active
+                listener(*self._latest)
+
+    def _journal_change(
+        self, change: PlannedChange, event: Mapping[str, Any], *, due: float, at: float, done: float
+    ) -> None:
+        """Write the ``model`` event for a change that the agents have reported as applied in ``event``.
+
+        By their report, the change was due at ``due``, began at ``at`` and was complete at ``done``. These
+        times are on the run clock.
+        """
+        timeline_start = self._clock.zero or 0.0
         # A time of -inf marks a change that is applied on arrival, and has no planned time.
         if change.at_s > float("-inf"):
             # Use the planned time: the estimate of the host's clock offset may have changed since sending.
-            due = round(zero + change.at_s, 6)
+            due = round(timeline_start + change.at_s, 6)
         emit(
             self._write,
             ModelEvent,
-            state=moved_state(change.model.describe(), lambda t: t + zero),
+            state=moved_state(change.model.describe(), lambda t: t + timeline_start),
             asked=due,
             at=at,
             done=done,
@@ -252,16 +265,13 @@ class Scheduler:
             problems=list(event.get("problems", ())),
             hosts={
                 name: {
-                    **{key: self._clock.from_monotonic(report[key]) for key in ("at", "done")},
+                    "at": self._clock.from_monotonic(report["at"]),
+                    "done": self._clock.from_monotonic(report["done"]),
                     "raw": report["raw"],
                 }
                 for name, report in event.get("hosts", {}).items()
             },
         )
-        for listener in self.on_begun:
-            listener(change, at)
-            if self._latest[0] is not change:  # listeners must end on the state that is active
-                listener(*self._latest)
 
     def _send(self, upcoming: list[PlannedChange], repeated: Sequence[PlannedChange] = ()) -> None:
         """Send ``upcoming`` to the agents, where it replaces all pending changes. Raises LinkError.

@@ -399,23 +399,42 @@ class WorkloadController:
         acked_by_stream = {
             str(workload.senders.index(node)): ",".join(ranges) for node, ranges in workload.acked.items()
         }
-        fields: dict[str, Any] = {"of": acked_by_stream, "within": within_s}
         emit(self._live.write, ProgressEvent, text=f"reading back the acknowledged writes of '{load.name}'")
         if load.find.by_height:
-            nodes: dict[str, Any] = {}
-            deadline = self._live.clock.now() + within_s
-            # Each restart of a stream added an ID. Their block readers run concurrently, so they share one
-            # deadline. For each node, the result of the latest ID wins.
-            for load_id in workload.ids:
-                fields["within"] = max(MIN_AUDIT_S, deadline - self._live.clock.now())
-                reply = self._request("seek", within_s=2 * fields["within"] + DRAIN_S, load=load_id, **fields)
-                nodes |= reply["nodes"]
+            nodes = self._search_blocks(workload, acked_by_stream, within_s)
         else:
             requests = WorkloadRequests(self._live.driver, self._folder)
             streams = [requests.read_back_request(load, name) for name in workload.readers]
-            reply = self._request("seek", within_s=2 * within_s, load=load.name, streams=streams, **fields)
+            reply = self._request(
+                "seek",
+                within_s=2 * within_s,
+                load=load.name,
+                streams=streams,
+                of=acked_by_stream,
+                within=within_s,
+            )
             nodes = reply["nodes"]
         emit(self._live.write, SoughtEvent, load=load.name, nodes=nodes, within=within_s)
+
+    def _search_blocks(
+        self, workload: RunningWorkload, acked_by_stream: Mapping[str, str], within_s: float
+    ) -> dict[str, Any]:
+        """Have the agents search the nodes' blocks for the acknowledged writes; return each node's result.
+
+        ``acked_by_stream`` has the ranges of acknowledged request numbers, by stream index.
+        """
+        results: dict[str, Any] = {}
+        deadline = self._live.clock.now() + within_s
+        # Each restart of a stream added an ID. Their block readers run concurrently, so they share one
+        # deadline. For each node, the result of the latest ID wins.
+        for load_id in workload.ids:
+            search_s = max(MIN_AUDIT_S, deadline - self._live.clock.now())
+            # ``within`` limits the agents' search, and ``within_s`` the wait for their reply.
+            reply = self._request(
+                "seek", within_s=2 * search_s + DRAIN_S, load=load_id, of=acked_by_stream, within=search_s
+            )
+            results |= reply["nodes"]
+        return results
 
     def _request(self, action: str, within_s: float, **fields: Any) -> Any:
         """Send the request ``action`` to the agents' monitor processes (``eye=True``), and return the reply.

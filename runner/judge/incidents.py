@@ -17,6 +17,7 @@ FINAL = "finalized"
 
 def incidents(index: JournalIndex, history: History) -> tuple[Incident, ...]:
     """Return the first finality conflict, then each node's first crash."""
+    # A network with several layers has one fact history for each. Otherwise ``by_layer`` is empty.
     layers = history.memory.by_layer.values() or (history.memory,)
     conflicts = (conflict for memory in layers for conflict in _conflict(index, history, memory))
     return (*islice(conflicts, 1), *_crashes(index))
@@ -54,6 +55,7 @@ def _conflict(index: JournalIndex, history: History, memory: FactHistory) -> Ite
             {node: reporters[node] for node in history.roster.members if node in reporters}
             for reporters in ledger.reports[height].values()
         ]
+        # A side is the members that agree on one block. The largest side comes first.
         sides = sorted(filter(None, reports), key=len, reverse=True)
         if len(sides) > 1:
             # The conflict began when a second block was first reported.
@@ -61,7 +63,6 @@ def _conflict(index: JournalIndex, history: History, memory: FactHistory) -> Ite
             at_s = first_report_times[1] - index.start
             groups = " against ".join(names(list(side), 3) for side in sides[:3])
             text = f"conflicting blocks were finalized at height {height} at {at_s:.1f} s: {groups}"
-            yield Incident(
-                "conflict", at_s, tuple(dict.fromkeys(node for side in sides for node in side)), text
-            )
+            nodes = tuple(dict.fromkeys(node for side in sides for node in side))
+            yield Incident("conflict", at_s, nodes, text)
             return

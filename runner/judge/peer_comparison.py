@@ -66,12 +66,7 @@ class _Comparison:
         ``lists`` has the peers that each node reports, and ``near`` its observed neighbors.
         """
         stopped = {name for name, node in now.nodes.items() if node.status in ("down", "paused")}
-        # Stop tracking a node without a peer list if it is stopped, or has had none for too long.
-        for node in [tracked for tracked in self._live if tracked not in lists]:
-            if node in stopped or t - self._compared_at[node] > RESOLUTION_S:
-                del self._live[node]
-                for peer in list(self._open[node]):
-                    self._close(node, peer, "unobserved")
+        self._forget_nodes_without_list(t, lists, stopped)
         for node, listed in lists.items():
             previously_live = self._live.get(node, frozenset())
             live = (listed & near[node]) - stopped
@@ -80,18 +75,9 @@ class _Comparison:
             unreachable = {
                 peer for peer in previously_live - listed if peer in stopped or _is_cut(now, node, peer)
             }
-            # Open an interval for each peer that has just become stale.
-            for peer in sorted(((listed - live) | unreachable) - self._open[node].keys()):
-                stale = StalePeer(
-                    node=node,
-                    peer=peer,
-                    from_s=t,
-                    duration_s=0.0,
-                    lost=peer in previously_live,
-                    outcome="still listed",
-                )
-                self._open[node][peer] = stale
-                self._intervals.append(stale)
+            stale_peers = (listed - live) | unreachable
+            for peer in sorted(stale_peers - self._open[node].keys()):
+                self._open_interval(node, peer, t, was_live=peer in previously_live)
             # Extend the open intervals, and close those whose peer is connected again or no longer listed.
             for peer, stale in list(self._open[node].items()):
                 stale["duration_s"] = t - stale["from_s"]
@@ -101,11 +87,39 @@ class _Comparison:
                 self._longest_step_s = max(self._longest_step_s, t - self._compared_at[node])
             self._live[node], self._compared_at[node] = live, t
 
+    def _forget_nodes_without_list(
+        self, t: float, lists: Mapping[str, frozenset[str]], stopped: set[str]
+    ) -> None:
+        """Stop tracking each node without a peer list at ``t`` if it is stopped or has long had none.
+
+        The open intervals of its stale peers end as "unobserved".
+        """
+        for node in [tracked for tracked in self._live if tracked not in lists]:
+            if node in stopped or t - self._compared_at[node] > RESOLUTION_S:
+                del self._live[node]
+                for peer in list(self._open[node]):
+                    self._close(node, peer, "unobserved")
+
+    def _open_interval(self, node: str, peer: str, t: float, *, was_live: bool) -> None:
+        """Begin an interval at ``t`` in which a node lists a peer without a live connection.
+
+        ``was_live`` means that the connection was live at the previous comparison, and so has been lost.
+        """
+        stale = StalePeer(
+            node=node, peer=peer, from_s=t, duration_s=0.0, lost=was_live, outcome="still listed"
+        )
+        self._open[node][peer] = stale
+        self._intervals.append(stale)
+
     def _close(self, node: str, peer: str, outcome: StaleOutcome) -> None:
         self._open[node].pop(peer)["outcome"] = outcome
 
     def result(self, members: tuple[str, ...], poll_s: float) -> PeerComparison:
-        """Summarize the mismatch periods, ignoring short ones that a stale peer list can explain."""
+        """Summarize the intervals in which the ``members`` listed a peer without a live connection.
+
+        Peer lists are polled every ``poll_s`` seconds. Short intervals are ignored, because that delay can
+        explain them.
+        """
         shortest_s = max(RESOLUTION_S, 2 * poll_s)
         long_intervals = [interval for interval in self._intervals if interval["duration_s"] > shortest_s]
         # A lost connection counts if the node dropped the peer from its list, or kept listing it for long.

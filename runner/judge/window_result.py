@@ -31,20 +31,37 @@ def resolve(window: Window) -> Resolution:
     if window.phase == "before" and resolution.answer is Answer.VIOLATED:
         # A network that was unhealthy to begin with shows nothing about its fault tolerance.
         return unknown(f"no steady state: {resolution.reason}", "fix the network, or relax 'before: faults'")
-    # Give the reasons of all conditions that share the window's result.
     if window.phase != "after" and resolution.answer is not Answer.UNKNOWN:
-        reasons = dict.fromkeys(
-            part.reason for part in member_results if part.answer is resolution.answer and part.reason
-        )
-        resolution = resolution._replace(reason="; ".join(reasons) or resolution.reason)
-    sample_coverage = (
-        [samples(window.joint_track.sample_results)] if window.joint_track.sample_results else []
-    )
+        resolution = _with_all_reasons(resolution, member_results)
     caveat_sources = results if window.phase == "after" else member_results
-    caveats = [
-        *(text for part in caveat_sources for text in part.caveats),
-        *(frame.caveats if sample_coverage else ()),
-    ]
+    caveats = [text for part in caveat_sources for text in part.caveats]
+    return _with_evidence(window, resolution, member_results, caveats)
+
+
+def _with_all_reasons(resolution: Resolution, member_results: Sequence[Resolution]) -> Resolution:
+    """Return a window's result with the distinct reasons of all its conditions that have the same answer."""
+    reasons = dict.fromkeys(
+        part.reason for part in member_results if part.answer is resolution.answer and part.reason
+    )
+    return resolution._replace(reason="; ".join(reasons) or resolution.reason)
+
+
+def _with_evidence(
+    window: Window,
+    resolution: Resolution,
+    member_results: Sequence[Resolution],
+    condition_caveats: Sequence[str],
+) -> Resolution:
+    """Return a window's result with its coverage, its caveats and the causes of a violation.
+
+    ``member_results`` are the results of the window's individual conditions. A held result becomes unknown
+    if some nodes were never checked because observations are missing.
+    """
+    sample_results = window.joint_track.sample_results
+    sample_coverage = [samples(sample_results)] if sample_results else []
+    caveats = list(condition_caveats)
+    if sample_coverage:
+        caveats += window.frame.caveats
     unchecked = window.unchecked_nodes()
     # A window that held without any result for some nodes gets a caveat. It becomes unknown instead if it
     # began with a gap, and the expectation allows no ``missing`` observations.

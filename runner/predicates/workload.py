@@ -191,13 +191,7 @@ class Included(ReadBackPredicate, name="included", short="load"):
         if not load.scans_blocks:
             return Evidence(gaps=(Gap("this 'find' gives no inclusion times", "read blocks by $height"),))
         included = inclusion(load, self.latency.seconds(view.units))
-        # These times are whole seconds since the workload's start.
-        now = int(view.now.t - load.started_at)
-        window_start = max(0, ceil(view.since - load.started_at))
-        start = window_start
-        # Outside 'during' and 'always', evaluate only the latest writes.
-        if view.phase not in ("during", "always"):
-            start = max(window_start, now - ceil(recent_s(load, len(load.streams))))
+        start, now = _evaluated_interval(load, view)
         # ``total`` counts the acknowledged writes, of which ``in_time`` were certainly and ``maybe_in_time``
         # possibly included in time. ``unrecorded`` counts further writes whose response was not recorded.
         total, in_time, maybe_in_time, unrecorded = included.between(start, now)
@@ -212,8 +206,10 @@ class Included(ReadBackPredicate, name="included", short="load"):
         if in_time >= required:
             return evidence
         text += f", {in_percent(self.share)} wanted"
-        if maybe_in_time + unrecorded < required:
+        best_case = maybe_in_time + unrecorded
+        if best_case < required:
             return replace(evidence, counterexample=text, distance=100 * (self.share - in_time / total))
+        # The outcome depends on the uncertain or unrecorded writes, so it is unknown.
         remedy = "blocks are polled once a second: allow that much in 'latency', or increase 'find.within'"
         gap = Gap(f"{text}; the inclusion time of {uncertain} more is uncertain", remedy)
         if unrecorded:
@@ -246,21 +242,34 @@ class NoStaleRead(WorkloadPredicate, name="no_stale_read", short="load"):
         total = load.reads.count(view.since, view.now.t)
         if stale := [read for read in load.reads.stale if view.since <= read.t <= view.now.t]:
             first, stale_count = stale[0], sum(read.count for read in stale)
+            key, writer = load.key(first.stream, first.number), load.nodes[first.stream]
             problem = "returned another value for" if first.wrong_value else "did not have"
             text = (
-                f"{first.reader} {problem} "
-                f"{load.key(first.stream, first.number)}, which {load.nodes[first.stream]} had acknowledged "
+                f"{first.reader} {problem} {key}, which {writer} had acknowledged "
                 f"at {view.at(first.t)}; {stale_count} of {max(total, stale_count)} reads were stale"
             )
             if first.wrong_value:
                 text += _quote_mismatch(load, "read", [first.reader])
-            causes = (Cause(workload=load.name, key=load.key(first.stream, first.number)),)
+            causes = (Cause(workload=load.name, key=key),)
             return replace(
                 evidence, counterexample=text, distance=float(stale_count), unit="readings", causes=causes
             )
         if not total and _has_just_opened(load, view):
             return Evidence(pending=Gap("no write has been read yet", rules.sending_remedy(load)))
         return replace(evidence, summary=f"none of {total} reads was stale", distance=0.0, unit="readings")
+
+
+def _evaluated_interval(load: WorkloadHistory, view: View) -> tuple[int, int]:
+    """Return the interval whose writes are checked for inclusion, in whole seconds since the workload began.
+
+    For ``during`` and ``always``, it is the window so far. Otherwise it covers only the latest writes.
+    """
+    now = int(view.now.t - load.started_at)
+    window_start = max(0, ceil(view.since - load.started_at))
+    if view.phase in ("during", "always"):
+        return window_start, now
+    recent_start = now - ceil(recent_s(load, len(load.streams)))
+    return max(window_start, recent_start), now
 
 
 def recent_s(load: WorkloadHistory, nodes: int) -> float:

@@ -116,6 +116,13 @@ def require_audit(evidence: Evidence, load: WorkloadHistory, view: View, *, ever
     if not every_node:
         return extended(evidence, coverage=[node_coverage])
     gaps = [gap] if unread or not required else []
+    gaps += _unverified_write_gaps(load, view)
+    return extended(evidence, coverage=[node_coverage], gaps=gaps)
+
+
+def _unverified_write_gaps(load: WorkloadHistory, view: View) -> list[Gap]:
+    """Return the gaps that could hide a lost write: unrecorded responses, and blocks that may be outdated."""
+    gaps = []
     for stream in load.streams.values():
         if unrecorded := stream.outcomes.count(UNRECORDED, 0, stream.sent):
             text = f"the responses of {stream.node} to {unrecorded} requests were not recorded"
@@ -123,7 +130,7 @@ def require_audit(evidence: Evidence, load: WorkloadHistory, view: View, *, ever
     # An old journal read each block only once, so a later wipe or reorganization went unseen.
     if load.scans_blocks and not load.has_final_audit:
         gaps += [Gap(text, "run the scenario again") for text in _outdated_blocks(load, view)]
-    return extended(evidence, coverage=[node_coverage], gaps=gaps)
+    return gaps
 
 
 def require_requests(evidence: Evidence, load: WorkloadHistory, view: View, span: Span) -> Evidence:

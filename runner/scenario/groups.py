@@ -145,17 +145,18 @@ def read_groups(
         group = read(raw_group, group_loc)
         if group is None or not group.members_known:
             all_members_known = False
-        if group is not None:
-            node_count += len(group.members)
-            if node_count > MAX_NODES:
-                text = (
-                    f"the network reaches {node_count:,} nodes here, and the limit is {MAX_NODES:,}: "
-                    "lower 'count'"
-                )
-                context.report.add(group_loc, text)
-                return tuple(groups), False
-            groups.append(group)
-            _check_helper(group, raw_group, context)
+        if group is None:
+            continue
+        node_count += len(group.members)
+        if node_count > MAX_NODES:
+            text = (
+                f"the network reaches {node_count:,} nodes here, and the limit is {MAX_NODES:,}: "
+                "lower 'count'"
+            )
+            context.report.add(group_loc, text)
+            return tuple(groups), False
+        groups.append(group)
+        _check_helper(group, raw_group, context)
     all_are_parsed = groups and len(groups) == len(ensure_list(raw))
     if all_are_parsed and all(parsed.validated and parsed.validated.helper for parsed in groups):
         text = "every group is a helper: remove 'helper' from the nodes under test"
@@ -195,10 +196,12 @@ def read_group(raw: Any, loc: Loc, driver: str | None, context: Context) -> Pars
     fields = validate_model(GroupFields, verbatim, loc, context.report, what="a group of nodes")
     if fields is None:
         return None
-    collect(fields, verbatim, loc, context)
+    collect(fields, verbatim, loc, context)  # records the references to nodes, facts and times
     members = _members(fields)
     hosts = assign_hosts(fields.host, len(members), (*loc, "host"), context)
-    if not starts_nodes:
+    if starts_nodes:
+        _check_program(fields, verbatim, loc, context)
+    else:
         max_per_host = max(Counter(hosts).values(), default=len(members))
         check_attach_group(
             fields.find,
@@ -209,15 +212,9 @@ def read_group(raw: Any, loc: Loc, driver: str | None, context: Context) -> Pars
             driver=str(driver),
             shortage=describe_shortage(hosts),
         )
-    else:
-        _check_program(fields, verbatim, loc, context)
     check_ready(fields.ready, loc, context)
-    # Only a network with an inventory of remote hosts needs absolute paths.
-    if context.hosts is not None:
-        for key in ("data", "log"):
-            if (path := getattr(fields, key)) is not None and not path.startswith("/"):
-                text = f"'{path}' is a path on the node's host and must be absolute"
-                context.report.add((*loc, key), text)
+    if context.hosts is not None:  # the network has an inventory of remote hosts
+        _check_absolute_paths(fields, loc, context)
     group = _build_group(fields, verbatim, loc, members, hosts, context)
     group = with_observe(group, raw, loc, context)
     return ParsedGroup(
@@ -230,6 +227,14 @@ def read_group(raw: Any, loc: Loc, driver: str | None, context: Context) -> Pars
         named=fields.group is not None,
         members_known=_are_members_known(fields, raw),
     )
+
+
+def _check_absolute_paths(fields: GroupFields, loc: Loc, context: Context) -> None:
+    """Report a relative ``data`` or ``log`` path in a group on remote hosts."""
+    for key in ("data", "log"):
+        if (path := getattr(fields, key)) is not None and not path.startswith("/"):
+            text = f"'{path}' is a path on the node's host and must be absolute"
+            context.report.add((*loc, key), text)
 
 
 def _are_members_known(fields: GroupFields, raw: Mapping[str, Any]) -> bool:
@@ -302,11 +307,24 @@ def _check_program(fields: GroupFields, raw: Mapping[str, Any], loc: Loc, contex
                 report_key(key, f"'{key}' requires 'use: devnet'")
     if fields.layer is not None and (fields.layer.is_protocol or not 0.05 <= fields.layer.seconds() <= 3600):
         report_key("layer", f"'layer' (the block interval) must be 50ms to 1h, not {fields.layer}")
+    _check_lists(fields, loc, context)
+    _check_file_names(fields, loc, context)
+    first_version = initial_version(fields.version, fields.use)
+    check_versions(fields.versions, first_version, fields.use, loc, context)
+    _check_bugs(fields, raw, loc, context)
+
+
+def _check_lists(fields: GroupFields, loc: Loc, context: Context) -> None:
+    """Report a group's node ``lists`` that select by observations, of which there are none before a start."""
     for name, node_list in (fields.lists or {}).items():
         if node_list is not None and (node_list.where is not None or graph_criterion(node_list.by)):
             key = "by" if node_list.where is None else "where"
             text = f"'{key}' needs observations, but lists are built before the nodes start: name the nodes"
             context.report.add((*loc, "lists", name, key), text, key=True)
+
+
+def _check_file_names(fields: GroupFields, loc: Loc, context: Context) -> None:
+    """Report a group's ``files`` whose paths could lead out of the node's data folder."""
     for name in fields.files or {}:
         if PurePosixPath(name).is_absolute() or ".." in PurePosixPath(name).parts:
             context.report.add(
@@ -314,9 +332,6 @@ def _check_program(fields: GroupFields, raw: Mapping[str, Any], loc: Loc, contex
                 f"'{name}' must be inside the node's data folder: use a relative path without '..'",
                 key=True,
             )
-    first_version = initial_version(fields.version, fields.use)
-    check_versions(fields.versions, first_version, fields.use, loc, context)
-    _check_bugs(fields, raw, loc, context)
 
 
 def _check_bugs(fields: GroupFields, raw: Mapping[str, Any], loc: Loc, context: Context) -> None:

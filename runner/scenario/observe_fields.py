@@ -261,22 +261,11 @@ def check(
         """Report a problem at the field that ``keys`` lead to: at its key or, if not ``key``, its value."""
         context.report.add((*loc, *keys), message, key=key)
 
-    # ``http`` is allowed beside ``rpc``, where it gives the endpoint's path.
-    other_kinds = [
-        other for other in QUERY_KINDS if other in raw and other != kind and (kind, other) != ("rpc", "http")
-    ]
     remedy = "make 'observe' a list of two items" if needs_facts else "make two steps"
-    for other in other_kinds:
-        report(f"'{kind}' and '{other}' cannot be combined in one query: {remedy}", other)
-    for key, kinds in _KINDS_BY_KEY.items():
-        if key in raw and kind not in kinds and key not in other_kinds:
-            report(f"'{key}' cannot be used with '{kind}', only with {' or '.join(kinds)}", key)
+    _check_keys_for_kind(raw, kind, report, split_remedy=remedy)
     _check_graphs(fields, kind, report)
     if kind != "log":  # a log query's facts come from its pattern instead
-        for fact in fields.units or ():
-            if fact not in (fields.facts or ()):
-                text = f"'{fact}' is not a fact of this query: declare its unit beside its definition"
-                report(text, "units", fact)
+        _check_units(fields, report)
     if needs_facts and kind != "log" and not any(raw.get(key) for key in ("facts", "graphs", "id")):
         report(
             f"'{kind}' needs 'facts': map each fact to its path in the response, such as {_EXAMPLES[kind]}",
@@ -290,7 +279,40 @@ def check(
         _check_grpc(fields, report)
     if kind == "prometheus":
         _check_series(fields.facts or {}, report)
-    # A request that contains the height placeholder needs a fact that is a point: a block's [height, hash].
+    _check_height_placeholder(fields, raw, kind, report)
+    check_headers(fields, report)
+
+
+def _check_keys_for_kind(
+    raw: Mapping[str, Any], kind: str, report: Callable[..., None], *, split_remedy: str
+) -> None:
+    """Report the keys of the query ``raw`` that select a second kind of query, or apply only to other kinds.
+
+    ``split_remedy`` tells the user how to split a query of two kinds.
+    """
+    # ``http`` is allowed beside ``rpc``, where it gives the endpoint's path.
+    other_kinds = [
+        other for other in QUERY_KINDS if other in raw and other != kind and (kind, other) != ("rpc", "http")
+    ]
+    for other in other_kinds:
+        report(f"'{kind}' and '{other}' cannot be combined in one query: {split_remedy}", other)
+    for key, kinds in _KINDS_BY_KEY.items():
+        if key in raw and kind not in kinds and key not in other_kinds:
+            report(f"'{key}' cannot be used with '{kind}', only with {' or '.join(kinds)}", key)
+
+
+def _check_units(fields: ObserveFields, report: Callable[..., None]) -> None:
+    """Report the units that a query declares for facts that it does not define."""
+    for fact in fields.units or ():
+        if fact not in (fields.facts or ()):
+            text = f"'{fact}' is not a fact of this query: declare its unit beside its definition"
+            report(text, "units", fact)
+
+
+def _check_height_placeholder(
+    fields: ObserveFields, raw: Mapping[str, Any], kind: str, report: Callable[..., None]
+) -> None:
+    """Report a query that requests a block by height, but has no point: a fact that is [height, hash]."""
     request_parts = [fields.http, fields.post, fields.params, fields.command]
     if QUERIED_HEIGHT in json.dumps(request_parts, default=str) and not points_of(facts_of(fields, raw)):
         report(
@@ -299,7 +321,6 @@ def check(
             "hash]",
             kind,
         )
-    check_headers(fields, report)
 
 
 def _check_grpc(fields: ObserveFields, report: Callable[..., None]) -> None:

@@ -102,7 +102,7 @@ def _read_fault(
     fault = fault.of_step(step_name)
     if activity := fault.toolkit_activity():
         context.record_program("activity", activity, loc)
-    collect(fault, raw, loc, context)
+    collect(fault, raw, loc, context)  # records the references to nodes, facts and times
     if request := fault.admin_request():
         return read_request(request, step_fields.lasting if step_fields else None, loc, context)
     return fault
@@ -131,29 +131,34 @@ def _read_fault_kind(raw: Mapping[str, Any], loc: Loc, context: Context) -> str:
         )
     unknown_keys = [name for name in raw if name not in STEP_KEYS and name not in fault_keys]
     for key in unknown_keys:
-        if fault_keys:  # the key may be a misplaced field of the fault, or a misspelt step field
-            hint = (
-                f": a field of '{fault_keys[0]}' goes inside it"
-                if _is_field(fault_keys[0], key, context)
-                else ""
-            )
-            context.report.add(
-                (*loc, key),
-                f"unknown key '{key}' in a step" + (hint or nearest_or_all(key, sorted(STEP_KEYS))),
-                key=True,
-            )
-        else:  # the key may be a misspelt fault, or one whose plug-in has a problem
-            names = sorted({*context.faults, *STEP_KEYS})
-            message = context.plugins.problem(catalogue(), key)
-            if not message:
-                hint = "; did you mean 'activity'?" if key in _ACTIVITY else nearest_or_all(key, names)
-                message = f"'{key}' is not a known fault or step field{hint}"
-            context.report.add((*loc, key), message, key=True)
+        if fault_keys:
+            message = _unknown_field_message(key, fault_keys[0], context)
+        else:
+            message = _unknown_fault_message(key, context)
+        context.report.add((*loc, key), message, key=True)
     if not fault_keys and not unknown_keys:
         context.report.add(loc, f"a step needs one fault: {', '.join(context.faults)}")
     if fault_keys:
         context.plugins.add(catalogue().plugin(fault_keys[0]))
     return fault_keys[0] if fault_keys else ""
+
+
+def _unknown_field_message(key: str, kind: str, context: Context) -> str:
+    """Describe an unknown key beside the fault ``kind``: a misplaced fault field or a misspelt step field."""
+    if _is_field(kind, key, context):
+        hint = f": a field of '{kind}' goes inside it"
+    else:
+        hint = nearest_or_all(key, sorted(STEP_KEYS))
+    return f"unknown key '{key}' in a step{hint}"
+
+
+def _unknown_fault_message(key: str, context: Context) -> str:
+    """Describe an unknown key in a step without a fault: a misspelling, or a fault of an unusable plug-in."""
+    names = sorted({*context.faults, *STEP_KEYS})
+    if plugin_problem := context.plugins.problem(catalogue(), key):
+        return plugin_problem
+    hint = "; did you mean 'activity'?" if key in _ACTIVITY else nearest_or_all(key, names)
+    return f"'{key}' is not a known fault or step field{hint}"
 
 
 def _is_field(kind: str, key: str, context: Context) -> bool:
@@ -238,7 +243,7 @@ def _check_keys_for_fault(
         for key in ("for", "until", "flap", "onset", "heal"):
             if key in raw:
                 report_key(key, f"'{kind}' is instantaneous: it takes no '{key}'")
-    elif fault_class.stays and not is_set("for"):
+    elif fault_class.stays and not is_set("for"):  # such a fault is permanent by default
         for key in ("until", "flap", "heal"):
             if key in raw:
                 report_key(key, f"'{key}' requires 'for': without 'for', the '{kind}' is permanent")

@@ -48,9 +48,33 @@ def parse(image: bytes) -> Vdso:
 
 def _parse_function_symbols(image: bytes) -> Vdso:
     """Read the function symbols of a 64-bit ELF image, through its program headers and dynamic section."""
+    load_bias, loaded_end, dynamic_entry_offsets = _read_segments(image)
+    tags = _read_dynamic_tags(image, dynamic_entry_offsets)
+    string_table, symbol_table = tags[_DT_STRTAB] - load_bias, tags[_DT_SYMTAB] - load_bias
+    functions: dict[str, tuple[int, int]] = {}
+    for i in range(_symbol_count(image, tags, load_bias)):
+        name_offset, info, _, section, value, size = _SYMBOL.unpack_from(
+            image, symbol_table + i * _SYMBOL.size
+        )
+        is_defined = section != 0
+        symbol_type = info & 0xF
+        is_function = symbol_type in (0, 2, 10)  # STT_NOTYPE, STT_FUNC or STT_GNU_IFUNC
+        if is_defined and is_function and name_offset < tags[_DT_STRSZ]:
+            name_start = string_table + name_offset
+            name = image[name_start : image.index(b"\0", name_start)].decode()
+            functions[name] = (value - load_bias, size)
+    return Vdso(functions, loaded_end)
+
+
+def _read_segments(image: bytes) -> tuple[int, int, range]:
+    """Read the program headers of a 64-bit ELF image. Raises ValueError if it has no loadable segment.
+
+    Return the load bias, the offset at which the loadable segments end, and the offsets of the dynamic
+    section's entries. Subtracting the load bias converts a virtual address to an offset in the image.
+    """
     headers_start = struct.unpack_from("<Q", image, 32)[0]  # e_phoff
     header_size, header_count = struct.unpack_from("<HH", image, 54)  # e_phentsize, e_phnum
-    load_bias = None  # subtracting it converts a virtual address to an offset in the image
+    load_bias = None
     loaded_end = 0
     dynamic_start = dynamic_size = 0
     for entry_offset in range(headers_start, headers_start + header_size * header_count, header_size):
@@ -64,44 +88,46 @@ def _parse_function_symbols(image: bytes) -> Vdso:
             dynamic_start, dynamic_size = offset, file_size
     if load_bias is None:
         raise ValueError("the ELF image has no loadable segment")
-    # The dynamic section is an array of 16-byte (tag, value) entries.
+    return load_bias, loaded_end, range(dynamic_start, dynamic_start + dynamic_size, 16)  # 16-byte entries
+
+
+def _read_dynamic_tags(image: bytes, entry_offsets: range) -> dict[int, int]:
+    """Return the value of each ``DT_*`` tag in an ELF dynamic section, whose entries are at these offsets."""
     tags: dict[int, int] = {}
-    for entry_offset in range(dynamic_start, dynamic_start + dynamic_size, 16):
+    for entry_offset in entry_offsets:
         tag, value = struct.unpack_from("<QQ", image, entry_offset)
-        if tag == 0:  # DT_NULL
+        if tag == 0:  # DT_NULL ends the section
             break
         tags[tag] = value
-    string_table, symbol_table = tags[_DT_STRTAB] - load_bias, tags[_DT_SYMTAB] - load_bias
-    functions: dict[str, tuple[int, int]] = {}
-    for i in range(_symbol_count(image, tags, load_bias)):
-        name_offset, info, _, section, value, size = _SYMBOL.unpack_from(
-            image, symbol_table + i * _SYMBOL.size
-        )
-        # Keep defined symbols whose type (the low four bits) is NOTYPE, FUNC or GNU_IFUNC.
-        if section and info & 15 in (0, 2, 10) and name_offset < tags[_DT_STRSZ]:
-            name_start = string_table + name_offset
-            name = image[name_start : image.index(b"\0", name_start)].decode()
-            functions[name] = (value - load_bias, size)
-    return Vdso(functions, loaded_end)
+    return tags
 
 
 def _symbol_count(image: bytes, tags: dict[int, int], load_bias: int) -> int:
-    """Return the number of dynamic symbols, which only the ELF hash tables record."""
+    """Return the number of dynamic symbols, which only the ELF hash tables record.
+
+    ``tags`` has the dynamic section's values. Subtracting ``load_bias`` turns an address into an offset.
+    """
     if _DT_HASH in tags:
         count: int = struct.unpack_from("<I", image, tags[_DT_HASH] - load_bias + 4)[0]  # nchain
         return count
-    # A GNU hash table has a 16-byte header, a Bloom filter, buckets and chains. The last symbol ends the
-    # chain that starts at the highest bucket value. The lowest bit of an entry marks the end of a chain.
-    table = tags[_DT_GNU_HASH] - load_bias
-    bucket_count, first_hashed, bloom_words, _ = struct.unpack_from("<IIII", image, table)
-    buckets_start = table + 16 + bloom_words * 8
+    return _gnu_hash_symbol_count(image, table_start=tags[_DT_GNU_HASH] - load_bias)
+
+
+def _gnu_hash_symbol_count(image: bytes, table_start: int) -> int:
+    """Return the number of dynamic symbols, by finding the last one in a GNU hash table."""
+    # The table has a 16-byte header, a Bloom filter of 8-byte words, then 4-byte buckets and chain entries.
+    bucket_count, first_hashed, bloom_words, _ = struct.unpack_from("<IIII", image, table_start)
+    buckets_start = table_start + 16 + bloom_words * 8
     chains_start = buckets_start + bucket_count * 4
-    last_symbol = max(struct.unpack_from(f"<{bucket_count}I", image, buckets_start), default=0)
-    if last_symbol < first_hashed:
+    # Each bucket holds the index of its chain's first symbol, so the highest one begins the last chain.
+    symbol = max(struct.unpack_from(f"<{bucket_count}I", image, buckets_start), default=0)
+    if symbol < first_hashed:  # all buckets are empty, so there are only the unhashed symbols
         return int(first_hashed)
-    while not struct.unpack_from("<I", image, chains_start + (last_symbol - first_hashed) * 4)[0] & 1:
-        last_symbol += 1
-    return int(last_symbol) + 1
+    while True:
+        (chain_entry,) = struct.unpack_from("<I", image, chains_start + (symbol - first_hashed) * 4)
+        if chain_entry & 1:  # the lowest bit marks the end of a chain
+            return int(symbol) + 1
+        symbol += 1
 
 
 def address_in(auxv: bytes) -> int:

@@ -99,7 +99,7 @@ class Control:
 
     def _on_response(self, key: Key, at: float, outcome: Outcome) -> None:
         """Record a lookup's outcome, choose the next key, and report if the self-test's state has changed."""
-        previous_state = self._found_key, self._rejects_unsent, bool(self._failure)
+        previous_state = self._reported_state()
         kind, reason = outcome
         if key == _NEVER_SENT:
             self._record_unsent_outcome(outcome)
@@ -111,9 +111,13 @@ class Control:
         self._waiting = False
         # After a written key, look up the never-sent key, unless that already has a result.
         self._unsent_next = key != _NEVER_SENT and self._rejects_unsent is None
-        if previous_state != (self._found_key, self._rejects_unsent, bool(self._failure)):
+        if self._reported_state() != previous_state:
             results = {"finds_written": self._found_key is not None, "rejects_unsent": self._rejects_unsent}
             self._report({"request": self._lookup.name, "node": self.node, **results, "why": self._failure})
+
+    def _reported_state(self) -> tuple[Key | None, bool | None, bool]:
+        """Return the parts of the self-test's state whose change causes a new report."""
+        return self._found_key, self._rejects_unsent, bool(self._failure)
 
     def _record_unsent_outcome(self, outcome: Outcome) -> None:
         """Decide from a lookup of the never-sent key whether the node rejects it, as it should.

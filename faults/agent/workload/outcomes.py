@@ -187,12 +187,10 @@ class ResponseClassifier:
                     return self._judge_text(body, fill)
         # A JSON-RPC error can come with any status, and a lookup's "not found" with 400, 422 or 500.
         body_may_hold_error = succeeded or self._rpc or (self._is_lookup and status in (400, 422, 500))
-        if (
-            body_may_hold_error
-            and isinstance(document, dict)
-            and (failure := self._failure_in_body(document, succeeded))
-        ):
-            return failure
+        if body_may_hold_error and isinstance(document, dict):
+            failure = self._failure_in_body(document, succeeded)
+            if failure:
+                return failure
         if not succeeded:
             return self._classify_failed_status(status)
         # The configured error fields report a failure unless they are absent, empty or zero.
@@ -200,10 +198,10 @@ class ResponseClassifier:
             if error := _as_number(value_at(document, json_path)):
                 reason = f"{_dotted(json_path)} is {excerpt(json.dumps(error), _MAX_MESSAGE_LENGTH)}"
                 return (UNKNOWN, f"error: {reason}") if self._is_lookup else (REFUSED, reason)
-        if self._success_condition is not None and (
-            reason := self._success_condition.mismatch(document, fill)
-        ):
-            return REFUSED, reason
+        if self._success_condition is not None:
+            mismatch = self._success_condition.mismatch(document, fill)
+            if mismatch:
+                return REFUSED, mismatch
         return DONE if self._value is None else self._value.compare(body, fill)
 
     def _classify_failed_status(self, status: int) -> Outcome:
@@ -228,16 +226,16 @@ class ResponseClassifier:
     def _failure_in_body(self, document: Mapping[str, Any], succeeded: bool) -> Outcome | None:
         """Return the failure that common error markers in a JSON response indicate, or None.
 
-        ``succeeded`` means that the HTTP status was 2xx. A JSON-RPC error always counts. Other error fields
-        count unless the ``ok`` condition checks them, and the remaining markers only without such a
-        condition.
+        ``succeeded`` means that the HTTP status was 2xx.
         """
         error = document.get("error") or document.get("errors")
-        if self._rpc and document.get("error") is not None:
+        if self._rpc and document.get("error") is not None:  # a JSON-RPC error always counts
             return self._classify_error(document["error"])
+        # Other error fields count unless the user's success condition (``ok``) checks them itself.
         ok_checks_errors = self._success_condition is not None and self._success_condition.is_about_errors
         if error and not ok_checks_errors:
             return self._classify_error(error[0] if isinstance(error, list) else error)
+        # The remaining markers are guesses, used only for a 2xx response without a success condition.
         if self._success_condition is not None or not succeeded:
             return None
         if (

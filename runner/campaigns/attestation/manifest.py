@@ -135,16 +135,35 @@ def scan_folder(path: Path, known: Manifest | None = None) -> FolderContent:
         # A compressed journal is listed and hashed as if it were uncompressed.
         if subpath.endswith(_COMPRESSED_JOURNAL) and not os.path.lexists(path / subpath.removesuffix(".xz")):
             subpath = subpath.removesuffix(".xz")
-        # Schema 0 covers only the core files. Later schemas cover every regular file that is not hidden.
-        is_hidden = "/." in f"/{subpath}"
-        is_covered = is_file and (known is None or known.schema_ > 0) and not is_hidden
-        if is_covered or _is_core(subpath) or (known is not None and subpath in known.files):
+        if _is_covered(subpath, known, is_file=is_file):
             _hash_file(content, subpath, run_metadata)
         else:
             is_folder = not is_file and (path / subpath).is_dir()
             content.uncovered.append(f"{subpath}/" if is_folder else subpath)
     if not any(map(_is_core, content.files)):
         raise ManifestError(f"{path}: not a gate folder or run folder")
+    content.metadata = _folder_metadata(path, run_metadata, is_gate=is_gate)
+    return content
+
+
+def _is_covered(subpath: str, known: Manifest | None, *, is_file: bool) -> bool:
+    """Return whether a folder's entry is hashed, for the manifest ``known`` or else for a new one.
+
+    Schema 0 covers only the core files, and later schemas also every regular file that is not hidden. A path
+    that ``known`` lists is always covered.
+    """
+    covers_all_files = known is None or known.schema_ > 0
+    is_hidden = "/." in f"/{subpath}"
+    if is_file and covers_all_files and not is_hidden:
+        return True
+    return _is_core(subpath) or (known is not None and subpath in known.files)
+
+
+def _folder_metadata(path: Path, run_metadata: list[dict[str, Any]], *, is_gate: bool) -> dict[str, Any]:
+    """Return the manifest fields that describe the gate or run in ``path``: its result and its inputs.
+
+    ``run_metadata`` has the scenarios, programs and machines from each run's journal.
+    """
     if is_gate:
         result = _read_json_object(path / gates.FILE)
         answer = result.get("answer")
@@ -152,14 +171,13 @@ def scan_folder(path: Path, known: Manifest | None = None) -> FolderContent:
     else:
         answer = _read_json_object(path / "verdict.json").get("verdict")
         gate_file = None
-    content.metadata = {
+    return {
         "answer": _optional_str(answer),
         "gate": gate_file,
         "scenarios": _count_runs(run_metadata, "scenarios"),
         "programs": _count_runs(run_metadata, "programs"),
         "machines": _count_runs(run_metadata, "machines"),
     }
-    return content
 
 
 def write_manifest(path: Path, key: Path | None = None) -> None:
@@ -310,6 +328,7 @@ def _hash_file(
     """
     file = folder_content.path / name
     is_journal = run_metadata is not None and file.name == "journal.jsonl"
+    # A compressed journal is listed under its uncompressed name, which then does not exist.
     is_compressed = is_journal and not os.path.lexists(file)
     stored_file = compression.compressed_path(file) if is_compressed else file
     if not os.path.lexists(stored_file):

@@ -17,7 +17,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Self
+from typing import IO, TYPE_CHECKING, Any, Self
 
 from runner.campaigns.cluster import uploads
 from runner.campaigns.cluster.trial_job import (
@@ -106,9 +106,7 @@ def pod_settings(
             )
         uploads.select(scenario)  # raises SetupError if the files are too large
     pod_context, namespace = _pod_location(driver_settings, context=context, image=image)
-    # Trials that share an existing network (``shares``) run serially, so one pod per network suffices.
-    has_own_networks = any(not series.shares for series in gate.series)
-    max_parallel = gate.trials() if has_own_networks else len({series.shares for series in gate.series})
+    max_parallel = _max_parallel_trials(gate)
     cluster = Cluster(pod_context)
     # The first deployment that creates a namespace for each trial, if any.
     deploy = next(filter(None, map(namespace_deployment, scenarios.values())), None)
@@ -124,6 +122,13 @@ def pod_settings(
         options=options,
         deploy=deploy,
     )
+
+
+def _max_parallel_trials(gate: Gate) -> int:
+    """Return the most pods that a gate can keep busy. Trials that share an existing network run serially."""
+    # ``shares`` identifies a series' existing network. It is empty if each trial starts its own.
+    has_own_networks = any(not series.shares for series in gate.series)
+    return gate.trials() if has_own_networks else len({series.shares for series in gate.series})
 
 
 def _pod_location(
@@ -316,39 +321,31 @@ class PodPool(TrialProcesses):
             archive = self._exchange(stream, trial)
             code, output, directory = unpack(archive, task.out, task.run)
             run_json = json.dumps({"run": directory.name}) if directory else ""
-            if directory and self._on_event:
-                common = {"wall": datetime.now(UTC).isoformat(), RUN_KEY: directory.name}
-                if verdict := read_verdict(directory):
-                    self._on_event({**verdict, "event": "verdict", **common})
-                self._on_event({"event": "exit", "code": code, **common})
+            if directory:
+                self._emit_result(directory, code)
             self._exits.put(ProcessExit(task.trial, code, out=run_json, err=output))
         except Exception as error:  # the gate waits for a result, whatever went wrong
             reason = f"the trial returned no result: {error}"
             # Treat the trial as killed.
             self._exits.put(ProcessExit(task.trial, -signal.SIGKILL, out="", err=reason))
 
+    def _emit_result(self, directory: Path, exit_code: int) -> None:
+        """Pass the verdict in a trial's run directory, if any, and then its exit to the event callback."""
+        if not self._on_event:
+            return
+        common = {"wall": datetime.now(UTC).isoformat(), RUN_KEY: directory.name}
+        if verdict := read_verdict(directory):
+            self._on_event({**verdict, "event": "verdict", **common})
+        self._on_event({"event": "exit", "code": exit_code, **common})
+
     def _exchange(self, stream: ExecStream, trial: str) -> bytes:
         """Send a trial and return its result archive. Raises NetworkError or OSError on disconnect."""
-        archive, stops_sent, last_data_at = bytearray(), 0, time.monotonic()
+        began_at = time.monotonic()
         try:
             with open(stream.read_fd, "rb", buffering=0) as reader, open(stream.write_fd, "wb") as writer:
                 writer.write(trial.encode() + b"\n")
                 writer.flush()
-                while True:
-                    # Forward a new stop request: any further input makes the trial heal and end.
-                    if stops_sent < self._stop_requests:
-                        stops_sent = self._stop_requests
-                        writer.write(b"end\n")
-                        writer.flush()
-                    readable, _, _ = select.select([reader], [], [], POLL_INTERVAL_S)
-                    if readable:
-                        data = os.read(reader.fileno(), 1 << 16)
-                        if not data:
-                            break
-                        archive += data
-                        last_data_at = time.monotonic()
-                    elif time.monotonic() > last_data_at + SILENT_S:
-                        raise NetworkError("the worker pod stopped responding")
+                archive = self._receive(reader, writer, began_at)
             stream.wait(1)
         finally:
             stream.end()
@@ -357,6 +354,28 @@ class PodPool(TrialProcesses):
             detail = f" ({error_lines[-1]})" if error_lines else ""
             raise NetworkError(f"the connection to the worker pod was lost{detail}")
         return bytes(archive).lstrip(b"\n")  # the pod sends blank lines as keep-alives
+
+    def _receive(self, reader: IO[bytes], writer: IO[bytes], began_at: float) -> bytearray:
+        """Read a trial's output from its pod until EOF, and meanwhile forward stop requests to ``writer``.
+
+        Raises NetworkError if the pod sends nothing for ``SILENT_S``, counted at first from ``began_at``.
+        """
+        output, stops_sent, last_data_at = bytearray(), 0, began_at
+        while True:
+            # Forward a new stop request: any further input makes the trial heal and end.
+            if stops_sent < self._stop_requests:
+                stops_sent = self._stop_requests
+                writer.write(b"end\n")
+                writer.flush()
+            readable, _, _ = select.select([reader], [], [], POLL_INTERVAL_S)
+            if readable:
+                data = os.read(reader.fileno(), 1 << 16)
+                if not data:
+                    return output
+                output += data
+                last_data_at = time.monotonic()
+            elif time.monotonic() > last_data_at + SILENT_S:
+                raise NetworkError("the worker pod stopped responding")
 
 
 def _serialize_task(task: _Task) -> str:

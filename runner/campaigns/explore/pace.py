@@ -128,19 +128,28 @@ def measure(scenario: Scenario, events: Iterable[Event], rounds: Sequence[Sequen
             waiting[end] = [
                 judge.follow_recovery(expectation, start, end) for expectation in recovery_expectations
             ]
-        # A round has recovered when the last of its expectations has.
-        recovered_rounds = [
-            end for end, windows in waiting.items() if all(window.has_recovered for window in windows)
-        ]
-        for end in recovered_rounds:
-            # An expectation recovered when it began to hold, or else when its window opened.
-            recovered_at = max(window.hold.start or window.opens for window in waiting.pop(end))
-            recovery_end = max(end, recovered_at - timeline_start)  # from the run clock to timeline seconds
-            timings.recoveries.append((end, recovery_end))
+        timings.recoveries.extend(_pop_recovered(waiting, timeline_start))
         timings.elections.extend(
             elections.feed(snapshot.t - timeline_start, _leaders(snapshot, judge.history.roster))
         )
     return timings
+
+
+def _pop_recovered(waiting: dict[float, list[LiveRecovery]], timeline_start: float) -> list[Span]:
+    """Remove the rounds of faults that have recovered from ``waiting``; return their recovery intervals.
+
+    ``waiting`` maps the end of a round's faults to one window per ``after`` expectation. That end and the
+    intervals are in timeline seconds, which begin at the run-clock time ``timeline_start``.
+    """
+    recovered_rounds = [
+        end for end, windows in waiting.items() if all(window.has_recovered for window in windows)
+    ]
+    recoveries = []
+    for faults_end in recovered_rounds:
+        # An expectation recovered when it began to hold, or else when its window opened.
+        recovered_at = max(window.hold.start or window.opens for window in waiting.pop(faults_end))
+        recoveries.append((faults_end, max(faults_end, recovered_at - timeline_start)))
+    return recoveries
 
 
 def _leaders(snapshot: Snapshot, roster: Roster) -> set[str]:
@@ -169,8 +178,9 @@ class _Elections:
             return []
         old_leader, new_leader = self._leader, new_leaders.pop()
         started_faults = [(span, targets) for span, targets in self._faults if span.start <= t]
+        # The fault that started last. If none has started, a placeholder without targets stands in.
         latest, targets = max(started_faults, default=(_FaultSpan(0.0, 0.0), ()))
-        # An overlapping fault may have delayed the election.
+        # An overlapping fault may have delayed the election. The count includes the latest fault itself.
         is_only_fault = sum(span.end > latest.start for span, _ in started_faults) == 1
         hit_old_leader = old_leader in targets and new_leader not in targets
         if is_only_fault and t <= latest.end and hit_old_leader:

@@ -7,7 +7,7 @@ import os
 import platform
 import subprocess
 import sys
-from collections.abc import Mapping
+from collections.abc import Mapping, Sized
 from contextlib import suppress
 from importlib.metadata import PackageNotFoundError, version
 from pathlib import Path
@@ -95,33 +95,12 @@ def _agent() -> Capability:
         return Capability(
             name, ok=False, needed=True, detail=f"cannot be loaded: {error}", remedy="reinstall Seatrial"
         )
-    agent_stdin, to_agent = os.pipe()
-    from_agent, agent_stdout = os.pipe()
-    try:
-        child = subprocess.Popen(
-            [sys.executable, "-E", "-s", str(AGENT)],
-            stdin=agent_stdin,
-            stdout=agent_stdout,
-            stderr=subprocess.PIPE,
-            start_new_session=True,
-            cwd="/",
-        )
-    finally:
-        os.close(agent_stdin)
-        os.close(agent_stdout)
+    child, from_agent, to_agent = _start_agent(str(AGENT))
     link = AgentLink(from_agent, to_agent, lambda event: None)
     try:
         hello = link.handshake(within_s=10)
         created = link.request("create", nodes=[_dummy_node("a"), _dummy_node("b")], within_s=10)
-        addresses = created["addresses"]
-        capability_names = sorted(
-            capability
-            for capability, supported in (hello.get("capabilities") or {}).items()
-            if supported is True
-        )
-        detail = f"responded and created {len(addresses)} nodes" + (
-            "; capabilities: " + ", ".join(capability_names) if capability_names else ""
-        )
+        detail = _describe_agent(hello, created["addresses"])
         return Capability(name, ok=True, needed=True, detail=detail)
     except (LinkError, KeyError, TypeError) as error:
         link.close()
@@ -132,6 +111,33 @@ def _agent() -> Capability:
     finally:
         link.close()
         _wait_for_exit(child)
+
+
+def _start_agent(script: str) -> tuple[subprocess.Popen[bytes], int, int]:
+    """Start an agent; return its process, and the file descriptors for reading from it and writing to it."""
+    agent_stdin, to_agent = os.pipe()
+    from_agent, agent_stdout = os.pipe()
+    try:
+        child = subprocess.Popen(
+            [sys.executable, "-E", "-s", script],
+            stdin=agent_stdin,
+            stdout=agent_stdout,
+            stderr=subprocess.PIPE,
+            start_new_session=True,
+            cwd="/",
+        )
+    finally:
+        os.close(agent_stdin)
+        os.close(agent_stdout)
+    return child, from_agent, to_agent
+
+
+def _describe_agent(hello: Mapping[str, Any], addresses: Sized) -> str:
+    """Describe a working agent by the capabilities in its handshake and the addresses of its new nodes."""
+    capabilities = hello.get("capabilities") or {}
+    supported = sorted(name for name, value in capabilities.items() if value is True)
+    detail = f"responded and created {len(addresses)} nodes"
+    return f"{detail}; capabilities: {', '.join(supported)}" if supported else detail
 
 
 def _dummy_node(name: str) -> dict[str, Any]:

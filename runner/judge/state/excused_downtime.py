@@ -35,15 +35,15 @@ def excused_intervals(line: ModelTimeline, header: RunEvent) -> dict[str, list[S
         previous_state = line.changes[index - 1].state if index else {}
         for node in change.restarted(previous_state):
             intervals.setdefault(node, []).append((change.at, change.done + STARTUP_GRACE_S))
-        # Split that time into periods with a constant membership, and check the quorum in each.
+        # Split the state's duration into periods of constant membership, and check the quorum in each.
         boundaries = [change.at, *(t for t in membership_changes if change.at < t < end), end]
         for start, stop in pairwise(boundaries):
             possible = line.membership.at(start)
-            membership_may_have_changed = bool(possible.lowest)
-            if _possibly_stopped(change) or change.state.get("cuts") or membership_may_have_changed:
-                started = [node for node in participants.nodes if join_times.get(node, -inf) <= change.at]
-                for node in _without_quorum(change, participants, started, possible, quorum):
-                    intervals.setdefault(node, []).append((start, stop + STARTUP_GRACE_S))
+            if not _may_cost_quorum(change, possible):
+                continue
+            started = [node for node in participants.nodes if join_times.get(node, -inf) <= change.at]
+            for node in _without_quorum(change, participants, started, possible, quorum):
+                intervals.setdefault(node, []).append((start, stop + STARTUP_GRACE_S))
     return {node: sorted(spans) for node, spans in intervals.items()}
 
 
@@ -56,7 +56,7 @@ def slow_starts(
 
     ``life`` holds the nodes' lifecycle events.
     """
-    limits = grace_limits(header)
+    limits = grace_limits(header)  # the longest start-up grace of each node with a readiness check
     crashed: set[str] = set()
     for event in life:
         node, t = event["node"], float(event["t"])
@@ -66,7 +66,7 @@ def slow_starts(
                 yield node, (t, ready_at)
         elif event["event"] == "exited" and not event.get("expected"):
             crashed.add(node)
-        elif event["event"] == "down":
+        elif event["event"] == "down":  # the node was killed, so its next start does not follow a crash
             crashed.discard(node)
 
 
@@ -76,6 +76,12 @@ def _possibly_stopped(change: AppliedState) -> set[str]:
     down_or_paused = change.status()
     may_stop = (node for node, rules in armed.items() if any(rule["do"] != "delay" for rule in rules))
     return {*down_or_paused, *may_stop}
+
+
+def _may_cost_quorum(change: AppliedState, possible: Members) -> bool:
+    """Return whether a network state may stop nodes or has cuts, or the membership may have changed."""
+    # ``possible.lowest`` has the stakes of only those nodes that a membership request has touched.
+    return bool(_possibly_stopped(change) or change.state.get("cuts") or possible.lowest)
 
 
 def _without_quorum(

@@ -27,7 +27,11 @@ class Entry(NamedTuple):
 
 @lru_cache(maxsize=16384)
 def parse_entry(text: str) -> Entry:
-    """Split an entry. A bare word may be an ID or a host name, so it is returned as the endpoint."""
+    """Split an entry of a peer list into its peer ID, endpoint, host and IP address.
+
+    The entry is a multiaddr, a URL, or ``[ID@]HOST[:PORT]``. A bare word may be an ID or a host name, so it
+    is returned as the endpoint.
+    """
     if text.startswith(("/ip", "/dns", "/p2p")):
         endpoint = text.rpartition("/p2p-circuit")[2]  # the part before it describes the relay
         id_match, host_match = _MULTIADDR_ID.search(endpoint), _MULTIADDR_HOST.search(endpoint)

@@ -92,7 +92,10 @@ def _entries(spec: ConsulService, datacenter: str, token: str) -> tuple[list[Map
 
 
 def _no_match_message(source: ConsulService, datacenter: str, token: str, *, hidden: bool) -> str:
-    """Query the catalog to explain why no instance matched."""
+    """Query the catalog to explain why no instance of the service ``source`` matched.
+
+    ``hidden`` means that ACLs filtered the response that had no match.
+    """
     scope = f" in datacenter '{datacenter}'" if datacenter else ""
     services, filtered = _get(
         source.address, "/v1/catalog/services", [("dc", datacenter)] if datacenter else [], token
@@ -204,11 +207,9 @@ def _get(address: str, path: str, query: Sequence[tuple[str, str]], token: str) 
             with opener.open(urllib.request.Request(url, headers=headers), timeout=TIMEOUT_S) as response:
                 return json.loads(input_files.read_stream(response)), response.headers.get(FILTERED) == "true"
         except urllib.error.HTTPError as error:
-            # ``REGISTRY.text`` redacts secrets. Read more than is shown, so that it also recognizes a secret
-            # that straddles the limit.
-            error_body = error.read(2000).decode(errors="replace")
-            detail = " ".join(REGISTRY.text(error_body, limit=1000).split())
-            if delay_s is not None and (error.code in (429, 503) or "No cluster leader" in detail):
+            detail = _redacted_body(error)
+            is_transient = error.code in (429, 503) or "No cluster leader" in detail
+            if delay_s is not None and is_transient:
                 time.sleep(delay_s)
                 continue
             raise InventoryError(_http_error_message(error.code, detail, bool(token))) from None
@@ -218,6 +219,13 @@ def _get(address: str, path: str, query: Sequence[tuple[str, str]], token: str) 
         except (ValueError, RecursionError):
             raise InventoryError("the server does not look like Consul: its response is not JSON") from None
     raise AssertionError("unreachable: the last attempt returns or raises")
+
+
+def _redacted_body(error: urllib.error.HTTPError) -> str:
+    """Return the start of an HTTP error's body on one line, with known secrets redacted."""
+    # Read more than is shown, so that a secret that straddles the limit is recognized too.
+    body = error.read(2000).decode(errors="replace")
+    return " ".join(REGISTRY.text(body, limit=1000).split())
 
 
 def _retry_delays() -> Iterator[float | None]:

@@ -170,7 +170,10 @@ class ContainerFailures:
             self._active_jobs[uid] = job
 
     def unfinished(self) -> Iterator[Container]:
-        """Yield the Jobs without a result, and the other tasks that are in their first attempt."""
+        """Yield the Jobs without a result, and the other tasks that have neither succeeded nor failed yet.
+
+        A task is a container that runs to completion. An init container counts only while it is running.
+        """
         yield from self._active_jobs.values()
         for item in self._pods.values():
             pod = pods.read(item)
@@ -197,21 +200,28 @@ class ContainerFailures:
             pod = pods.read(item)
             if pod.leaving or pod.is_held:  # it is ending, or Seatrial holds it back
                 continue
-            group = self._group_of(pod)
-            # An idle pod has no node, and none of its containers has ever started.
-            is_idle = not (pod.containers or pod.init_images or group)
-            # If the node's container is ambiguous, any container of the pod may be the node.
-            may_be_node = group is not None and node_container.identify(group, pod) is None
-            for container, spec, status in self._non_node_containers(item):
-                if cause := _start_error(spec, status):
-                    yield container, cause
-                elif is_idle and spec["name"] in pod.declared_images:  # not an init container
-                    # Without a warning, give the pod's phase or waiting reasons (``wrong``).
-                    reason = latest_warnings.get(uid, {}).get("message", pod.wrong)
-                    yield container, f"it has not started: {reason}"
-                elif container.kind not in TASKS and not may_be_node and _fails_its_probe(spec, status):
-                    yield container, "it is not ready: its readiness or startup probe does not pass"
+            yield from self._unstarted_in_pod(item, pod, latest_warnings.get(uid, {}))
         yield from self._uncreated_pods(warnings)
+
+    def _unstarted_in_pod(self, item: Json, pod: pods.Pod, warning: Json) -> Iterator[tuple[Container, str]]:
+        """Yield a pod's containers that have not started or are not ready, each with the cause.
+
+        ``item`` is the JSON of ``pod``, and ``warning`` its latest warning event, or empty if it has none.
+        """
+        group = self._group_of(pod)
+        # An idle pod has no node, and none of its containers has ever started.
+        is_idle = not (pod.containers or pod.init_images or group)
+        # If the node's container is ambiguous, any container of the pod may be the node.
+        may_be_node = group is not None and node_container.identify(group, pod) is None
+        for container, spec, status in self._non_node_containers(item):
+            if cause := _start_error(spec, status):
+                yield container, cause
+            elif is_idle and spec["name"] in pod.declared_images:  # not an init container
+                # Without a warning, give the pod's phase or waiting reasons (``wrong``).
+                reason = warning.get("message", pod.wrong)
+                yield container, f"it has not started: {reason}"
+            elif container.kind not in TASKS and not may_be_node and _fails_its_probe(spec, status):
+                yield container, "it is not ready: its readiness or startup probe does not pass"
 
     def _uncreated_pods(self, warnings: Sequence[Json]) -> Iterator[tuple[Container, str]]:
         """Yield a container and a cause for each controller that cannot create a pod.
@@ -249,42 +259,37 @@ class ContainerFailures:
         return next((group for group in self._groups if pods.matching([pod], group.find)), None)
 
     def _non_node_containers(self, item: Json) -> Iterator[tuple[Container, Json, Json]]:
-        """Yield each container that is not known to be a node, with its specification and its status."""
+        """Yield (container, spec, status) for each container of a pod that is not known to be a node."""
         pod = pods.read(item)
         job_uid = _job_uid(item)
-        status = item.get("status", {})
         group = self._group_of(pod)
         node_container_name = node_container.identify(group, pod) if group else None
         _, controller_name = pod.workload
+        # A Job that a CronJob created is reported under the CronJob's name.
         owner = _SCHEDULE_SUFFIX.sub("", controller_name) if job_uid else pod.workload_name
-        statuses = {
-            container_status["name"]: container_status
-            for key in ("initContainerStatuses", "containerStatuses")
-            for container_status in status.get(key, ())
-        }
+        statuses = _statuses_by_name(item)
         for spec in pods.containers_of(item):
             name = spec["name"]
-            kind: ContainerKind = "sidecar" if node_container_name else "service"
-            # ``declared_images`` omits init containers. One that always restarts is a native sidecar.
-            if name not in pod.declared_images:
+            kind: ContainerKind
+            is_init_container = name not in pod.declared_images
+            if is_init_container:  # one that always restarts is a native sidecar
                 kind = "sidecar" if spec.get("restartPolicy") == "Always" else "init"
-            # A pod that is not always restarted, and has no node, runs a task.
-            elif not pod.comes_back and group is None:
+            elif not pod.comes_back and group is None:  # a pod without a node that runs to completion
                 kind = "job" if job_uid else "one_shot"
+            else:
+                kind = "sidecar" if node_container_name else "service"
             if name != node_container_name:
                 container = Container(name, kind, instance=job_uid or pod.name, owner=owner)
                 yield container, spec, statuses.get(name, {})
 
     def _examine_exits(self, item: Json, container: Container, status: Json, history: _History) -> None:
-        """Record the failures among a container's new exits, except those that Seatrial caused.
+        """Record the failures among the new exits of a container in the pod ``item``.
 
-        A status shows only the last two instances, so exits that were skipped in between are found by
-        counting restarts. The success of an init or one-shot container is recorded too.
-
-        ``item`` is the pod. In ``history``, ``seen`` has the instances whose exits were examined, ``stopped``
-        those that an upgrade stops, and ``outdated`` the digest of the image from before an upgrade.
+        Each restart creates a new instance of the container. An exit is no failure if a fault or an upgrade
+        stopped the instance. The success of an init or one-shot container is recorded too.
         """
         current_exit = status.get("state", {}).get("terminated")
+        # A status shows only the last two instances. The restart count reveals the exits that it skips.
         new_exits, skipped = _take_exits(status, history)
         failures = self._unexpected_exits(item, container, new_exits, current_exit)
         pod_and_container = item["metadata"]["uid"], container.name
@@ -292,30 +297,38 @@ class ContainerFailures:
         if (failures or skipped > 0) and self._group_of(pods.read(item)):
             self._flush()
         stopped_by_seatrial = self._signalled[pod_and_container] | history.stopped
-        # Instances that a fault or an upgrade stopped, and that no status has shown, explain skipped exits.
-        explained_skips = len(stopped_by_seatrial - history.seen - {_container_id(status)})
-        if skipped > explained_skips and not self._teardown.has_begun:
-            self._record_failure(
-                container, code=None, text="it was restarted, and Kubernetes no longer has its exit code"
-            )
+
+        self._examine_skipped_exits(container, skipped, stopped_by_seatrial - history.seen, status)
         for record in failures:
-            # After an upgrade, the kubelet stops an instance with the old image, which may never have been
-            # seen running. Only its exit code then shows that it was stopped and did not fail.
-            is_stop = record["exitCode"] in (0, *SIGNALLED) and record.get("reason") != "OOMKilled"
-            is_upgrade_stop = history.outdated is not None and is_stop and record is not current_exit
-            if _container_id(record) in stopped_by_seatrial or is_upgrade_stop:
-                continue
-            self._record_failure(
-                container,
-                record["exitCode"],
-                self._exit_cause(item, container, record, record is current_exit),
-            )
+            is_current = record is current_exit
+            is_upgrade_stop = _is_upgrade_stop(record, history, is_current=is_current)
+            if _container_id(record) not in stopped_by_seatrial and not is_upgrade_stop:
+                self._record_failure(
+                    container, record["exitCode"], self._exit_cause(item, container, record, is_current)
+                )
+
+        # The kubelet stops only one instance for each upgrade, so the old image is then no longer expected.
         stopped_by_kubelet = history.stopped - self._signalled[pod_and_container]
         if {_container_id(record) for record in new_exits} & stopped_by_kubelet:
-            history.outdated = None  # the kubelet stops only one instance for each upgrade
+            history.outdated = None
+
         has_succeeded = new_exits and not new_exits[-1]["exitCode"] and not self._teardown.has_begun
         if has_succeeded and container.kind in ("init", "one_shot"):
             self._ledger.succeeded(container)
+
+    def _examine_skipped_exits(
+        self, container: Container, skipped: int, unseen_stops: frozenset[str], status: Json
+    ) -> None:
+        """Record a failure unless Seatrial caused all ``skipped`` exits, which no status has shown.
+
+        ``unseen_stops`` has the IDs of the container's instances that a fault or an upgrade has stopped, and
+        whose exits have not been seen. Each explains one skipped exit, except the instance in ``status``.
+        """
+        explained = len(unseen_stops - {_container_id(status)})
+        if skipped > explained and not self._teardown.has_begun:
+            self._record_failure(
+                container, code=None, text="it was restarted, and Kubernetes no longer has its exit code"
+            )
 
     def _unexpected_exits(
         self, item: Json, container: Container, exits: Sequence[Json], current_exit: Json | None
@@ -413,9 +426,30 @@ def _is_outdated(status: Json, history: _History) -> bool:
     return status.get("imageID", "") == history.outdated and not has_new_image_name
 
 
+def _is_upgrade_stop(record: Json, history: _History, *, is_current: bool) -> bool:
+    """Check whether a termination record shows the kubelet stopping an instance with the pre-upgrade image.
+
+    That instance may never have been seen running, so only its exit code shows that it did not fail.
+    ``is_current`` means that the record is of the container's latest instance, which does not qualify.
+    """
+    was_stopped = record["exitCode"] in (0, *SIGNALLED) and record.get("reason") != "OOMKilled"
+    is_upgrade_pending = history.outdated is not None
+    return is_upgrade_pending and was_stopped and not is_current
+
+
 def _job_uid(item: Json) -> str:
     owners = item["metadata"].get("ownerReferences", ())
     return next((str(owner["uid"]) for owner in owners if owner["kind"] == "Job"), "")
+
+
+def _statuses_by_name(item: Json) -> dict[str, Json]:
+    """Return the status of each container of the pod ``item``, including its init containers."""
+    pod_status = item.get("status", {})
+    return {
+        status["name"]: status
+        for key in ("initContainerStatuses", "containerStatuses")
+        for status in pod_status.get(key, ())
+    }
 
 
 def _last_seen(event: Json) -> str:
@@ -490,7 +524,14 @@ def _was_shut_down(item: Json, container: Container, record: Json, is_current: b
         deletion_requested_at = datetime.fromisoformat(metadata["deletionTimestamp"]) - grace
         if not finished_at or datetime.fromisoformat(finished_at) >= deletion_requested_at:
             return True
-    # The kubelet stops a native sidecar (a restartable init container) once the main containers are done.
+    return _is_sidecar_of_finished_pod(item, container) and is_current
+
+
+def _is_sidecar_of_finished_pod(item: Json, container: Container) -> bool:
+    """Check whether a container is a native sidecar, and the main containers of its pod ``item`` are done.
+
+    A native sidecar is an init container that keeps running until then, when the kubelet stops it.
+    """
     pod, status = pods.read(item), item.get("status", {})
     is_native_sidecar = container.kind == "sidecar" and container.name not in pod.declared_images
     main_exited = [
@@ -498,4 +539,4 @@ def _was_shut_down(item: Json, container: Container, record: Json, is_current: b
     ]
     all_exited_for_good = bool(main_exited) and all(main_exited) and not pod.comes_back
     has_finished = status.get("phase") in pods.TERMINAL_PHASES or all_exited_for_good
-    return is_native_sidecar and is_current and has_finished
+    return is_native_sidecar and has_finished

@@ -8,6 +8,7 @@ from __future__ import annotations
 import os
 from collections.abc import Iterator
 from pathlib import Path
+from typing import Any
 
 from faults.agent.host.state_folder import is_owned_within
 from runner.networks.agents import state_directories
@@ -15,7 +16,7 @@ from runner.networks.base import NetworkError
 from runner.networks.description import Network
 from runner.networks.kubernetes import pods
 from runner.networks.kubernetes.agent_pods import AgentPods, state_of
-from runner.networks.kubernetes.api_client import LEASES, PODS, Cluster
+from runner.networks.kubernetes.api_client import LEASES, PODS, Cluster, Json
 from runner.networks.kubernetes.namespace_lock import NAME, holder_is_alive
 
 
@@ -35,10 +36,10 @@ def heal(network: Network, within: Path | None = None) -> Iterator[tuple[str, st
     if within and not is_owned_within(spec.get("holderIdentity"), str(within)):
         return
     if spec.get("holderIdentity") and holder_is_alive(cluster, namespace, spec):
-        # A live run is left alone. Its identity reads "run RUN of OWNER".
-        run, _, owner = str(spec["holderIdentity"]).removeprefix("run ").partition(" of ")
-        holder = {"run": run, "owner": owner, "since": spec.get("acquireTime")}
-        yield location, state_directories.HealResult(holder=holder)
+        yield (
+            location,
+            state_directories.HealResult(holder=_describe_holder(spec)),
+        )  # a live run is left alone
         return
     agents = AgentPods(
         cluster, network.place, run="heal", state=state_of(namespace), complaints=Path(os.devnull)
@@ -53,13 +54,27 @@ def heal(network: Network, within: Path | None = None) -> Iterator[tuple[str, st
     if is_unfinished:
         return
     agents.remove()
+    yield location, _heal_namespace(cluster, namespace, lease, spec.get("holderIdentity"))
+
+
+def _describe_holder(lease_spec: Json) -> dict[str, Any]:
+    """Return the run that holds a namespace's Lease, its owner, and the time at which it took the Lease."""
+    # The holder's identity reads "run RUN of OWNER".
+    run, _, owner = str(lease_spec["holderIdentity"]).removeprefix("run ").partition(" of ")
+    return {"run": run, "owner": owner, "since": lease_spec.get("acquireTime")}
+
+
+def _heal_namespace(
+    cluster: Cluster, namespace: str, lease: Json | None, holder: str | None
+) -> state_directories.HealResult:
+    """Delete the Lease with which the dead run ``holder`` locked a namespace, and replace backed-off pods."""
     undone = []
     if lease is not None:
         version = lease["metadata"]["resourceVersion"]
         cluster.delete(LEASES, NAME, namespace, preconditions={"resourceVersion": version})
-        undone.append(f"the namespace lock of {spec.get('holderIdentity') or 'an unknown run'}")
+        undone.append(f"the namespace lock of {holder or 'an unknown run'}")
     undone.extend(_replace_backed_off_pods(cluster, namespace))
-    yield location, state_directories.HealResult(undone=tuple(undone))
+    return state_directories.HealResult(undone=tuple(undone))
 
 
 def _heal_host(agents: AgentPods, host: str) -> state_directories.HealResult:

@@ -234,19 +234,7 @@ def as_yaml(
     """Render ``manifests`` as YAML, with a comment giving each rule's purpose."""
     import yaml
 
-    permissions = (
-        *IN_NETWORK,
-        *BY_MESH,
-        *FOR_AGENTS,
-        *IN_CLUSTER,
-        *TO_DEPLOY,
-        *FOR_HELM,
-        *TO_DEPLOY_FOR_AGENTS,
-    )
-    purposes = {
-        (permission.kind.plural, *permission.verbs): permission.why
-        for permission in (*_FOR_DRY_RUNS, *permissions, *_binding_permissions(agents))
-    }
+    purposes = _purposes(agents)
     documents = []
     for manifest in manifests(namespaces, agents, mechanism, deploy=deploy):
         rules = manifest.pop("rules", None)
@@ -259,6 +247,23 @@ def as_yaml(
             text += yaml.safe_dump([rule], sort_keys=False, default_flow_style=None)
         documents.append(text)
     return "---\n".join(documents)
+
+
+def _purposes(agents: str) -> dict[tuple[str, ...], str]:
+    """Return the purpose of every permission, by (resource, *verbs). ``agents`` is the agents' namespace."""
+    permissions = (
+        *IN_NETWORK,
+        *BY_MESH,
+        *FOR_AGENTS,
+        *IN_CLUSTER,
+        *TO_DEPLOY,
+        *FOR_HELM,
+        *TO_DEPLOY_FOR_AGENTS,
+    )
+    return {
+        (permission.kind.plural, *permission.verbs): permission.why
+        for permission in (*_FOR_DRY_RUNS, *permissions, *_binding_permissions(agents))
+    }
 
 
 def manifests(
@@ -281,19 +286,28 @@ def manifests(
     for namespace, permissions in by_namespace.items():
         objects += _role_and_binding("Role", permissions, agents, namespace)
     if deploy:  # separate roles, so that applying the basic ones later does not revoke them
-        name = f"{agents}-deploy"
-        objects += _role_and_binding(
-            "Role", (*TO_DEPLOY_FOR_AGENTS, *_FOR_DRY_RUNS), agents, namespace=agents, name=name
-        )
-        in_trial = (*_IN_TRIAL, *FOR_HELM, *_network_permissions(mechanism))
-        # Only the role: each trial binds it in its own namespace.
-        trial_role, _ = _role_and_binding("ClusterRole", in_trial, agents, name=trial_access.role(agents))
-        objects.append(trial_role)
-        objects += trial_access.admission_policy(name, ACCOUNT, agents)
-        objects += _role_and_binding(
-            "ClusterRole", (*_EVERYWHERE, *_binding_permissions(agents)), agents, name=name
-        )
+        objects += _deployment_objects(agents, mechanism)
     return objects + _role_and_binding("ClusterRole", IN_CLUSTER, agents)
+
+
+def _deployment_objects(agents: str, mechanism: str | None) -> list[dict[str, Any]]:
+    """Return the roles, bindings and admission policy that let each trial deploy into its own namespace.
+
+    ``agents`` is the agents' namespace, and ``mechanism`` the setting for how link faults are applied.
+    """
+    name = f"{agents}-deploy"
+    objects = _role_and_binding(
+        "Role", (*TO_DEPLOY_FOR_AGENTS, *_FOR_DRY_RUNS), agents, namespace=agents, name=name
+    )
+    in_trial = (*_IN_TRIAL, *FOR_HELM, *_network_permissions(mechanism))
+    # Only the role: each trial binds it in its own namespace.
+    trial_role, _ = _role_and_binding("ClusterRole", in_trial, agents, name=trial_access.role(agents))
+    objects.append(trial_role)
+    objects += trial_access.admission_policy(name, ACCOUNT, agents)
+    objects += _role_and_binding(
+        "ClusterRole", (*_EVERYWHERE, *_binding_permissions(agents)), agents, name=name
+    )
+    return objects
 
 
 def _role_and_binding(

@@ -68,12 +68,13 @@ class NodeLogs:
         Also set ``partial`` if parts of the log are not read, and ``estimated`` if only its own timestamps
         date it.
         """
-        yielded, clock = set(), self._clock(node)
+        yielded = set()  # the beginnings of the lines read from the log, so that quotes do not repeat them
+        clock = self._clock(node)
         if path := self._path(node):
             with suppress(OSError):
                 size = path.stat().st_size
                 self.partial |= size > limit or path.name.endswith(EXCERPT_SUFFIX)
-                self.estimated |= size > 0 and not clock.growth
+                self.estimated |= size > 0 and not clock.growth  # the log's size over time is unknown
                 # Where the log's size at a time is unknown, read its end.
                 centres = [0, *(clock.offset_at(t) or size for t in times)]
                 ranges = _ranges(size, limit, centres)

@@ -139,16 +139,7 @@ def endpoints_of(
     whose address alone does not identify their node. Connections to unknown peers are appended to ``strays``.
     """
     rows = list(rows)
-    # (local address, local port, remote address, remote port) → the node that owns the socket, if any.
-    local_owners = {
-        (
-            unmap_address(local_row.source),
-            local_row.port,
-            unmap_address(local_row.target),
-            local_row.peer_port,
-        ): owner.get(local_row.inode)
-        for local_row in rows
-    }
+    local_owners = _owners_by_addresses(rows, owner)
     endpoints: dict[End, tuple[int, int]] = {}
     for row in rows:
         node = owner.get(row.inode)
@@ -160,7 +151,7 @@ def endpoints_of(
         if reverse in local_owners:  # both ends are in this namespace
             peer_node = local_owners[reverse]
             peer_id = None if peer_node is None else _address_id(row.target, peer_node, index)
-        else:
+        else:  # identify the peer by its address and port if that is necessary, or else by its address
             peer_id = foreign.get((target, row.peer_port), index.get(row.target))
         if peer_id is None:
             strays.append(
@@ -170,6 +161,19 @@ def endpoints_of(
             local_id = _address_id(row.source, node, index)
             endpoints[local_id, row.port, peer_id, row.peer_port] = row.seen
     return endpoints
+
+
+def _owners_by_addresses(
+    rows: Iterable[Row], owner: Mapping[int, int]
+) -> dict[tuple[bytes, bytes, bytes, bytes], int | None]:
+    """Map each socket's (local address, local port, remote address, remote port) to its node's index or None.
+
+    ``owner`` maps the inodes of the sockets in ``rows`` to node indices.
+    """
+    return {
+        (unmap_address(row.source), row.port, unmap_address(row.target), row.peer_port): owner.get(row.inode)
+        for row in rows
+    }
 
 
 def _address_id(address: bytes, node: int, address_ids: Mapping[bytes, int]) -> int:
