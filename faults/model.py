@@ -8,7 +8,7 @@ seconds on the trial's timeline (0 = steady state).
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import reduce
 from operator import or_
@@ -186,23 +186,14 @@ class NetworkModel:
         ``combine`` reduces the conditions on one link to a value. Return the blocks, and the value of each
         pair of blocks that has conditions.
         """
-        # Start from the node sets that all rules treat alike, and collect the conditions between each pair.
+        # Start from fine blocks, the node sets that all rules treat alike.
         fine_blocks = self.blocks()
-        block_of = {node: i for i, block in enumerate(fine_blocks) for node in block}
-        conditions: dict[Pair, list[OnLinks]] = {}
-        for rule in self.rules:
-            sources, targets = (
-                {block_of[n] for n in side if n in block_of} for side in (rule.sources, rule.targets)
-            )
-            for i in sources:
-                for j in targets:
-                    if i != j or len(fine_blocks[i]) > 1:  # a single node has no link to itself
-                        conditions.setdefault((i, j), []).append(rule.condition)
+        conditions = self._conditions_between(fine_blocks)
         combined = {pair: combine(on_link) for pair, on_link in conditions.items()}
         value_matrix = [
             [combined.get((i, j)) for j in range(len(fine_blocks))] for i in range(len(fine_blocks))
         ]
-        # Merge the sets whose links have equal values, then read each merged pair's value from one link.
+        # Merge the fine blocks with equal link values, and read each merged pair's value from one link.
         groups = group_by_links([len(b) for b in fine_blocks], value_matrix)
         blocks = tuple(frozenset().union(*(fine_blocks[i] for i in group)) for group in groups)
         values = {}
@@ -214,6 +205,19 @@ class NetworkModel:
                     if value is not None:
                         values[i, j] = value
         return blocks, values
+
+    def _conditions_between(self, blocks: Sequence[frozenset[str]]) -> dict[Pair, list[OnLinks]]:
+        """Return the rules' conditions for each (source, target) pair of indexes into the node ``blocks``."""
+        block_of = {node: i for i, block in enumerate(blocks) for node in block}
+        conditions: dict[Pair, list[OnLinks]] = {}
+        for rule in self.rules:
+            sources = {block_of[node] for node in rule.sources if node in block_of}
+            targets = {block_of[node] for node in rule.targets if node in block_of}
+            for i in sources:
+                for j in targets:
+                    if i != j or len(blocks[i]) > 1:  # a single node has no link to itself
+                        conditions.setdefault((i, j), []).append(rule.condition)
+        return conditions
 
     def blocks(self) -> tuple[frozenset[str], ...]:
         """Return the node sets that all link rules treat identically, ordered by their first node."""
@@ -248,15 +252,9 @@ class NetworkModel:
 
         Bit j of bitset i is set if block i cannot send to block j.
         """
-        # Start from fine blocks, the node sets that all rules treat alike, and set the bits of their cuts.
+        # Start from fine blocks, the node sets that all rules treat alike.
         fine_blocks = self.blocks()
-        fine_rows = [0] * len(fine_blocks)
-        block_of = {node: i for i, block in enumerate(fine_blocks) for node in block}
-        for rule in self.rules:
-            if isinstance(rule.condition, LinkCut):
-                cut_targets = mask(block_of[n] for n in rule.targets if n in block_of)
-                for i in {block_of[n] for n in rule.sources if n in block_of}:
-                    fine_rows[i] |= cut_targets
+        fine_rows = self._cuts_between(fine_blocks)
         # Merge the fine blocks that have identical cuts, and renumber the bitsets for the merged blocks.
         groups = group_by_cuts([len(b) for b in fine_blocks], fine_rows)
         representatives = [group[0] for group in groups]
@@ -278,6 +276,17 @@ class NetworkModel:
                 row |= cut_within << own_index
             merged_rows.append(row)
         return blocks, merged_rows
+
+    def _cuts_between(self, blocks: Sequence[frozenset[str]]) -> list[int]:
+        """Return one bitset per block of nodes. Bit j of bitset i is set if a rule cuts block i from j."""
+        rows = [0] * len(blocks)
+        block_of = {node: i for i, block in enumerate(blocks) for node in block}
+        for rule in self.rules:
+            if isinstance(rule.condition, LinkCut):
+                cut_targets = mask(block_of[node] for node in rule.targets if node in block_of)
+                for source in {block_of[node] for node in rule.sources if node in block_of}:
+                    rows[source] |= cut_targets
+        return rows
 
     def reach(self) -> nx.DiGraph[int]:
         """Return a directed graph of which nodes can send to which, with one vertex per block.
@@ -307,26 +316,17 @@ class NetworkModel:
         # A block is a set of nodes with identical cuts. Sets of blocks are bitsets, in which bit i stands for
         # blocks[i]. cut_rows[i] is the set of blocks to which block i cannot send.
         block_indexes = [i for i, block in enumerate(blocks) if block & included]
-        all_blocks = mask(block_indexes)
-        successors = {i: all_blocks & ~cut_rows[i] for i in block_indexes}
-        predecessors = {i: mask(j for j in block_indexes if successors[j] & (1 << i)) for i in block_indexes}
         components: list[frozenset[str]] = []
-        unassigned = all_blocks
-        for i in block_indexes:
-            block_bit = 1 << i
-            if not unassigned & block_bit:  # the block is already in a component
-                continue
-            # The component has the blocks that block i can reach, and that can reach block i.
-            component = closure(i, successors) & closure(i, predecessors)
-            unassigned &= ~component
+        for first_index, component in _block_components(block_indexes, cut_rows):
             members = frozenset().union(*(blocks[j] & included for j in bits(component)))
-            if component == block_bit and cut_rows[i] & block_bit:
-                # The block's members are cut from each other, and no other block can relay.
+            block_bit = 1 << first_index
+            if component == block_bit and cut_rows[first_index] & block_bit:
+                # The component is one block whose members are cut from each other, with no block to relay.
                 components.extend(frozenset({member}) for member in members)
             else:
                 components.append(members)
-        order = {n: i for i, n in enumerate(self.nodes)}
-        return sorted(components, key=lambda c: (-len(c), min(order[n] for n in c)))
+        order = {node: i for i, node in enumerate(self.nodes)}
+        return sorted(components, key=lambda nodes: (-len(nodes), min(order[node] for node in nodes)))
 
     # -- serialisation
 
@@ -397,6 +397,23 @@ class NetworkModel:
 def _combine(conditions: Sequence[AtLink]) -> AtLink:
     """Combine conditions of one kind, sorting them to make the result independent of order."""
     return reduce(or_, sorted(conditions, key=repr)) if len(conditions) > 1 else conditions[0]
+
+
+def _block_components(block_indexes: Sequence[int], cut_rows: Sequence[int]) -> Iterator[tuple[int, int]]:
+    """Yield the first index and the bitset of each strongly connected component of these node blocks.
+
+    Bit i of a bitset stands for block i. ``cut_rows[i]`` is the bitset of blocks to which i cannot send.
+    """
+    all_blocks = mask(block_indexes)
+    successors = {i: all_blocks & ~cut_rows[i] for i in block_indexes}
+    predecessors = {i: mask(j for j in block_indexes if successors[j] & (1 << i)) for i in block_indexes}
+    unassigned = all_blocks
+    for i in block_indexes:
+        if unassigned & (1 << i):
+            # The component has the blocks that block i can reach, and that can reach block i.
+            component = closure(i, successors) & closure(i, predecessors)
+            unassigned &= ~component
+            yield i, component
 
 
 def _effective_conditions(conditions: list[OnLinks]) -> tuple[OnLinks, ...]:

@@ -95,11 +95,10 @@ class Voting:
         running_by_layer = [
             [name for name in running if layer_of(name) == layer] for layer in set(map(layer_of, all_clients))
         ]
-        one_client_per_layer = product(*running_by_layer)
-        return any(
-            all(self._reach_each_other(*pair) for pair in combinations(choice, 2))
-            for choice in one_client_per_layer
-        )
+        for one_client_per_layer in product(*running_by_layer):
+            if all(self._reach_each_other(*pair) for pair in combinations(one_client_per_layer, 2)):
+                return True
+        return False
 
     def _reach_each_other(self, first: str, second: str) -> bool:
         """Return whether neither direction of the link between two nodes is cut.
@@ -119,21 +118,23 @@ class Voting:
         is down is omitted.
         """
         by_position: dict[_Position, list[str]] = {}
-        participants = self._participants
-        layer_of, consensus_layer = participants.layer, participants.consensus
-        for running in participants.split(self._running):  # the running clients of one participant
-            clients, running_layers = participants.clients(running[0]), set(map(layer_of, running))
-            # A participant with consensus clients is linked only through those.
-            if consensus_layer and consensus_layer in map(layer_of, clients):
-                link_ends = [name for name in running if layer_of(name) == consensus_layer]
-            else:  # a stopped layer still counts, or its participant would bridge a cut of that layer
-                link_ends = [
-                    name for name in clients if name in running or layer_of(name) not in running_layers
-                ]
-            if link_ends:
+        layer_of = self._participants.layer
+        for running in self._participants.split(self._running):  # the running clients of one participant
+            if link_ends := self._link_ends(running):
                 position = frozenset((layer_of(name), self._block.get(name, -1)) for name in link_ends)
                 by_position.setdefault(position, []).extend(running)
         return by_position
+
+    def _link_ends(self, running: Sequence[str]) -> list[str]:
+        """Return the clients through which a participant is linked to others, given its running clients."""
+        layer_of, consensus_layer = self._participants.layer, self._participants.consensus
+        all_clients = self._participants.clients(running[0])
+        # A participant with consensus clients is linked only through those.
+        if consensus_layer and consensus_layer in map(layer_of, all_clients):
+            return [name for name in running if layer_of(name) == consensus_layer]
+        # A layer whose clients are all stopped still counts, or the participant would bridge a cut of it.
+        running_layers = set(map(layer_of, running))
+        return [name for name in all_clients if name in running or layer_of(name) not in running_layers]
 
     def _can_send(self, sender: _Position, receiver: _Position) -> bool:
         """Return whether participants at one position can send to those at another.

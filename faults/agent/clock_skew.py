@@ -168,18 +168,11 @@ class Clocks:
         except OSError as problem:
             done(f"the clock of {node.name}: the undo record cannot be written ({problem.strerror})")
             return
-        if condition is None:
-            self._conditions.pop(node.name, None)
-        else:
-            self._conditions[node.name] = condition
-        # The clock was not skewed and need not be, so the tracer has nothing to do.
-        if formula is None and node.name not in self._formulas:
+        was_skewed = node.name in self._formulas
+        self._remember(node.name, condition, formula)
+        if formula is None and not was_skewed:  # the tracer has nothing to do
             done(None)
             return
-        if formula is None:
-            del self._formulas[node.name]
-        else:
-            self._formulas[node.name] = formula
 
         def on_result(result: Any, error: Exception | None) -> None:
             if error is not None:
@@ -192,6 +185,17 @@ class Clocks:
             done(None)
 
         self._worker.ask(self._tracer_call(node, formula), on_result)
+
+    def _remember(self, name: str, condition: Mapping[str, Any] | None, formula: SkewFormula | None) -> None:
+        """Store a node's active skew condition and its compiled formula. None removes the stored value."""
+        if condition is None:
+            self._conditions.pop(name, None)
+        else:
+            self._conditions[name] = condition
+        if formula is None:
+            self._formulas.pop(name, None)
+        else:
+            self._formulas[name] = formula
 
     def _tracer_call(self, node: Node, formula: SkewFormula | None) -> Callable[[], dict[str, Any]]:
         """Return the clock tracer call that sets or restores a node's clock."""

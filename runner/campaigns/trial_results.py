@@ -41,31 +41,17 @@ def read_result(trial: GateTrial, folder: Path, *, never: Sequence[str] = (), me
     try:
         verdict = _verdict(directory)
     except (OSError, ValueError) as error:
-        reasons = (message or f"the trial produced no verdict ({error})",)
-        without_verdict = Result(
+        return _result_without_verdict(
             trial,
-            run=folder.name,
-            outcome="inconclusive",
-            exit_code=ABORTED,
-            reasons=reasons,
-            containers=_containers(directory),
-            unchecked=tuple(never),
-            began=reached_steady_state,
+            folder,
+            reason=message or f"the trial produced no verdict ({error})",
+            never=never,
+            reached_steady_state=reached_steady_state,
+            node_exited=cause == "node_exited",
         )
-        if not _has_events(directory):
-            return without_verdict
-        inspection = _Inspection(directory)
-        crashed = "no_crash" in never and (cause == "node_exited" or inspection.may_have_crashed)
-        return replace(without_verdict, may_have_crashed=crashed, is_unreadable=inspection.is_damaged)
     # Find which of the ``never`` predicates the run violated, and which it could not confirm.
     ran_to_completion = end_reason in ("plan", "end")
     violated, unchecked = examine(directory, verdict, never, complete=ran_to_completion)
-    # Determine whether the network ended the run, as opposed to the plan, the user or a failure of Seatrial.
-    if end_reason:
-        ended_by_network = end_reason == "abort" or cause in ("node_exited", "node_not_ready")
-    else:  # without an end event, the verdict decides
-        ended_by_network = _is_unhealthy(verdict) and verdict.exit_code != ABORTED
-    is_truncated = not end_reason and verdict.exit_code != ABORTED  # a killed runner writes no end
     result = Result(
         trial,
         run=folder.name,
@@ -91,13 +77,56 @@ def read_result(trial: GateTrial, folder: Path, *, never: Sequence[str] = (), me
     # An inconclusive trial may hide a crash or a violation, so inspect its journal.
     inspection = _Inspection(directory)
     exited = cause == "node_exited"
+    is_truncated = not end_reason and verdict.exit_code != ABORTED  # a killed runner writes no end
     return replace(
         result,
         is_unreadable=is_truncated or inspection.is_damaged,
         crashed_at_start=exited or inspection.exited_in_deployment,
-        failed_start=ended_by_network and not reached_steady_state,
+        failed_start=_was_ended_by_network(verdict, end_reason, cause) and not reached_steady_state,
         may_have_crashed="no_crash" in unchecked and (is_truncated or exited or inspection.may_have_crashed),
     )
+
+
+def _result_without_verdict(
+    trial: GateTrial,
+    folder: Path,
+    *,
+    reason: str,
+    never: Sequence[str],
+    reached_steady_state: bool,
+    node_exited: bool,
+) -> Result:
+    """Return the inconclusive result of a run that has no usable verdict, with what its journal shows.
+
+    ``never`` names the predicates that no trial may violate; all of them count as unchecked. ``node_exited``
+    is whether a node's exit during start-up ended the run.
+    """
+    directory = RunDirectory(folder)
+    result = Result(
+        trial,
+        run=folder.name,
+        outcome="inconclusive",
+        exit_code=ABORTED,
+        reasons=(reason,),
+        containers=_containers(directory),
+        unchecked=tuple(never),
+        began=reached_steady_state,
+    )
+    if not _has_events(directory):
+        return result
+    inspection = _Inspection(directory)
+    crashed = "no_crash" in never and (node_exited or inspection.may_have_crashed)
+    return replace(result, may_have_crashed=crashed, is_unreadable=inspection.is_damaged)
+
+
+def _was_ended_by_network(verdict: Verdict, end_reason: str, cause: str) -> bool:
+    """Return whether the network ended a run, as opposed to the plan, the user or a failure of Seatrial.
+
+    ``end_reason`` and ``cause`` come from the journal's ``end`` event. Without one, the verdict decides.
+    """
+    if end_reason:
+        return end_reason == "abort" or cause in ("node_exited", "node_not_ready")
+    return _is_unhealthy(verdict) and verdict.exit_code != ABORTED
 
 
 def _recoveries(verdict: Verdict) -> dict[str, Recovery]:
@@ -188,9 +217,8 @@ def _verdict(directory: RunDirectory) -> Verdict:
         times = [verdict.sampled_s]
         for expectation in verdict.expectations:
             times += [expectation.recovery_s, expectation.within_s]
-        if verdict.verdict not in get_args(Outcome) or not all(
-            isinstance(seconds, int | float | None) for seconds in times
-        ):
+        has_valid_times = all(isinstance(seconds, int | float | None) for seconds in times)
+        if verdict.verdict not in get_args(Outcome) or not has_valid_times:
             raise VerdictError("the verdict is damaged")
         return verdict
     except (OSError, ValueError):

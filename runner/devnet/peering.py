@@ -229,8 +229,8 @@ class Peering:
         established = [link for link in self.links.values() if link.greeted and link.name is not None]
         if len(established) < self.config.max_peers:
             return True
+        worst = self._least_preferred(established)
         # ``preferences`` holds sort keys, so a higher value means a less preferred peer.
-        worst = max(established, key=lambda link: self.preferences[link.name or ""])
         if self.preferences[worst.name or ""] <= self.preferences[name]:
             return False
         self.drop(worst, now, why="replaced by a preferred peer")
@@ -311,15 +311,11 @@ class Peering:
 
     def tend(self, now: Now) -> None:
         """Close dead links, dial missing peers and enforce the peer limit."""
-        # On the first tick, delay dials to lower-indexed nodes, so that two nodes do not dial each other at
-        # once.
-        if self._started is None:
+        if self._started is None:  # the first tick
             self._started = now.mono
-            for name in self.addresses:
-                stagger_s = 0.7 if self.config.number > self.config.names.index(name) else 0.0
-                self.retry.setdefault(name, now.mono + stagger_s)
+            self._stagger_first_dials(now)
         for link in list(self.links.values()):
-            if link.id not in self.links:
+            if link.id not in self.links:  # it was closed during this loop
                 continue
             if not link.connected and now.mono - link.opened > DIAL_S:
                 self.drop(link, now, quiet=True)
@@ -330,8 +326,17 @@ class Peering:
                 self.dial(name, now)
         # Evict the least preferred established links (``ups``) beyond the peer limit.
         while len(up_links := self.ups()) > self.config.max_peers:
-            worst = max(up_links, key=lambda link: self.preferences[link.name or ""])
-            self.drop(worst, now, why="replaced by a preferred peer")
+            self.drop(self._least_preferred(up_links), now, why="replaced by a preferred peer")
+
+    def _stagger_first_dials(self, now: Now) -> None:
+        """Delay the first dials to lower-indexed nodes, so that two nodes do not dial each other at once."""
+        for name in self.addresses:
+            stagger_s = 0.7 if self.config.number > self.config.names.index(name) else 0.0
+            self.retry.setdefault(name, now.mono + stagger_s)
+
+    def _least_preferred(self, links: list[PeerLink]) -> PeerLink:
+        """Return the link whose peer has the highest sort key in ``preferences``. All links have names."""
+        return max(links, key=lambda link: self.preferences[link.name or ""])
 
     def is_dead(self, link: PeerLink, now: Now) -> bool:
         """Return whether a link has been silent, or has failed to come up, for ``DEAD_S``."""
@@ -339,7 +344,8 @@ class Peering:
 
     def missing(self, now: Now) -> list[str]:
         """Return the nodes to dial: preferred peers, and substitutes for those that stay down."""
-        linked, by_preference = self.linked(), self.wanted()
+        linked = self.linked()  # peer → its link, which may not be up yet
+        by_preference = self.wanted()
         preferred = by_preference[: self.config.max_peers]
         missing = [name for name in preferred if name not in linked]
         down_count = sum(1 for name in preferred if name not in linked or not linked[name].up)
@@ -351,9 +357,9 @@ class Peering:
         # After two dial timeouts, dial one substitute for each preferred peer that is down and has none yet.
         if now.mono - self._peers_down_since > 2 * DIAL_S:
             substitutes = by_preference[self.config.max_peers :]
-            down_count -= sum(1 for name in substitutes if name in linked)
+            needed_count = down_count - sum(1 for name in substitutes if name in linked)
             dialable = [
                 name for name in substitutes if name not in linked and self.retry.get(name, 0.0) <= now.mono
             ]
-            missing += dialable[: max(0, down_count)]
+            missing += dialable[: max(0, needed_count)]
         return missing

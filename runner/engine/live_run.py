@@ -65,7 +65,7 @@ from runner.records.events.run import (
 from runner.records.events.writing import Write, emit
 from runner.records.machine import machine
 from runner.records.run_directory import RunDirectory
-from runner.scenario.model import Expectation
+from runner.scenario.model import Expectation, Network
 
 TICK_S = 0.05
 MAX_START_WAIT_S = 60.0
@@ -77,6 +77,19 @@ SLICE_S = 0.25
 
 class _Interrupted(Exception):
     """A signal came while the network was being started."""
+
+
+def _network_for(plan: Plan, *, externally_controlled: bool) -> Network:
+    """Return the scenario's network, with the details of the plan that its driver needs in advance."""
+    # The plan does not show when the faults of an external client end.
+    faults_end_s = None if externally_controlled else last_fault_end_s(plan)
+    return replace(
+        plan.scenario.network,
+        disks=faulted_disks(plan),
+        intercepted=intercepted_nodes(plan),
+        lasts_s=faults_end_s,
+        seed=plan.seed,
+    )
 
 
 class LiveRun:
@@ -116,14 +129,7 @@ class LiveRun:
         self._events: Events = queue.SimpleQueue()
         self.clock = clock or RunClock()
         self.record = JournalRecorder(directory)
-        faults_end_s = None if led else last_fault_end_s(plan)
-        network = replace(
-            self._scenario.network,
-            disks=faulted_disks(plan),
-            intercepted=intercepted_nodes(plan),
-            lasts_s=faults_end_s,
-            seed=plan.seed,
-        )
+        network = _network_for(plan, externally_controlled=led)
         self.driver = driver_of(network, folder=self._scenario.folder)
         self.deployment = self.driver if isinstance(self.driver, DeployedDriver) else None
         self.watch = LiveJudge(self._scenario)
@@ -205,28 +211,14 @@ class LiveRun:
         Everything that can be validated without the network is checked first. If a stop is requested
         meanwhile, the run is marked as interrupted and the start is cut short.
         """
-        credential_problems = credentials.preload(self._scenario)
-        if problems := [
-            *credential_problems,
-            *self.activities.check(),
-            *self.observation.check(),
-            *self.loads.check(),
-        ]:
-            raise PreflightError(problems)
+        self._check_prerequisites()
         if self.stop.is_requested:
             self._write_header()
             self.end("interrupt", self.stop.why)
             return
         self._is_driver_opened = True
         try:
-            if self.deployment:
-                self.deployment.deploy(self._directory.path, self.announce, self._raise_if_stopped)
-            self.driver.open(
-                self._directory.path,
-                run=self._directory.path.name,
-                lease_s=self.lease.lasts_s,
-                on_event=self._events.put,
-            )
+            self._open_driver()
         except _Interrupted:
             self.end("interrupt", self.stop.why)
             return
@@ -235,17 +227,9 @@ class LiveRun:
             self.journal_containers()
         # The driver's nodes have addresses, which facts may refer to.
         self._plan = replace(self._plan, nodes=tuple(self.driver.nodes))
-        link = self.driver.link
-        self.scheduler = Scheduler(self._plan, link, self.clock, lease_s=self.lease.lasts_s, write=self.write)
-        self.reachability = ReachabilityMonitor(link, self.clock, self._names, self._plan.seed, self.write)
-        self.scheduler.on_begun.append(
-            lambda change, at: self.reachability.on_change(
-                change, self.scheduler.plan, self.scheduler.next_at()
-            )
-        )
-        self.scheduler.on_begun.append(lambda change, at: self.activities.on_change(change))
+        self._create_scheduler()
         self.lease.renew()
-        check_hosts(self._plan, self.scheduler, link)
+        check_hosts(self._plan, self.scheduler, self.driver.link)
         self.scheduler.apply_baseline()
         try:
             self.driver.start(
@@ -257,6 +241,41 @@ class LiveRun:
         self._start_observing()
         self.reachability.watch(self._plan)
         self._control = ControlServer(self._directory.path, self._events.put)
+
+    def _check_prerequisites(self) -> None:
+        """Load the credentials, and check everything that needs no network. Raises PreflightError."""
+        problems = [
+            *credentials.preload(self._scenario),
+            *self.activities.check(),
+            *self.observation.check(),
+            *self.loads.check(),
+        ]
+        if problems:
+            raise PreflightError(problems)
+
+    def _open_driver(self) -> None:
+        """Deploy the network if the scenario has ``deploy``, and connect to its agents."""
+        if self.deployment:
+            self.deployment.deploy(self._directory.path, self.announce, self._raise_if_stopped)
+        self.driver.open(
+            self._directory.path,
+            run=self._directory.path.name,
+            lease_s=self.lease.lasts_s,
+            on_event=self._events.put,
+        )
+
+    def _create_scheduler(self) -> None:
+        """Create the fault scheduler and the reachability monitor, which both need the link to the agents."""
+        link = self.driver.link
+        self.scheduler = Scheduler(self._plan, link, self.clock, lease_s=self.lease.lasts_s, write=self.write)
+        self.reachability = ReachabilityMonitor(link, self.clock, self._names, self._plan.seed, self.write)
+        # Notify the monitor and the activities whenever a planned change begins.
+        self.scheduler.on_begun.append(
+            lambda change, at: self.reachability.on_change(
+                change, self.scheduler.plan, self.scheduler.next_at()
+            )
+        )
+        self.scheduler.on_begun.append(lambda change, at: self.activities.on_change(change))
 
     def _write_header(self) -> None:
         """Journal the ``run`` event, which describes the scenario, the nodes and this machine."""
@@ -320,29 +339,39 @@ class LiveRun:
         # The gap before the first sample counts from now.
         self.agent_events.sample_arrived_at = self.clock.now()
         while not self._ended:
+            # While no fault is near (a quiet period), wait longer, but wake up to renew the lease.
             wait_s = max(TICK_S, min(QUIET_TICK_S, self.lease.due_in_s)) if self._is_quiet else TICK_S
             self._process_events(wait_s, at_least=1)
             self.activities.poll_probes()
             self.journal_containers()
-            now = self.clock.now()
-            if self.stop.is_requested:
-                self.end("interrupt", self.stop.why)
-            elif self.agent_events.loss_reason:
-                self.end("error", self.agent_events.loss_reason)
-            elif directory_problem := self.record.directory_problem():
-                emit(self.write, ProblemEvent, text=directory_problem)
-                self.end("error", directory_problem)
-            elif now > time_limit_s:
-                self.end("timeout", f"the run took longer than {time_limit_s:g} s")
-            elif now - self.agent_events.sample_arrived_at > max_sample_gap_s:
-                self.end("abort", f"no samples arrived from the agents for {max_sample_gap_s:g} s")
-            else:
+            if not self._end_on_problem(time_limit_s, max_sample_gap_s):
                 self.if_reachable(self._tick)
         self._timeout_s = inf
         self._set_quiet(False)
         # Re-read the nodes' blocks after a complete run, or if a step timed out after all faults had healed.
         if self.ended_by in ("plan", "decided") or self.stalled:
             run_audit(self)
+
+    def _end_on_problem(self, time_limit_s: float, max_sample_gap_s: float) -> bool:
+        """End the run after a signal, an error, a timeout or a long gap in the samples.
+
+        Return whether one of these has occurred.
+        """
+        now = self.clock.now()
+        if self.stop.is_requested:
+            self.end("interrupt", self.stop.why)
+        elif self.agent_events.loss_reason:
+            self.end("error", self.agent_events.loss_reason)
+        elif directory_problem := self.record.directory_problem():
+            emit(self.write, ProblemEvent, text=directory_problem)
+            self.end("error", directory_problem)
+        elif now > time_limit_s:
+            self.end("timeout", f"the run took longer than {time_limit_s:g} s")
+        elif now - self.agent_events.sample_arrived_at > max_sample_gap_s:
+            self.end("abort", f"no samples arrived from the agents for {max_sample_gap_s:g} s")
+        else:
+            return False
+        return True
 
     def _tick(self) -> None:
         """Do the periodic work: renew the lease, poll readiness, follow moved nodes, and advance the run."""
@@ -397,11 +426,7 @@ class LiveRun:
             self._write_step(occurrence)
 
     def _advance_timeline(self) -> None:
-        """Send the upcoming changes to the agents, and end the run when it is due.
-
-        That is once the last expectation window has closed and nothing extends the run, or earlier if the
-        verdict is already decided.
-        """
+        """Send the upcoming changes to the agents, and end the run when it is due."""
         self.reachability.run_due()
         self.scheduler.send_ahead()
         closes_s = self._last_window_closes_s()
@@ -411,8 +436,15 @@ class LiveRun:
         is_waiting = self.reachability.busy or self.readiness.is_waiting or self.activities.has_probes
         is_quiet = self._quiet_periods.includes(self.scheduler.plan, self.clock.timeline(), closes_s)
         self._set_quiet(is_quiet and not is_waiting)
-        # The time since the last window closed, which late restarts postpone. It is negative while that
-        # window is still open, or its end is unknown.
+        self._end_if_due(closes_s, restart_delay_s)
+
+    def _end_if_due(self, closes_s: float | None, restart_delay_s: float) -> None:
+        """End the run once its last window has closed and nothing extends it, or its verdict is decided.
+
+        The last expectation window closes at the timeline time ``closes_s``, which is None while unknown.
+        Nodes that restarted late postpone the end by ``restart_delay_s``.
+        """
+        # The time since the run was due to end. It is negative before then, and while the end is unknown.
         overdue_s = -1.0 if closes_s is None else self.clock.timeline() - closes_s - restart_delay_s
         if overdue_s >= 0:
             self.process_events(0)  # whether the run must continue depends on the backlog

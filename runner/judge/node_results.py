@@ -30,7 +30,8 @@ class NodeResults:
     def feed(self, t: float, answer: Answer, reason: str, measured_from: float | None = None) -> None:
         """Record the result of one sample. A pass also covers unknown results since ``measured_from``."""
         self.reason = self.last[answer] = reason
-        if self._spans and self._spans[-1][1] is answer:
+        # ``_spans`` has the (start, result) of each period, and ``_ends`` the time of its last sample.
+        if self._spans and self._spans[-1][1] is answer:  # the latest period continues
             self._ends[-1] = t
             return
         self.first.setdefault(answer, reason)
@@ -38,7 +39,8 @@ class NodeResults:
         start = t
         if measured_from is not None and answer is Answer.HELD and self._spans:
             pending_since, previous_answer = self._spans[-1]
-            start = min(t, max(measured_from, pending_since)) if previous_answer is Answer.UNKNOWN else t
+            if previous_answer is Answer.UNKNOWN:
+                start = min(t, max(measured_from, pending_since))
         self._spans.append((start, answer))
         self._ends.append(t)
 

@@ -125,7 +125,9 @@ class Window:
         self.stopped_unrecovered: dict[str, float] = {}
         """Node → when another fault stopped it, if it was not seen to comply before or since."""
         self._failing: set[str] = set()
+        """The nodes whose latest known result is a violation, if another fault may stop them."""
         self._never_sampled: list[str] = []
+        """The nodes that had only unknown results when the window closed."""
         self.last_snapshot: Snapshot | None = None
         self.slow_starts: dict[str, float] = {}
         """Node → the longest extended start-up grace that it had used in this window, in seconds."""
@@ -143,8 +145,8 @@ class Window:
         self.hold = frame.new_hold()
         self.late_hold = replace(self.hold, limit=inf)
         """The recovery without a deadline. It is followed beyond the window if the deadline was missed."""
-        list_members = self._sampled if self.phase == "after" and len(self._sampled) > 1 else []
-        self._member_holds = [(track, frame.new_hold()) for track in list_members]
+        has_several_recoveries = self.phase == "after" and len(self._sampled) > 1
+        self._member_holds = [(track, frame.new_hold()) for track in self._sampled if has_several_recoveries]
         """A hold for each of several members, so that each is followed for as long as it would be alone."""
 
     def _track(self, expression: That) -> Track:
@@ -272,16 +274,19 @@ class Window:
         if self.phase == "after":
             _feed_known(self.hold, t, finding)
             _feed_known(self.late_hold, t, finding)
-        if follows_node_recoveries and self.frame.others.overlap:  # another fault may stop a failing node
-            self._follow_failing_nodes(view, finding)
-        # At the first sample after the deadline, keep the failures of the sample before it.
-        if follows_node_recoveries and self.failing_at_deadline is None and t > self.frame.limit + EPSILON:
-            self.failing_at_deadline = {
-                node: results.reason
-                for node, results in self.nodes.items()
-                if results.answer is Answer.VIOLATED
-            }
+        if follows_node_recoveries:
+            if self.frame.others.overlap:  # another fault may stop a failing node
+                self._follow_failing_nodes(view, finding)
+            # At the first sample after the deadline, keep the failures of the sample before it.
+            if self.failing_at_deadline is None and t > self.frame.limit + EPSILON:
+                self.failing_at_deadline = self._latest_failures()
         self._record_nodes(t, finding)
+
+    def _latest_failures(self) -> dict[str, str]:
+        """Return the reason for each node whose latest recorded result is a violation."""
+        return {
+            node: results.reason for node, results in self.nodes.items() if results.answer is Answer.VIOLATED
+        }
 
     def _follow_failing_nodes(self, view: View, finding: Finding) -> None:
         """Track the nodes that fail the condition, and note when another fault stops one of them."""
@@ -307,6 +312,7 @@ class Window:
         else:
             # The conditions on the window's whole history, except the edge tracks, which have a ``since``.
             tracks = [track for track in self.member_tracks if track.cumulative and track.since is None]
+            self._record_evidence_limits(closing_view)
             self._finish_sampled(closing_view)
             self._never_sampled = self.unchecked_nodes()
         self.finished = True
@@ -316,11 +322,11 @@ class Window:
             if self.last_snapshot is not None or track.first_violated is not None:
                 self._record_nodes(view.now.t, track.evaluate(closing_view))
 
-    def _finish_sampled(self, view: View) -> None:
-        """Give the conditions that are evaluated at every sample their final results as the window closes.
+    def _record_evidence_limits(self, view: View) -> None:
+        """Record for the verdict what this closing window could not check.
 
-        Also record, for the verdict, the longest halts that ``progress`` would let pass, the nodes that
-        another fault stopped, and those that restarted too close to the window's end to show a halt.
+        These are the longest halts that ``progress`` would let pass, the nodes that another fault stopped,
+        and the nodes that restarted too close to the window's end to show a halt.
         """
         if not self._timing_only:
             self.progress_limits = progress_limits(self.expectation.that, view, self.frame.tolerate_s)
@@ -328,12 +334,15 @@ class Window:
         if self.phase == "always" and view.memory.down:
             due_by_node = progress_due(self.expectation.that, view, self.frame.tolerate_s)
             self.restarted_late = [node for node, due_at in due_by_node.items() if due_at > view.now.t]
+
+    def _finish_sampled(self, view: View) -> None:
+        """Give the conditions that are evaluated at every sample their final results at the window's end."""
         for track in self._sampled:
-            if self.phase == "after" and track.is_irreversible:
+            if self.phase == "after" and track.is_irreversible:  # one forbidden event violates it for good
                 self._record_last_events(track, view)
             else:
                 self._revise_last_result(track, view)
-        # If the last result of all conditions together came too early, recompute it from their final results.
+        # ``joint_track`` combines the conditions. If its last result came too early to decide, recompute it.
         joint_results = self.joint_track.sample_results
         if len(self._sampled) > 1 and joint_results and joint_results[-1].finding.early:
             finding = conjunction(applicable([track.sample_results[-1].finding for track in self._sampled]))

@@ -91,7 +91,8 @@ class CustomPredicate(Predicate, Targets):
         # ``facts`` must be a class attribute that lists names. An annotation would make it a pydantic field.
         facts: object = None if "facts" in cls.model_fields else cls.facts
         is_list = isinstance(facts, tuple | list) and all(isinstance(fact, str) for fact in facts)
-        if not is_list or not (facts or "fact" in cls.model_fields):
+        has_fact_field = "fact" in cls.model_fields  # the scenario names the fact, so the list may be empty
+        if not (is_list and (facts or has_fact_field)):
             raise PluginError('it must list the facts that it reads, as in facts = ("height",)')
 
     def declared_facts(self) -> tuple[str, ...]:

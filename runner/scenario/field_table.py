@@ -29,8 +29,7 @@ def field_rows(cls: type[BaseModel], topics: Mapping[str, str]) -> list[dict[str
     descriptions = field_descriptions(cls)
     rows = []
     for name, field in schema.get("properties", {}).items():
-        # Split off a "Default: …." sentence. ``default`` is [its value, the text after it], or empty.
-        description, *default = re.split(r" Default: (.+?)\.(?= |$)", descriptions[name], maxsplit=1)
+        description, stated_default = _split_default(descriptions[name])
         type_name = _type_name(field, topics) or "any value"
         rows.append(
             {
@@ -38,11 +37,19 @@ def field_rows(cls: type[BaseModel], topics: Mapping[str, str]) -> list[dict[str
                 "takes": type_name,
                 "required": name in schema.get("required", ()),
                 "default": field.get("default"),
-                "default_text": default[0] if default else _format_default(field.get("default"), type_name),
-                "about": description + "".join(default[1:]),
+                "default_text": stated_default or _format_default(field.get("default"), type_name),
+                "about": description,
             }
         )
     return sorted(rows, key=lambda row: not row["required"])
+
+
+def _split_default(description: str) -> tuple[str, str]:
+    """Return a description without its sentence "Default: VALUE.", and that value (empty if it has none)."""
+    match = re.search(r" Default: (.+?)\.(?= |$)", description)
+    if match is None:
+        return description, ""
+    return description[: match.start()] + description[match.end() :], match[1]
 
 
 def _format_default(value: Any, type_name: str) -> str:
@@ -79,20 +86,23 @@ def _type_name(field: Mapping[str, Any], topics: Mapping[str, str]) -> str:
         return _union([name for name in names if name])
     # The schema of a condition has no type, only the title "that".
     kind = field.get("type", "condition" if field.get("title") == "that" else "")
-    if isinstance(kind, list):
+    if isinstance(kind, list):  # several JSON types; scalars alone are shown as a string
         return " or ".join(kind).replace("array", "list") if "array" in kind else "string"
-    # Name the type after the form of its examples, as in "duration (``20s``)".
-    if examples := field.get("examples"):
-        type_names = (
-            type_name
-            for example in examples
-            for pattern, type_name in _TYPES_BY_EXAMPLE.items()
-            if re.fullmatch(pattern, str(example))
-        )
-        label = " or ".join(dict.fromkeys(type_names)) or kind
+    if examples := field.get("examples"):  # as in "duration (``20s``)"
         quoted_examples = ", ".join(f"``{example}``" for example in examples)
-        return f"{label} ({quoted_examples})"
+        return f"{_type_of_examples(examples) or kind} ({quoted_examples})"
     return _container(field, topics) if kind in ("array", "object") else str(kind)
+
+
+def _type_of_examples(examples: list[Any]) -> str:
+    """Name a type after the form of its example values, such as "duration" for ``20s``; empty if unknown."""
+    type_names = (
+        type_name
+        for example in examples
+        for pattern, type_name in _TYPES_BY_EXAMPLE.items()
+        if re.fullmatch(pattern, str(example))
+    )
+    return " or ".join(dict.fromkeys(type_names))
 
 
 def _union(names: list[str]) -> str:

@@ -92,24 +92,33 @@ def _read_file(path: Path, names: Sequence[str]) -> GraphFile:
     return graph
 
 
+def _node_name_labels(graph: GraphFile, names: Sequence[str]) -> Mapping[str, str] | None:
+    """Return each vertex's value of the attribute that contains node names; None if no attribute does.
+
+    Raise ValueError if such an attribute does not distinguish all vertices, or if two of them disagree.
+    """
+    by_attribute = {
+        key: labels for key, labels in graph.labels.items() if _has_node_names(labels.values(), names)
+    }
+    first_labels = next(iter(by_attribute.values()), None)
+    for key, labels in by_attribute.items():
+        if not _is_unique_per_vertex(labels, graph):
+            raise ValueError(f"the attribute '{key}' has node names, so every vertex needs a different one")
+        if labels != first_labels:
+            raise ValueError(
+                f"the attributes {' and '.join(map(repr, by_attribute))} name different nodes: keep one"
+            )
+    return first_labels
+
+
 def _vertex_labels(graph: GraphFile, names: Sequence[str]) -> Mapping[str, str]:
     """Return the label that identifies each vertex: a node name if it has one, else a number or its ID."""
     ids = {vertex: vertex for vertex in graph.edges}
-    # The label attributes that contain node names. They must be complete and agree with each other.
-    with_node_names = {
-        key: by_vertex
-        for key, by_vertex in graph.labels.items()
-        if _has_node_names(by_vertex.values(), names)
-    }
-    for key, labels in with_node_names.items():
-        if not _is_unique_per_vertex(labels, graph):
-            raise ValueError(f"the attribute '{key}' has node names, so every vertex needs a different one")
-        if labels != next(iter(with_node_names.values())):
-            raise ValueError(
-                f"the attributes {' and '.join(map(repr, with_node_names))} name different nodes: keep one"
-            )
-    if with_node_names or _has_node_names(ids, names):
-        return next(iter(with_node_names.values()), ids)
+    name_labels = _node_name_labels(graph, names)
+    if name_labels is not None:
+        return name_labels
+    if _has_node_names(ids, names):
+        return ids
     # Without node names, prefer an attribute that numbers the vertices.
     sortable = (
         by_vertex

@@ -73,6 +73,11 @@ class _Frame:
     key: str | None = None
     dropped: bool = False
 
+    def drop_next_value(self) -> None:
+        """Discard the value that follows an invalid key in this mapping."""
+        self.key = ""  # a placeholder, so that the next item is read as a value
+        self.dropped = True
+
     def next_loc(self) -> Loc | None:
         """Return the document path of the next value in this container; None if it is discarded."""
         if self.loc is None or self.dropped:
@@ -173,7 +178,7 @@ class _Builder:
         elif isinstance(event, yaml.MappingEndEvent | yaml.SequenceEndEvent):
             frame = self.stack.pop()
             if frame.is_key:
-                self.stack[-1].key, self.stack[-1].dropped = "", True
+                self.stack[-1].drop_next_value()
             elif self.stack:
                 self._finish_entry(self.stack[-1])
         elif isinstance(event, yaml.AliasEvent):
@@ -269,7 +274,7 @@ class _Builder:
         """Add a scalar to the open container, and return its path; None if it is discarded."""
         # Only an alias gets here in the place of a key. It is invalid, so the value after it is dropped.
         if self._awaits_key():
-            self.stack[-1].key, self.stack[-1].dropped = "", True
+            self.stack[-1].drop_next_value()
             return None
         loc = self.stack[-1].next_loc() if self.stack else ()
         self._store(value, loc, self._position(event))
@@ -328,6 +333,7 @@ _SYNTAX_MESSAGES = (
 
 def _syntax_problem(error: yaml.YAMLError, lines: list[str], file: str) -> Problem:
     """Convert a YAML syntax error to a readable problem that names the most likely cause."""
+    # A mark is the parser's position in the text. An error in decoding the text has none.
     mark = getattr(error, "problem_mark", None) or getattr(error, "context_mark", None)
     if mark is None:
         reason = getattr(error, "reason", None) or str(error).splitlines()[0]
@@ -335,23 +341,32 @@ def _syntax_problem(error: yaml.YAMLError, lines: list[str], file: str) -> Probl
     line = lines[mark.line] if mark.line < len(lines) else ""
     detail = str(getattr(error, "problem", "") or error)
     message = next((plain for part, plain in _SYNTAX_MESSAGES if part in detail), detail)
-    if "\t" in line[: len(line) - len(line.lstrip())]:
-        message = "tabs are not allowed for indentation: use spaces"
-    elif line.startswith("```"):
-        message = "this line is a Markdown code fence: remove it"
-    elif "${" in line:
-        message = "write $name, not ${name}: braces begin a mapping (put Chaos Toolkit variables in quotes)"
+    if mistake := _common_mistake(line):
+        message = mistake
     else:
         # Search the lines from the start of the broken construct to the error for a likely cause.
         context_mark = getattr(error, "context_mark", None)
         first_line = context_mark.line if context_mark else mark.line
         context_lines = lines[first_line : mark.line + 1]
+        # A lookalike is a Unicode character that resembles a space or a hyphen. Marks count lines from 0.
         for number, text in enumerate(context_lines, first_line + 1):
             if lookalike := _LOOKALIKES.search(text):
                 return Problem(file, number, lookalike.start(1) + 1, f"invalid YAML{typo_hint(lookalike[1])}")
         if any(re.search(r"\s#", text) for text in context_lines):
             message += " (a ' #' begins a comment: put text that has one in quotes)"
     return Problem(file, mark.line + 1, mark.column + 1, f"invalid YAML: {message}")
+
+
+def _common_mistake(line: str) -> str:
+    """Describe a common mistake in a line that has a syntax error; empty if the line shows none."""
+    indentation = line[: len(line) - len(line.lstrip())]
+    if "\t" in indentation:
+        return "tabs are not allowed for indentation: use spaces"
+    if line.startswith("```"):
+        return "this line is a Markdown code fence: remove it"
+    if "${" in line:
+        return "write $name, not ${name}: braces begin a mapping (put Chaos Toolkit variables in quotes)"
+    return ""
 
 
 def _unreadable_text_problem(reason: str, lines: list[str], file: str) -> Problem:

@@ -218,16 +218,16 @@ class Stream:
         slots_per_request = self.every / SLOT_S
         # Fast path: with a request in every slot and latencies below one slot, mark the whole range.
         if slots_per_request <= 1 and max(ms) < 1000 * SLOT_S:
-            slots: Iterable[int] = range(
-                int(first_slot), int(first_slot + slots_per_request * (len(ms) - 1)) + 1
-            )
-        else:
+            last_slot = first_slot + slots_per_request * (len(ms) - 1)
+            slots: Iterable[int] = range(int(first_slot), int(last_slot) + 1)
+        else:  # an acknowledgement arrives at its request's scheduled time plus its latency
             slots = {
                 int(first_slot + n * slots_per_request + latency / 1000 / SLOT_S)
                 for n, latency in enumerate(ms)
             }
-        # Grow the array with zeros up to the last slot.
-        self.served.extend(bytes(max(max(slots) + 1 - len(self.served), 0)))
+        # ``served`` has one byte per slot. Grow it with zeros up to the last slot.
+        missing_count = max(slots) + 1 - len(self.served)
+        self.served.extend(bytes(max(missing_count, 0)))
         for slot in slots:
             self.served[slot] = 1
 

@@ -115,6 +115,11 @@ def undo_kill(record: Mapping[str, Any]) -> str | None:
         error = None if _is_running(record) else host_command.run(record["back"], _RESTART_TIMEOUT_S)
         # A removed container can never be restarted, so its record would stay forever.
         return None if error and "no such container" in error.lower() else error
+    return _rerun_command_line(record)
+
+
+def _rerun_command_line(record: Mapping[str, Any]) -> str | None:
+    """Start the node of a ``down`` record in its network namespace, unless it runs; return any error."""
     inode = int(record["inode"])
     namespace = namespace_of(inode)
     if namespace is None:

@@ -45,6 +45,7 @@ def heal(path: str, within: str | None = None) -> dict[str, Any]:
     that directory. Raises FolderError, TimeoutError or OSError.
     """
     result: dict[str, Any] = {"undone": [], "left": [], "holder": None}
+    # ``_acquire_lock`` fills this with the records of a daemon that it terminates, which undoes them itself.
     open_records: list[Record] = []
     try:
         folder = StateFolder(path, make=False)
@@ -58,12 +59,13 @@ def heal(path: str, within: str | None = None) -> dict[str, Any]:
     undo = UndoLog(folder.path)
     result["left"] = undo_open(folder, undo, by="heal")  # the records that could not be undone
     undone = folder.rows(UNDONE)
-    # A daemon that was terminated above has undone its own records. Add those, by record number ``n``.
-    reported = {record.get("n") for record in (*undone, *result["left"])}
-    result["undone"] = [*(record for record in open_records if record["n"] not in reported), *undone]
+    # Add the terminated daemon's records, unless they are already reported. ``n`` is a record's number.
+    reported_numbers = {record.get("n") for record in (*undone, *result["left"])}
+    undone_by_daemon = [record for record in open_records if record["n"] not in reported_numbers]
+    result["undone"] = [*undone_by_daemon, *undone]
     for name in (UNDONE, EVENTS, SOCKET):  # this discards events that no client collected
         folder.remove(name)
-    if not undo.open():
+    if not undo.open():  # keep the undo log only while it has records that are not undone
         folder.remove(FILE)
     lock.release()
     return result
@@ -102,20 +104,32 @@ def _acquire_lock(folder: StateFolder, open_records: list[Record]) -> Lock | dic
         if daemon and daemon["client"]:
             return daemon
         waited = time.monotonic() - started_at
-        if daemon and waited > _RECONNECT_S:  # its client has had time to reconnect
+        if abandoned := _abandoned_daemon(folder, daemon, waited):
             open_records[:] = read_open(folder.path) or open_records
-            _terminate(daemon)
-        elif not daemon and waited > _STATUS_TIMEOUT_S:
-            holder = folder.holder()
-            # Only a daemon records ``since``. One that does not respond serves no client.
-            if holder and holder.get("since"):
-                open_records[:] = read_open(folder.path) or open_records
-                _terminate(holder)
+            _terminate(abandoned)
         if waited > _LOCK_S:
             raise TimeoutError(
                 f"{folder.name} is locked by {folder.holder()}, which does not release the lock"
             )
         time.sleep(_RETRY_DELAY_S)
+
+
+def _abandoned_daemon(
+    folder: StateFolder, status: Mapping[str, Any] | None, waited_s: float
+) -> Mapping[str, Any] | None:
+    """Describe the daemon that holds the folder's lock if it is time to terminate it; otherwise return None.
+
+    ``status`` is the response of a daemon without a client, or None if there was no response. ``waited_s``
+    is how long the caller has waited for the lock.
+    """
+    if status:
+        return status if waited_s > _RECONNECT_S else None  # its client gets time to reconnect
+    if waited_s > _STATUS_TIMEOUT_S:
+        holder = folder.holder()
+        # Only a daemon records ``since``. One that does not respond serves no client.
+        if holder and holder.get("since"):
+            return holder
+    return None
 
 
 def _query_status(folder: StateFolder) -> dict[str, Any] | None:

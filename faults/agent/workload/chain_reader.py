@@ -115,9 +115,11 @@ class ChainReader:
         self._expected_keys: Mapping[int, Sequence[range]] | None = None
         """The keys that the final re-read of the chain (the audit) must find; None until it is requested."""
         self._deadline = self._give_up_at = self._retry_at = inf
+        """When the audit stops waiting for missing keys, when it fails, and when its next pass is due."""
         self._audit_attempts = 0
         self._audit: _Audit | None = None
         self._result: bool | str | None = None
+        """True once the audit is complete, the reason if it failed, and None until then."""
         self._timer: MonitorTimer | None = None
         self._steps = self._run()
 
@@ -164,19 +166,24 @@ class ChainReader:
         if audit is not None:
             unconfirmed = number_ranges.by_stream(key for block in audit.unconfirmed for key in block.keys)
             events.append({**(audit.finds.report() or {}), "audit": True, "unconfirmed": unconfirmed})
-            # A block appeared between ``after`` (-inf if unknown) and ``by``. Both are sent as ages, because
-            # only the time of the event is converted to the runner's clock.
-            blocks = [
-                [
-                    None if sighting.after == -inf else round(now - sighting.after, 3),
-                    round(now - sighting.by, 3),
-                    keys,
-                ]
-                for sighting, keys in audit.timings
-            ]
-            for start in range(0, len(blocks), _BLOCKS_PER_EVENT):
-                events.append({"node": self.node, "blocks": blocks[start : start + _BLOCKS_PER_EVENT]})
+            events += self._block_time_events(audit, now)
         return events
+
+    def _block_time_events(self, audit: _Audit, now: float) -> list[dict[str, Any]]:
+        """Return the fields of the events that report when each block with keys appeared.
+
+        A block's row has its greatest possible age (None if unknown), its least possible age, and its keys.
+        Ages are sent instead of times, because only the event's own time is converted to the runner's clock.
+        """
+        rows = []
+        for sighting, keys in audit.timings:
+            max_age_s = None if sighting.after == -inf else round(now - sighting.after, 3)
+            min_age_s = round(now - sighting.by, 3)
+            rows.append([max_age_s, min_age_s, keys])
+        return [
+            {"node": self.node, "blocks": rows[start : start + _BLOCKS_PER_EVENT]}
+            for start in range(0, len(rows), _BLOCKS_PER_EVENT)
+        ]
 
     def close(self) -> None:
         """Stop reading blocks from the node."""
@@ -197,14 +204,20 @@ class ChainReader:
                 yield from self._probe_future_block()
                 yield from self._follow(thorough=expired)
                 if expected_keys is not None:
-                    # Audit when all keys have first been seen, at the deadline, or when a retry is due.
-                    is_ready = not self._audit_attempts and self._found_keys.has(expected_keys)
-                    if is_ready or expired or monotonic() >= self._retry_at:
-                        yield from self._try_audit(expected_keys, last=expired)
+                    yield from self._audit_if_due(expected_keys, expired=expired)
             except _Unreadable as error:
                 if expired:
                     self._result = str(error)
             yield _Pause(max(0.0, min(_POLL_S, self._deadline - monotonic())))
+
+    def _audit_if_due(self, expected_keys: Mapping[int, Sequence[range]], *, expired: bool) -> Steps[None]:
+        """Attempt the final re-read of the chain once all keys have first been seen, or when a retry is due.
+
+        ``expired`` means that the wait for missing keys is over, which forces a last attempt.
+        """
+        is_ready = not self._audit_attempts and self._found_keys.has(expected_keys)
+        if is_ready or expired or monotonic() >= self._retry_at:
+            yield from self._try_audit(expected_keys, last=expired)
 
     def _probe_future_block(self) -> Steps[None]:
         """Request a far-future block, to learn how the node reports a block that does not exist.
@@ -240,23 +253,26 @@ class ChainReader:
             if crossed_empty_slots:  # the search succeeded, so go back to one probing distance at a time
                 thorough = False
             self._tip = block.height
-            # Record the keys of each height that the new tip confirms.
-            while self._confirmed < self._tip - self._confirmation_depth:
-                height = self._confirmed + 1
-                if height == block.height:  # without a confirmation depth, the new block counts at once
-                    _record_keys(self._found_keys, block)
-                elif self._confirmation_depth:
-                    # Fetch the newly confirmed block again, because a reorg may have replaced it.
-                    reply = yield from self._fetch(height)
-                    if reply.state == PRESENT:
-                        confirmed_block = yield from self._parse(height, reply)
-                        _record_keys(self._found_keys, confirmed_block)
-                self._found_keys.height = self._confirmed = height
+            yield from self._record_confirmed_keys(block)
         if not self._sightings:
             problem = (
                 f"the node returned no block at or above height {self._first_height}, where read-back starts"
             )
             raise _Unreadable(problem + (f": {self._failure}" if self._failure else ""))
+
+    def _record_confirmed_keys(self, block: _Block) -> Steps[None]:
+        """Record the keys of each height that reaches the confirmation depth with the new tip, ``block``."""
+        while self._confirmed < self._tip - self._confirmation_depth:
+            height = self._confirmed + 1
+            if height == block.height:  # without a confirmation depth, the new block counts at once
+                _record_keys(self._found_keys, block)
+            elif self._confirmation_depth:
+                # Fetch the newly confirmed block again, because a reorg may have replaced it.
+                reply = yield from self._fetch(height)
+                if reply.state == PRESENT:
+                    confirmed_block = yield from self._parse(height, reply)
+                    _record_keys(self._found_keys, confirmed_block)
+            self._found_keys.height = self._confirmed = height
 
     def _try_audit(self, expected_keys: Mapping[int, Sequence[range]], *, last: bool) -> Steps[None]:
         """Make one pass of the final re-read of the chain (the audit). Raises _Unreadable.

@@ -65,17 +65,23 @@ def _breaks(plan: Plan, planned: Sequence[PlannedChange], begins_s: float, seed:
         wiped_nodes = _apply_node_status(
             simulation, previous_state.get("status", {}), state.get("status", {}), simulated_names
         )
-        observer.forget(wiped_nodes)
+        observer.forget(wiped_nodes)  # a wiped node may lose its finalized blocks
         _upgrade(simulation, group, previous_state.get("versions", {}), state, simulated_names)
         for node, name in simulated_names.items():
             clock = ClockCondition.read(state.get("clocks", {}).get(node, {}))
             simulation.clock(name, partial(_clock_offset, clock, begins_s))
         previous_state = state
-    # After the last change, the network must stay healthy for ``HEALTHY_S`` before the deadline. Each call of
-    # ``stays_healthy`` advances the simulation.
+    return _fails_to_recover(simulation, observer)
+
+
+def _fails_to_recover(simulation: Simulation, observer: _Observer) -> bool:
+    """Run on after the last change; return whether safety is violated or the network does not recover.
+
+    To recover, the network must stay healthy for ``HEALTHY_S`` within ``RECOVERY_TIMEOUT_S``.
+    """
     deadline = simulation.t + RECOVERY_TIMEOUT_S
     while simulation.t + HEALTHY_S <= deadline and not observer.has_safety_violation():
-        if observer.stays_healthy():
+        if observer.stays_healthy():  # this advances the simulation
             return observer.has_safety_violation()
     return True
 
@@ -95,7 +101,11 @@ def _cut(
     blocks = cuts["blocks"] if cuts else []
     pairs = cuts["cut"] if cuts else []
     simulation.cut(
-        (names[a], names[b]) for i, j in pairs for a in blocks[int(i)] for b in blocks[int(j)] if a != b
+        (names[source], names[target])
+        for source_block, target_block in pairs
+        for source in blocks[int(source_block)]
+        for target in blocks[int(target_block)]
+        if source != target
     )
 
 

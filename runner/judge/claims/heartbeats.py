@@ -79,15 +79,18 @@ class Heartbeats:
                 leak_from, leak_to = max(since, cut_from), min(until, cut_to)
                 if passing and leak_to > leak_from:
                     # Report the whole time in which they passed during the fault, without the tolerances.
-                    passed_from, passed_to = max(since, start), min(until, end)
-                    text = f"packets passed {self.name} {format_span(passed_from, passed_to, index.start)}"
-                    yield Evidence(
-                        what=f"heartbeats {self.name}",
-                        expected=f"none while '{occurrence}' is active",
-                        seen=f"{text} while '{occurrence}' should have been active",
-                        at_s=passed_from,
-                        agrees=False,
-                    )
+                    yield self._leak_evidence(occurrence, start=max(since, start), end=min(until, end))
+
+    def _leak_evidence(self, occurrence: str, start: float, end: float) -> Evidence:
+        """Build evidence that heartbeats passed from ``start`` to ``end`` despite a fault occurrence."""
+        text = f"packets passed {self.name} {format_span(start, end, self.index.start)}"
+        return Evidence(
+            what=f"heartbeats {self.name}",
+            expected=f"none while '{occurrence}' is active",
+            seen=f"{text} while '{occurrence}' should have been active",
+            at_s=start,
+            agrees=False,
+        )
 
     def free_from(self, end: float) -> float | None:
         """Return the first time from a fault's ``end`` on at which no fault cuts this pair; None if never."""
@@ -174,20 +177,28 @@ def verify_heal(
             known_resume_times.append(resumed_at)
         elif heartbeats.state(index.last_t) is False:  # they were still dropped at the journal's end
             still_blocked.append((heartbeats, free_at))
-    if (
-        not still_blocked
-        and not known_resume_times
-        and any(heartbeats.state(index.last_t) is None for heartbeats, _ in checked)
-    ):
+    if still_blocked:
+        healed, problem = _judge_still_blocked(index, still_blocked, end)
+        return healed, None, problem
+    if not known_resume_times and any(heartbeats.state(index.last_t) is None for heartbeats, _ in checked):
         return None, None, "reachability between the nodes could no longer be observed"
-    if not still_blocked:
-        return True, max(known_resume_times, default=end), ""
+    return True, max(known_resume_times, default=end), ""
+
+
+def _judge_still_blocked(
+    index: JournalIndex, still_blocked: Sequence[tuple[Heartbeats, float]], end: float
+) -> tuple[bool | None, str]:
+    """Judge a heal at ``end`` after which some heartbeats never resumed; return the result and the problem.
+
+    ``still_blocked`` pairs those heartbeats with the time from which no fault cut them. The result is False
+    for a failed heal, or None if the run ended too soon to verify the heal.
+    """
     text = f"heartbeats {names([heartbeats.name for heartbeats, _ in still_blocked], 5)} still blocked"
     # Silence shows a failed heal only if it was observed for long enough.
     watched_s = index.observed_until - max(free_at for _, free_at in still_blocked)
     if watched_s < SEEN_AFTER_S + TOLERANCE_S + longest_transit_s(index):
-        return None, None, f"the run ended {watched_s:.1f} s after the heal, too soon to verify it"
-    return False, None, f"{text} {index.observed_until - end:.1f} s after the heal"
+        return None, f"the run ended {watched_s:.1f} s after the heal, too soon to verify it"
+    return False, f"{text} {index.observed_until - end:.1f} s after the heal"
 
 
 def monitoring_gap(index: JournalIndex, start: float, end: float) -> str:

@@ -29,10 +29,7 @@ def version_claim(index: JournalIndex, occurrence: Occurrence, interval: Interva
     start = interval.start
     end = index.closed if interval.end is None else interval.end
     nodes = [node for node in occurrence.targets if interval.units is None or node in interval.units]
-    # The version that each node should run, according to the model at the interval's start.
-    change = index.model_timeline.near(start)
-    state = change.state if change is not None else index.model_timeline.state(start + TOLERANCE_S)
-    versions = {node: str(version) for node, version in state.get("versions", {}).items() if node in nodes}
+    versions = _requested_versions(index, nodes, start)
     down = [node for node in nodes if _is_down(index, node, start, end)]
     running_since = {
         node: _running_version_since(index, node, versions[node], start, end)
@@ -46,35 +43,10 @@ def version_claim(index: JournalIndex, occurrence: Occurrence, interval: Interva
     }
     # Node → the time from which it ran the new version.
     upgraded = {node: t for node, t in running_since.items() if t is not None and not overlap_reasons[node]}
-    counterexamples = [
-        item
-        for node, t in upgraded.items()
-        for item in _wrong_starts(index, occurrence, node, versions[node], (t, end))
-    ]
+    evidence, unverified_reasons = _upgrade_evidence(index, occurrence, versions, upgraded, start, end)
     # A node that another fault keeps down is exempt, provided that some other node was upgraded.
     exempt = down if upgraded else []
     not_upgraded = [node for node in nodes if node not in upgraded and node not in exempt]
-    # A node that already ran the version at the interval's start needs no new processes.
-    process_checks = {
-        node: verify_new_processes(index, node, start, t) for node, t in upgraded.items() if t > start
-    }
-    counterexamples += [
-        _stale_process(node, upgraded[node], occurrence, reason)
-        for node, (agrees, reason) in process_checks.items()
-        if agrees is False
-    ]
-    counterexamples += [
-        item
-        for node, t in upgraded.items()
-        for item in _unreported_processes(index, occurrence, node, (max(t, start), end))
-    ]
-    unverified_reasons = [reason for agrees, reason in process_checks.values() if agrees is None]
-    evidence = list(counterexamples)
-    if upgraded and not counterexamples:
-        expected = ", ".join(sorted(set(versions.values())))
-        text = f"{names(list(upgraded), 6)}: started as {expected}"
-        evidence.append(Evidence("programs", expected, seen=text, at_s=max(upgraded.values()), agrees=True))
-        evidence += _self_reported_versions(index, versions, upgraded, start, end)
     healed, healed_at, heal_problem = _verify_rollback(index, nodes, versions, start, end)
     disproved = any(item.agrees is False for item in evidence)
     unverified = bool(not_upgraded or unverified_reasons) or not nodes
@@ -90,6 +62,47 @@ def version_claim(index: JournalIndex, occurrence: Occurrence, interval: Interva
         why_left=heal_problem,
         remedy=REMEDY if overlap_reason else "",
     )
+
+
+def _requested_versions(index: JournalIndex, nodes: list[str], start: float) -> dict[str, str]:
+    """Return the version that each node should run, according to the model at a fault's ``start``."""
+    change = index.model_timeline.near(start)
+    state = change.state if change is not None else index.model_timeline.state(start + TOLERANCE_S)
+    return {node: str(version) for node, version in state.get("versions", {}).items() if node in nodes}
+
+
+def _upgrade_evidence(
+    index: JournalIndex,
+    occurrence: Occurrence,
+    versions: dict[str, str],
+    upgraded: dict[str, float],
+    start: float,
+    end: float,
+) -> tuple[list[Evidence], list[str]]:
+    """Return the evidence for or against the reported upgrades, and the reasons why any are unverified.
+
+    ``versions`` has each node's requested version, and ``upgraded`` the time from which it ran that version.
+    The fault lasts from ``start`` to ``end``.
+    """
+    counterexamples: list[Evidence] = []
+    unverified_reasons: list[str] = []
+    for node, upgraded_at in upgraded.items():
+        counterexamples += _wrong_starts(index, occurrence, node, versions[node], (upgraded_at, end))
+    for node, upgraded_at in upgraded.items():
+        if upgraded_at > start:  # a node that already ran the version needs no new processes
+            are_new, reason = verify_new_processes(index, node, since=start, reported_at=upgraded_at)
+            if are_new is False:
+                counterexamples.append(_stale_process(node, upgraded_at, occurrence, reason))
+            elif are_new is None:
+                unverified_reasons.append(reason)
+    for node, upgraded_at in upgraded.items():
+        counterexamples += _unreported_processes(index, occurrence, node, (max(upgraded_at, start), end))
+    if counterexamples or not upgraded:
+        return counterexamples, unverified_reasons
+    expected = ", ".join(sorted(set(versions.values())))
+    text = f"{names(list(upgraded), 6)}: started as {expected}"
+    started = Evidence("programs", expected, seen=text, at_s=max(upgraded.values()), agrees=True)
+    return [started, *_self_reported_versions(index, versions, upgraded, start, end)], unverified_reasons
 
 
 def _stale_process(node: str, t: float, occurrence: Occurrence, finding: str) -> Evidence:
@@ -228,7 +241,36 @@ def _verify_rollback(
     Return whether they were rolled back (None if unknown), when the last one was, and any problem.
     ``versions`` has each node's version during the fault, which lasts from ``start`` to ``end``.
     """
-    versions_after = index.model_timeline.state(end + TOLERANCE_S).get("versions", {})
+    rollback_times = _rollback_times(index, nodes, versions, end)
+    if rollback_times is None:
+        return None, None, "another fault keeps the targets down"
+    for node, t in rollback_times.items():
+        # The time ``end`` marks a node that keeps its version, and so needs no new processes.
+        if t is not None and t != end:
+            are_new, finding = verify_new_processes(index, node, since=end, reported_at=t)
+            # A process that started (``born``) before the fault means that the node never changed version.
+            sample = first_sample_after(index, node, t)
+            unchanged = sample is not None and sample.born is not None and sample.born < start - TOLERANCE_S
+            if are_new is False and not unchanged:
+                return False, None, f"{node} was reported as rolled back, but {finding}"
+    unreported = [node for node, t in rollback_times.items() if t is None]
+    if not unreported:
+        return True, max((t for t in rollback_times.values() if t is not None), default=end), ""
+    problem = f"the agent did not report the rollback of {names(unreported)}"
+    # A missing report disproves the rollback only if the run went on for long enough.
+    return (None if index.observed_until - end < GRACE_S else False), None, problem
+
+
+def _rollback_times(
+    index: JournalIndex, nodes: list[str], versions: dict[str, str], end: float
+) -> dict[str, float | None] | None:
+    """Return when each node was started with the version due after a fault's ``end``; None if unreported.
+
+    ``versions`` has each node's version during the fault. A node that keeps it gets the time ``end``. The
+    whole result is None if another fault keeps a node down that should be rolled back.
+    """
+    after_heal = end + TOLERANCE_S
+    versions_after = index.model_timeline.state(after_heal).get("versions", {})
     rollback_times: dict[str, float | None] = {}
     for node in nodes:
         # Unless another upgrade is still active, the node must return to the version of its first start.
@@ -236,30 +278,14 @@ def _verify_rollback(
         expected = versions_after.get(node, first_start.get("version") if first_start else None)
         if expected == versions.get(node):
             rollback_times[node] = end
-        elif index.model_timeline.status(end + TOLERANCE_S, node) == "down" and not _comes_back(
-            index, node, end
-        ):
-            return None, None, "another fault keeps the targets down"
-        else:
-            events = _starts(index, node, end - TOLERANCE_S, index.last_t)
-            rollback_times[node] = next(
-                (float(event["t"]) for event in events if event.get("version") == expected), None
-            )
-    unreported = [node for node, t in rollback_times.items() if t is None]
-    for node, t in rollback_times.items():
-        # The time ``end`` marks a node that keeps its version, and so needs no new processes.
-        if t is not None and t != end:
-            agrees, finding = verify_new_processes(index, node, end, t)
-            # A process that started (``born``) before the fault means that the node never changed version.
-            sample = first_sample_after(index, node, t)
-            unchanged = sample is not None and sample.born is not None and sample.born < start - TOLERANCE_S
-            if agrees is False and not unchanged:
-                return False, None, f"{node} was reported as rolled back, but {finding}"
-    if not unreported:
-        return True, max((t for t in rollback_times.values() if t is not None), default=end), ""
-    problem = f"the agent did not report the rollback of {names(unreported)}"
-    # A missing report disproves the rollback only if the run went on for long enough.
-    return (None if index.observed_until - end < GRACE_S else False), None, problem
+            continue
+        if index.model_timeline.status(after_heal, node) == "down" and not _comes_back(index, node, end):
+            return None
+        later_starts = _starts(index, node, end - TOLERANCE_S, index.last_t)
+        rollback_times[node] = next(
+            (float(event["t"]) for event in later_starts if event.get("version") == expected), None
+        )
+    return rollback_times
 
 
 def _comes_back(index: JournalIndex, node: str, end: float) -> bool:

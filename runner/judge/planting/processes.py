@@ -54,31 +54,34 @@ def crash(events: Events, node: str, at: float, *, is_permanent: bool) -> Plante
         if _is_start(later) and later["node"] == node and later["t"] > crashed_at
     )
     restarted_at = next(later_starts, inf)
-    # Until its restart, the node has no connections, no responses, no process and no events of a process.
-    disconnected = connections.disconnect(events, node, crashed_at, restarted_at)
-    changed = _unresponsive(disconnected, node, start=crashed_at, end=restarted_at, error="refused")
-    kept = [
+    edited = _with_downtime(events, node, start=crashed_at, end=restarted_at)
+    return Planted(_inserted(edited, {**exit_fields, "event": "exited", "expected": False}), crashed_at)
+
+
+def _with_downtime(events: Events, node: str, start: float, end: float) -> list[Event]:
+    """Return the events as they would be if a node had no process in ``[start, end)``.
+
+    In that time, the node has no connections, gives no responses and causes no events of a process.
+    """
+    disconnected = connections.disconnect(events, node, start, end)
+    unresponsive = _unresponsive(disconnected, node, start, end, error="refused")
+    return [
         event
-        for event in _without_process(changed, node, crashed_at, restarted_at)
-        if not (
-            event["event"] in _NEED_A_PROCESS
-            and event["node"] == node
-            and crashed_at <= event["t"] < restarted_at
-        )
+        for event in _without_process(unresponsive, node, start, end)
+        if not (event["event"] in _NEED_A_PROCESS and event["node"] == node and start <= event["t"] < end)
     ]
-    return Planted(_inserted(kept, {**exit_fields, "event": "exited", "expected": False}), crashed_at)
 
 
 def _is_start(event: Event) -> bool:
     return event["event"] == "started" or (event["event"] == "place" and bool(event.get("pids")))
 
 
-def _next_running(events: Events, node: str, at: float) -> float | None:
-    """Return the first time from ``at`` on at which a node's process runs; None if observation ends first.
+def _process_history(events: Events, node: str) -> tuple[list[tuple[float, bool]], float]:
+    """Return a node's process changes in order, and the time of the last sample (-inf without any).
 
-    If the process does not run at ``at``, the time is ``_AFTER_START_S`` after it next starts or resumes.
+    A change is a time, and whether the process runs from then on.
     """
-    changes: list[tuple[float, bool]] = []  # (time, whether the process runs from then on)
+    changes: list[tuple[float, bool]] = []
     last_sample = -inf
     for event in events:
         kind = event["event"]
@@ -92,6 +95,15 @@ def _next_running(events: Events, node: str, at: float) -> float | None:
             elif kind in ("exited", "down", "paused"):
                 changes.append((event["t"], False))
     changes.sort(key=lambda change: change[0])
+    return changes, last_sample
+
+
+def _next_running(events: Events, node: str, at: float) -> float | None:
+    """Return the first time from ``at`` on at which a node's process runs; None if observation ends first.
+
+    If the process does not run at ``at``, the time is ``_AFTER_START_S`` after it next starts or resumes.
+    """
+    changes, last_sample = _process_history(events, node)
     earlier_states = [is_running for t, is_running in changes if t <= at]
     # A node without any recorded change is assumed to run throughout.
     runs_at_onset = earlier_states[-1] if earlier_states else not changes
@@ -122,8 +134,7 @@ def _unresponsive(events: Events, node: str, start: float, end: float, error: st
     for index, event in enumerate(events):
         in_outage = start <= event["t"] < end
         if event["event"] == "audit" and in_outage and node in event["nodes"]:
-            failed = {**event["nodes"][node], "points": [], "why": error}
-            result[index] = {**event, "nodes": {**event["nodes"], node: failed}}
+            result[index] = _with_failed_audit(event, node, error)
         if event["event"] != "sample":
             continue
         state.update(event)
@@ -132,20 +143,25 @@ def _unresponsive(events: Events, node: str, start: float, end: float, error: st
         if not (in_outage or was_in_outage) or is_unobserved:
             continue
         entries = {name: entry for name, entry in (event.get("nodes") or {}).items() if name != node}
-        # Samples record only changes: restore the full state after the outage, and write the error at its
-        # start and in keyframes (``key``), which are the samples that repeat the full state.
-        if not in_outage:
-            entries[node] = {
-                **state.entry,
-                "answers": state.answers,
-                "why": state.why,
-                "facts": state.facts.copy(),
-            }
+        # Samples record only changes, except for keyframes (``key``), which repeat the full state.
+        if not in_outage:  # the outage has just ended
+            entries[node] = _full_entry(state)
         elif not was_in_outage or event.get("key"):
             entries[node] = {"answers": False, "why": error}
         result[index] = {**event, "nodes": entries}
         was_in_outage = in_outage
     return workloads.refuse(result, node, start, end, error)
+
+
+def _with_failed_audit(audit: Event, node: str, error: str) -> Event:
+    """Return an ``audit`` event in which reading a node's blocks (``points``) failed with ``error``."""
+    failed = {**audit["nodes"][node], "points": [], "why": error}
+    return {**audit, "nodes": {**audit["nodes"], node: failed}}
+
+
+def _full_entry(state: samples.RecordedNode) -> dict[str, Any]:
+    """Return a sample entry that has a node's whole recorded state, instead of only its changes."""
+    return {**state.entry, "answers": state.answers, "why": state.why, "facts": state.facts.copy()}
 
 
 def _without_process(events: Events, node: str, start: float, end: float) -> list[Event]:
@@ -167,14 +183,14 @@ def _without_process(events: Events, node: str, start: float, end: float) -> lis
             # it.
             if in_outage != was_in_outage or (in_outage and changed_keys):
                 values = {"processes": "none", "born": None} if in_outage else recorded
-                states = {key: {**(event.get(key) or {}), node: values[key]} for key in recorded}
-                result[index] = {**event, **states}
+                edited = dict(event)
+                for key in recorded:
+                    edited[key] = {**(event.get(key) or {}), node: values[key]}
+                result[index] = edited
                 was_in_outage = in_outage
         elif in_outage and kind == "processes" and node in event["nodes"]:
             result[index] = {**event, "nodes": {**event["nodes"], node: "none"}}
         elif in_outage and kind in ("clock_check", "usage_check") and node in event["nodes"]:
-            result[index] = {
-                **event,
-                "nodes": {name: check for name, check in event["nodes"].items() if name != node},
-            }
+            other_nodes = {name: check for name, check in event["nodes"].items() if name != node}
+            result[index] = {**event, "nodes": other_nodes}
     return result

@@ -69,7 +69,8 @@ def rewrite(events: Events, nodes: Collection[str], edit: Edit) -> list[Event]:
     ``edit`` takes the sample's time and the node's recorded state. It returns the facts to replace, and the
     entry into which they are merged. The original events are not modified.
     """
-    # Each node's recorded state, with the facts that the previous sample replaced.
+    # Each node's recorded state, and its facts that were replaced in the previous sample. The loop updates
+    # both in place.
     states = [(RecordedNode(name), dict[str, Any]()) for name in nodes]
     result = list(events)
     for index, event in enumerate(events):
@@ -82,11 +83,11 @@ def rewrite(events: Events, nodes: Collection[str], edit: Edit) -> list[Event]:
                 facts, entry = edit(event["t"], state)
             else:  # an unresponsive node keeps the replacements of the previous sample
                 facts, entry = dict(replaced), state.entry
-            if facts or replaced:
+            if facts or replaced:  # write the new replacements, and revert those that have ended
                 entry = _with_facts(entry, state, replaced, facts, is_keyframe=bool(event.get("key")))
                 replaced.clear()
                 replaced.update(facts)
-            if entry is not state.entry and entry != state.entry:
+            if entry is not state.entry and entry != state.entry:  # the identity test is a fast path
                 changed_entries[state.name] = entry
         if changed_entries:
             result[index] = {**event, "nodes": {**(event.get("nodes") or {}), **changed_entries}}

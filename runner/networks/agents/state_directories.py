@@ -133,21 +133,22 @@ def owners(records: Iterable[Mapping[str, Any]]) -> tuple[str, ...]:
 
 def summarize_undone(records: Sequence[Mapping[str, Any]]) -> Iterator[str]:
     """Yield one line per earlier run, summarizing its changes that were undone."""
-    # The empty string stands for records that name no run in their ``of`` field.
-    for owner in (*owners(records), ""):
-        owner_records = [
-            record
-            for record in records
-            if (describe_owner(record["of"]) if record.get("of") else "") == owner
-        ]
+    for owner in (*owners(records), ""):  # the empty string stands for an unknown run
+        owner_records = [record for record in records if _owner_of(record) == owner]
+        if not owner_records:
+            continue
         counts = Counter(map(describe_record, owner_records))
         summary = ", ".join(
             f"{text} ({count} times)" if count > 1 else text for text, count in counts.most_common(MAX_LISTED)
         )
         more = f" and {len(counts) - MAX_LISTED} more" if len(counts) > MAX_LISTED else ""
-        if owner_records:
-            run_text = f"{owner}, which is dead" if owner else "an earlier run"
-            yield f"healed leftovers of {run_text}: {summary}{more}"
+        run_text = f"{owner}, which is dead" if owner else "an earlier run"
+        yield f"healed leftovers of {run_text}: {summary}{more}"
+
+
+def _owner_of(record: Mapping[str, Any]) -> str:
+    """Describe the run that wrote an undo record (its field ``of``); empty if the record names none."""
+    return describe_owner(record["of"]) if record.get("of") else ""
 
 
 def run_keeping_down(way: str, what: str) -> str:

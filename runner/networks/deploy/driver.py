@@ -73,7 +73,14 @@ class DeployedDriver:
         except (NetworkError, OSError) as error:
             raise _deployment_error(error, backend) from None
         self._took_s = time.monotonic() - began
-        # Fingerprint the images that no node runs yet: those of upgrades and of helper containers.
+        self._fingerprint_other_images(digests)
+
+    def _fingerprint_other_images(self, digests: Mapping[str, str]) -> None:
+        """Record the fingerprints of the images that no node runs yet: those of upgrades and of helpers.
+
+        ``digests`` maps the images of upgrades to their digests.
+        """
+        backend = self._backend
         upgrade_programs = [
             replace(fingerprints.of_image(group.name, image, digests.get(image, "")), version=version)
             for group in self.network.groups

@@ -42,15 +42,7 @@ def resolve_hosts(
 
     Return all hosts, and the reason for each host whose settings are unusable. Such a host gets no settings.
     """
-    parents: dict[str, list[str]] = {name: [] for name in groups}
-    memberships: dict[str, list[str]] = defaultdict(list)
-    for name, group in groups.items():
-        for child in group.children:
-            if child not in groups:
-                raise InventoryError(f"group '{name}' has an undefined child group '{child}'")
-            parents[child].append(name)
-        for host in dict.fromkeys(group.hosts):
-            memberships[host].append(name)
+    parents, memberships = _index_groups(groups)
     rank = _ranks(groups, parents)
     hosts, unusable = [], {}
     for name, direct_groups in memberships.items():
@@ -74,6 +66,20 @@ def resolve_hosts(
             hosts.append(_resolve_host(name, layers=[], groups=host_groups))
             unusable[name] = str(error)
     return hosts, unusable
+
+
+def _index_groups(groups: Mapping[str, Group]) -> tuple[dict[str, list[str]], dict[str, list[str]]]:
+    """Return the parents of each group, and the groups that list each host. Raises InventoryError."""
+    parents: dict[str, list[str]] = {name: [] for name in groups}
+    memberships: dict[str, list[str]] = defaultdict(list)
+    for name, group in groups.items():
+        for child in group.children:
+            if child not in groups:
+                raise InventoryError(f"group '{name}' has an undefined child group '{child}'")
+            parents[child].append(name)
+        for host in dict.fromkeys(group.hosts):
+            memberships[host].append(name)
+    return parents, memberships
 
 
 def _ranks(groups: Mapping[str, Group], parents: Mapping[str, list[str]]) -> dict[str, tuple[int, int, str]]:
@@ -102,17 +108,23 @@ def _with_ancestors(direct: list[str], parents: Mapping[str, list[str]]) -> list
     return groups
 
 
+def _first_value(variables: tuple[str, ...], layers: list[Mapping[str, Any]]) -> str | None:
+    """Return the first non-empty value among alternative variables, as text; None if there is none.
+
+    A variable gets its value from the last of the ``layers`` that sets it.
+    """
+    for variable in variables:
+        value = next((layer[variable] for layer in reversed(layers) if variable in layer), None)
+        if value not in (None, ""):
+            return str(value)
+    return None
+
+
 def _resolve_host(name: str, layers: list[Mapping[str, Any]], groups: list[str]) -> Host:
     """Build a host from layers of variables, of which later ones take precedence. Raises InventoryError."""
     fields: dict[str, Any] = {"name": name, "groups": groups}
     for key, variables in VARIABLES.items():
-        # A field has several variable names. Take each one's value from the last layer that sets it, and
-        # use the first that is not empty.
-        values = (
-            next((layer[variable] for layer in reversed(layers) if variable in layer), None)
-            for variable in variables
-        )
-        value = next((str(candidate) for candidate in values if candidate not in (None, "")), None)
+        value = _first_value(variables, layers)
         if value is None:
             continue
         if VAULT in value:

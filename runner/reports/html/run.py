@@ -60,22 +60,13 @@ def render_run_report(
     # ``data`` is the recording of the run that the page embeds for its interactive charts.
     data = record(scenario, events, index, violated=facts, conflicts=conflict_heights(verdict, facts))
     times, names = data["times"], data["names"]
-    # The time axis starts at most ``BEFORE_S`` before the steady state, and covers all samples and faults.
-    end = max([times[-1] if times else 1.0, *_fault_end_times(verdict)])
-    scale = Scale(max(times[0] if times else 0.0, -BEFORE_S), max(end, 1.0))
+    scale = _time_axis(times, verdict)
     explainer = Explainer(scenario, verdict, index, times, data["blocks"])
     violations, timeline = explainer.violations(scale), rows(verdict, scale)
     focus = _focus(verdict, violations, timeline)
     data["tracks"] += [track.encoded(names) for track in explainer.tracks.values()]
-    data["violations"] = [
-        {
-            "at": violation.at_s,
-            "nodes": list(violation.nodes),
-            "charts": [asdict(chart) for chart in violation.charts],
-        }
-        for violation in violations
-    ]
-    data["logs"] = merged = merge_logs(logs, names, index.start, focus)
+    data["violations"] = [_violation_data(violation) for violation in violations]
+    data["logs"] = merged_logs = merge_logs(logs, names, index.start, focus)
     return render_page(
         "run.html",
         name=str((verdict.get("scenario") or {}).get("name", "")),
@@ -86,9 +77,9 @@ def render_run_report(
         about=_metadata(scenario, journal, verdict, times),
         parameters=parameters(scenario),
         violations=violations,
-        logs=merged,
+        logs=merged_logs,
         # An example of each of the most relevant kinds of log line; ``kind[0]`` is its index.
-        quoted=[merged["lines"][kind[0]] for kind in merged["kinds"][:MAX_QUOTED_LINES]],
+        quoted=[merged_logs["lines"][kind[0]] for kind in merged_logs["kinds"][:MAX_QUOTED_LINES]],
         nodes=len(names),
         ticks=scale.ticks(),
         rows=timeline,
@@ -102,6 +93,22 @@ def render_run_report(
         recording=pack_data(data),
         **_tables(verdict, index, settings),
     )
+
+
+def _time_axis(sample_times: Sequence[float], verdict: Mapping[str, Any]) -> Scale:
+    """Return the time axis: from at most ``BEFORE_S`` before the steady state to the last sample or heal."""
+    first_sample_s, last_sample_s = (sample_times[0], sample_times[-1]) if sample_times else (0.0, 1.0)
+    end_s = max([last_sample_s, *_fault_end_times(verdict)])
+    return Scale(max(first_sample_s, -BEFORE_S), max(end_s, 1.0))
+
+
+def _violation_data(violation: Violation) -> dict[str, Any]:
+    """Return the time, nodes and charts of a violation, as the page's script reads them."""
+    return {
+        "at": violation.at_s,
+        "nodes": list(violation.nodes),
+        "charts": [asdict(chart) for chart in violation.charts],
+    }
 
 
 def _reasons(verdict: Mapping[str, Any], violations: Sequence[Violation]) -> dict[str, list[str]]:

@@ -55,7 +55,8 @@ class Path(NamedTuple):
 
     def send(self, sock: socket.socket, data: bytes, prefix: bytes = PROBE_PREFIX) -> None:
         """Send a probe through a raw socket, from the address ``here`` to ``there``. Raises OSError."""
-        # The PKTINFO control message selects the packet's source address.
+        # The PKTINFO control message selects the packet's source address. Its other fields, the interface
+        # index and (for IPv4) the destination, are four zero bytes each.
         source = socket.inet_pton(sock.family, self.here)
         if sock.family == socket.AF_INET:
             packet_info = (socket.IPPROTO_IP, _IP_PKTINFO, bytes(4) + source + bytes(4))
@@ -67,11 +68,20 @@ class Path(NamedTuple):
         """Prepend the transport header and the probe prefix to ``data``."""
         data = prefix + data
         if self.protocol == TCP:
-            ports, ack_number = (self.from_port, self.to_port), int(self.flags == _ACK)
-            # Ports, sequence and ACK numbers, header length (5 words), flags, window, checksum, urgent
-            # pointer.
-            header = struct.pack(">HHIIBBHHH", *ports, 1, ack_number, 5 << 4, self.flags, 1024, 0, 0)
-            return header[:16] + self._checksum(header + data) + header[18:] + data  # fill in the checksum
+            header = struct.pack(
+                ">HHIIBBHHH",
+                self.from_port,
+                self.to_port,
+                1,  # sequence number
+                int(self.flags == _ACK),  # acknowledgement number
+                5 << 4,  # header length: five 32-bit words
+                self.flags,
+                1024,  # window
+                0,  # checksum, at bytes 16 and 17, which is filled in below
+                0,  # urgent pointer
+            )
+            return header[:16] + self._checksum(header + data) + header[18:] + data
+        # A UDP header has the ports, the total length, and the checksum in its last two bytes.
         header = struct.pack(">HHHH", self.from_port, self.to_port, 8 + len(data), 0)
         # Corrupt the UDP checksum, so that no program receives the datagram. 0 would mean no checksum.
         (valid_checksum,) = struct.unpack(">H", self._checksum(header + data))
@@ -86,9 +96,9 @@ class Path(NamedTuple):
         family = _family(self.here)
         addresses = socket.inet_pton(family, self.here) + socket.inet_pton(family, self.there)
         covered = addresses + struct.pack(">II", self.protocol, len(packet)) + packet
-        covered += bytes(len(covered) % 2)
+        covered += bytes(len(covered) % 2)  # pad to whole words
         total = sum(struct.unpack(f">{len(covered) // 2}H", covered))
-        while total >> 16:
+        while total >> 16:  # add the carry back in
             total = (total & 0xFFFF) + (total >> 16)
         return struct.pack(">H", ~total & 0xFFFF)
 
@@ -114,6 +124,7 @@ def open_raw_socket(
     except OSError:
         sock.close()
         raise
+    # Enlarge the receive buffer beyond the system limit if permitted, which takes CAP_NET_ADMIN.
     with contextlib.suppress(PermissionError):
         sock.setsockopt(socket.SOL_SOCKET, _SO_RCVBUFFORCE, _BUFFER)
     return sock

@@ -235,15 +235,19 @@ def read_command(node: str, described: Mapping[str, Any]) -> NodeCommand:
     if any(not isinstance(argument, (str, int)) or "\0" in str(argument) for argument in argv):
         raise Refused(f"node {node}: 'command' must be a list of strings")
     env = described.get("env") or {}
-    if not isinstance(env, Mapping) or any(
-        not isinstance(value, str) or "\0" in name + value or "=" in name or not name
-        for name, value in env.items()
+    if not isinstance(env, Mapping) or not all(
+        _is_valid_variable(name, value) for name, value in env.items()
     ):
         raise Refused(f"node {node}: 'env' must map names to strings")
     cwd = described.get("cwd")
     if cwd is not None and not (isinstance(cwd, str) and os.path.isabs(cwd) and "\0" not in cwd):
         raise Refused(f"node {node}: 'cwd' must be an absolute path")
     return NodeCommand(node, tuple(map(str, argv)), dict(env), cwd)
+
+
+def _is_valid_variable(name: str, value: Any) -> bool:
+    """Return whether a name and a value can be passed to a program as an environment variable."""
+    return isinstance(value, str) and "\0" not in name + value and "=" not in name and bool(name)
 
 
 def read_request(
@@ -268,8 +272,17 @@ def read_request(
         from faults.agent.monitor.queries.tls import read_tls
 
         tls = read_tls(described["tls"], protocol)
+    data = _encode_request(node, described, path, authority=_authority(host, port, tls))
+    return HttpQuery(node, host, port, data, most, tls, once=bool(described.get("once")))
+
+
+def _encode_request(node: str, described: Mapping[str, Any], path: str, authority: str) -> bytes:
+    """Encode the HTTP/1.1 request of a query, with ``authority`` as its default Host. Raises Refused.
+
+    The field ``post`` is sent as JSON, and ``body`` as text.
+    """
     header_fields = {
-        "Host": _authority(host, port, tls),
+        "Host": authority,
         "Accept": "*/*",
         "Accept-Encoding": "identity",  # compression is not supported
     }
@@ -286,8 +299,7 @@ def read_request(
     method = str(described.get("method") or ("POST" if has_body else "GET"))
     if not method.isascii() or not method.isalpha():
         raise Refused(f"node {node}: {method!r} is not an HTTP method")
-    data = f"{method} {path} HTTP/1.1\r\n{header_text}\r\n".encode() + body
-    return HttpQuery(node, host, port, data, most, tls, bool(described.get("once")))
+    return f"{method} {path} HTTP/1.1\r\n{header_text}\r\n".encode() + body
 
 
 def _authority(host: str, port: int, tls: TlsClient | None) -> str:
