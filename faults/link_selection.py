@@ -35,6 +35,7 @@ class LinkSetFault(Fault):
     def choose(self, pool: Pool) -> Chosen:
         """Select the node sets at the two ends of the links, as the sides. The targets are their union."""
         (first_name, second_name), first, second = self._sets()
+        # Only a side that is chosen with ``pick`` avoids the targets of overlapping steps (busy nodes).
         first_nodes, second_nodes = (
             select(selector, pool, avoid_busy=selector.pick is not None) for selector in (first, second)
         )
@@ -120,8 +121,11 @@ def links_between(
 def bidirectional_links(one: Iterable[str], two: Iterable[str]) -> list[Links]:
     """Return the links between two sets in both directions, without duplicates if the sets overlap."""
     first, second = frozenset(one), frozenset(two)
-    # The first pair already has the links within the overlap, so the reverse direction omits them.
-    pairs = [(first, second), (second - first, first), (first & second, first - second)]
+    overlap = first & second
+    # The forward direction already has the links within the overlap, so the reverse direction omits them.
+    forward = [(first, second)]
+    reverse = [(second - overlap, first), (overlap, first - overlap)]
+    pairs = forward + reverse
     return [(sources, targets) for sources, targets in pairs if sources and targets]
 
 

@@ -51,12 +51,15 @@ def step_of(kind: str, arguments: Mapping[str, Any]) -> dict[str, Any]:
     fields = {k.removesuffix("_"): escape_dollars(v) for k, v in arguments.items()}
     step = {k: v for k, v in fields.items() if k in STEP_KEYS and k != "name"}
     fault: Any = {k: v for k, v in fields.items() if k not in STEP_KEYS}
-    # ``cls.short`` is the field that the short form (``kill: n1``) sets. That form cannot be used if it
-    # would set further fields (``short_also``). No fields means all nodes.
-    if not fault and cls.short == "of":
+    # ``cls.short`` is the field that the short form sets: ``kill: n1`` means ``kill: {of: n1}``.
+    if not fault and cls.short == "of":  # without any field, the fault targets all nodes
         fault = "nodes"
-    elif list(fault) == [cls.short] and not cls.short_also and not isinstance(fault[cls.short], Mapping):
-        fault = fault[cls.short]
+    elif list(fault) == [cls.short]:
+        short_value = fault[cls.short]
+        # The short form cannot be used if it would set further fields (``short_also``), or for a mapping,
+        # which would be read as the long form.
+        if not cls.short_also and not isinstance(short_value, Mapping):
+            fault = short_value
     name_field = {"name": fields["name"]} if "name" in fields else {}
     return {**step, kind: fault, **name_field}
 
@@ -72,7 +75,10 @@ def escape_dollars(value: Any) -> Any:
 
 
 def _replaced(value: Any, old: str, new: str) -> Any:
-    """Replace ``old`` with ``new`` in all nested strings. A mapping under the key ``probe`` is kept as is."""
+    """Replace ``old`` with ``new`` in all nested strings.
+
+    A mapping under the key ``probe`` is a Chaos Toolkit probe, and is kept as is.
+    """
     if isinstance(value, Mapping):
         return {
             k: v if k == "probe" and isinstance(v, Mapping) else _replaced(v, old, new)

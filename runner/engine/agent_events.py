@@ -179,17 +179,12 @@ class AgentEvents:
         # A node that an admin request told to leave is expected to exit.
         if is_clean_exit and self._live.activities.has_left(event["node"]):
             event = {**event, "expected": True}
-        # Record the time of the latest start or resume, and how long a due restart took.
         if name in ("started", "resumed"):
-            self.node_started_at = self._run_time(event["at"])
-            if (since := self._restart_due_since.pop(event["node"], None)) is not None:
-                self._longest_restart_delay_s = max(
-                    self._longest_restart_delay_s, min(self.node_started_at - since, LONGEST_WAIT_S)
-                )
-        # A ``place`` event reports where a node runs; the node is alive if the event lists PIDs.
-        if name in ("started", "exited", "place"):
-            is_alive = bool(event["pids"]) if name == "place" else name == "started"
-            self._set_alive(event, is_alive)
+            self._record_start(event)
+        if name in ("started", "exited"):
+            self._set_alive(event, alive=name == "started")
+        elif name == "place":  # reports where a node runs, and the PIDs of its processes
+            self._set_alive(event, alive=bool(event["pids"]))
         elif name == "down":
             self._restart_due_since.pop(event["node"], None)  # another fault keeps the node down
         elif name == "replace":  # the node is due to be restarted
@@ -202,6 +197,14 @@ class AgentEvents:
         self._journal(self._live.logs.with_crash_line(event))
         if name == "lease":  # the lease has expired
             self._live.lease_ended()
+
+    def _record_start(self, event: Mapping[str, Any]) -> None:
+        """Record when a node was started or resumed and, if its restart was due, how long that took."""
+        self.node_started_at = self._run_time(event["at"])
+        due_since = self._restart_due_since.pop(event["node"], None)
+        if due_since is not None:
+            delay_s = min(self.node_started_at - due_since, LONGEST_WAIT_S)
+            self._longest_restart_delay_s = max(self._longest_restart_delay_s, delay_s)
 
     def _set_alive(self, event: Mapping[str, Any], alive: bool) -> None:
         """Record whether a node's process is alive; a new process starts as not ready.
@@ -246,18 +249,15 @@ class AgentEvents:
         live, reachability = self._live, self._live.reachability
         # An abandoned run must end quickly, so it drops a sample that is more than ``MAX_BACKLOG_S`` old.
         # Samples are deltas, so once one is dropped, all later ones are dropped too.
-        self.drops_samples |= (
-            live.is_abandoned and live.clock.now() - self._run_time(event["at"]) > MAX_BACKLOG_S
-        )
+        if live.is_abandoned and live.clock.now() - self._run_time(event["at"]) > MAX_BACKLOG_S:
+            self.drops_samples = True
         if self.drops_samples:
             return
         is_stale = event["at"] < reachability.changed_at  # the heartbeat state is newer than this sample
         # Unless each sample includes a scan of all pairs, infer reachability from the heartbeats.
-        inferred_reachability = (
-            None
-            if reachability.scans_every_sample or is_stale
-            else infer_reachability(live.scheduler.model, reachability.heartbeats)
-        )
+        inferred_reachability = None
+        if not reachability.scans_every_sample and not is_stale:
+            inferred_reachability = infer_reachability(live.scheduler.model, reachability.heartbeats)
         self.sample_arrived_at = live.clock.now()
         self.sample_taken_at = sampled_at = self._run_time(event["at"])
         fields = live.observation.convert_sample(

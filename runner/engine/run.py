@@ -106,17 +106,10 @@ def run_scenario(
 
     ``listener`` gets every journal event as it is written, in this thread.
     """
-    if not options.allow_exec and (forbidden := exec_problems(scenario)):
-        return Outcome(BAD_INPUT, "external programs are not allowed", problems=tuple(map(str, forbidden)))
-    # Custom predicates were not loaded with the scenario; load it again, now that ``allow_exec`` is known.
-    if scenario.unavailable:
-        loaded = load(scenario.resolved, file=scenario.file, allow_exec=options.allow_exec)
-        if loaded.scenario is None or loaded.scenario.unavailable:
-            problems = loaded.scenario.unavailable if loaded.scenario else tuple(map(str, loaded.problems))
-            return Outcome(BAD_INPUT, "a custom predicate cannot be loaded", problems=problems)
-        scenario = loaded.scenario
-    if options.undisturbed:
-        scenario = without_faults(scenario)
+    scenario_or_refusal = _scenario_to_run(scenario, options)
+    if isinstance(scenario_or_refusal, Outcome):
+        return scenario_or_refusal
+    scenario = scenario_or_refusal
     try:
         plan = plan_of(scenario, options)
     except PlanError as error:
@@ -141,56 +134,105 @@ def run_scenario(
             early=options.early,
         ) as live,
     ):
-        # With ``keep_failed``, teardown leaves a deployed network in place until the verdict is known.
-        if live.deployment:
-            live.deployment.defer_removal = options.keep_failed
-        try:
-            live.bring_up()
-            inputs.after_setup()
-            live.follow_timeline(options.timeout_s)
-        except (PreflightError, Missing) as error:
-            return _refused(error, live.tear_down(), directory)
-        except (NetworkError, LinkError) as error:
-            live.end("error", str(error), error.cause if isinstance(error, NetworkError) else "")
-        except BaseException as error:  # clean up and close the journal before the exception propagates
-            live.end("error", f"internal error: {error!r}")
-            live.heal()
-            rollback_failures = live.activities.roll_back()
-            live.finish(live.tear_down() + rollback_failures, kept=False)
-            raise
-        # Leftovers are the faults and resources that could not be removed. Teardown reports them more
-        # reliably, so its list replaces this one.
-        leftovers = live.heal()
-        live.loads.finish()
-        rollback_failures = live.activities.roll_back()
-        keeps_network = (
-            live.is_listening and not stopping.is_requested and _is_kept(options.keep, scenario, live)
-        )
-        if not keeps_network:
-            leftovers = live.tear_down()
-        inputs.record_end(directory)
-        live.finish(leftovers + rollback_failures, kept=keeps_network)
-        verdict = judge(live.scenario_to_judge, live.record)
-        # The deployment was kept in case the run failed. It held, so remove it and judge any late events.
-        if live.deployment and options.keep_failed and not keeps_network and verdict.verdict == "held":
-            leftovers += live.deployment.remove()  # its teardown can still fail
-            if live.journal_containers():
-                verdict = judge(live.scenario_to_judge, live.record)
-        # Write the verdict now, so that it survives a kill during the blind-spot analysis.
-        _write_results(live, scenario, directory, verdict)
-        if verdict.verdict == "held" and not options.skip_blind_spots:
-            verdict = with_blind_spots(
-                verdict, live.scenario_to_judge, live.record, requested=options.blind_spots
-            )
-            _write_results(live, live.scenario_to_judge, directory, verdict)
-        if keeps_network:
-            emit(live.write, KeptEvent, verdict=verdict.verdict, reasons=list(verdict.reasons))
-            live.keep_network()
-            leftovers = live.tear_down()
-        leftovers += _release_deployment(live, verdict)
-    leftovers += rollback_failures
+        refusal = _execute(live, directory, inputs, options)
+        if refusal is not None:
+            return refusal
+        verdict, leftovers = _heal_and_judge(live, scenario, directory, inputs, options)
     exit_code = NOT_HEALED if leftovers else verdict.exit_code
     return Outcome(exit_code, live.why or "; ".join(leftovers), directory.path, verdict)
+
+
+def _scenario_to_run(scenario: Scenario, options: RunOptions) -> Scenario | Outcome:
+    """Return the scenario as these options will run it, or the outcome that rejects it as bad input."""
+    if not options.allow_exec and (forbidden := exec_problems(scenario)):
+        return Outcome(BAD_INPUT, "external programs are not allowed", problems=tuple(map(str, forbidden)))
+    # ``unavailable`` reports the custom predicates that were not loaded with the scenario. Load it again, now
+    # that ``allow_exec`` is known.
+    if scenario.unavailable:
+        loaded = load(scenario.resolved, file=scenario.file, allow_exec=options.allow_exec)
+        if loaded.scenario is None or loaded.scenario.unavailable:
+            problems = loaded.scenario.unavailable if loaded.scenario else tuple(map(str, loaded.problems))
+            return Outcome(BAD_INPUT, "a custom predicate cannot be loaded", problems=problems)
+        scenario = loaded.scenario
+    if options.undisturbed:  # a control trial
+        scenario = without_faults(scenario)
+    return scenario
+
+
+def _execute(
+    live: LiveRun, directory: RunDirectory, inputs: InputHashes, options: RunOptions
+) -> Outcome | None:
+    """Bring up the network and follow the timeline. Return an outcome only if the plan cannot run here.
+
+    A network error ends the run, which the caller must still heal and judge.
+    """
+    # With ``keep_failed``, teardown leaves a deployed network in place until the verdict is known.
+    if live.deployment:
+        live.deployment.defer_removal = options.keep_failed
+    try:
+        live.bring_up()
+        inputs.after_setup()
+        live.follow_timeline(options.timeout_s)
+    except (PreflightError, Missing) as error:
+        return _refused(error, live.tear_down(), directory)
+    except (NetworkError, LinkError) as error:
+        live.end("error", str(error), error.cause if isinstance(error, NetworkError) else "")
+    except BaseException as error:  # clean up and close the journal before the exception propagates
+        live.end("error", f"internal error: {error!r}")
+        live.heal()
+        rollback_failures = live.activities.roll_back()
+        live.finish(live.tear_down() + rollback_failures, kept=False)
+        raise
+    return None
+
+
+def _heal_and_judge(
+    live: LiveRun, scenario: Scenario, directory: RunDirectory, inputs: InputHashes, options: RunOptions
+) -> tuple[Verdict, list[str]]:
+    """Heal, judge and tear down a run that has ended. Return its verdict and its leftovers.
+
+    Leftovers describe the faults and resources that could not be removed. If the options keep the network up,
+    this blocks until the network is stopped.
+    """
+    leftovers = live.heal()
+    live.loads.finish()
+    rollback_failures = live.activities.roll_back()
+    keeps_network = (
+        live.is_listening and not live.stop.is_requested and _is_kept(options.keep, scenario, live)
+    )
+    if not keeps_network:
+        leftovers = live.tear_down()  # its list is more reliable than that of the heal
+    inputs.record_end(directory)
+    live.finish(leftovers + rollback_failures, kept=keeps_network)
+
+    verdict = judge(live.scenario_to_judge, live.record)
+    # The deployment was kept in case the run failed. It held, so remove it and judge any late events.
+    if live.deployment and options.keep_failed and not keeps_network and verdict.verdict == "held":
+        leftovers += live.deployment.remove()  # its teardown can still fail
+        if live.journal_containers():
+            verdict = judge(live.scenario_to_judge, live.record)
+    verdict = _write_with_blind_spots(live, scenario, directory, verdict, options)
+
+    if keeps_network:
+        emit(live.write, KeptEvent, verdict=verdict.verdict, reasons=list(verdict.reasons))
+        live.keep_network()
+        leftovers = live.tear_down()
+    leftovers += _release_deployment(live, verdict)
+    return verdict, leftovers + rollback_failures
+
+
+def _write_with_blind_spots(
+    live: LiveRun, scenario: Scenario, directory: RunDirectory, verdict: Verdict, options: RunOptions
+) -> Verdict:
+    """Write the results, adding the blind spots to a held verdict. Return the verdict as last written."""
+    # Write the verdict first, so that it survives a kill during the blind-spot analysis.
+    _write_results(live, scenario, directory, verdict)
+    if verdict.verdict == "held" and not options.skip_blind_spots:
+        verdict = with_blind_spots(
+            verdict, live.scenario_to_judge, live.record, requested=options.blind_spots
+        )
+        _write_results(live, live.scenario_to_judge, directory, verdict)
+    return verdict
 
 
 def _release_deployment(live: LiveRun, verdict: Verdict) -> list[str]:

@@ -63,27 +63,34 @@ def _partition_problems(plan: Plan, effect: NetworkModel, routes: ProbeRoutes) -
     blocks = effect.blocks()  # the groups of nodes that the fault treats alike
     for sources, targets in product(blocks, repeat=2):
         pairs = [(source, target) for source in sources for target in targets if source != target]
+        if not pairs:
+            continue
         # All pairs between two groups have the same conditions, so the first stands for them all.
-        port_cut = effect.on_link(*pairs[0], PortCut) if pairs else None
-        if not pairs or not (port_cut or effect.is_cut(*pairs[0])):
+        port_cut = effect.on_link(*pairs[0], PortCut)
+        if not port_cut and not effect.is_cut(*pairs[0]):
             continue
         reachable = [pair for pair in pairs if pair not in routes.unreachable]
         if not reachable:
             yield f"{describe_unreachable(pairs)}; {OPEN_PORTS}"
         elif port_cut and all(pair in routes.routed for pair in reachable):
-            # A cut of some ports is verified by probing those ports and an open control port.
-            declared_ports = ports_of(plan)
-            if not any(
-                _has_control_port(
-                    routes, (source, target), set(numbers(declared_ports[target], port_cut.ports))
-                )
-                for source, target in reachable
-            ):
-                a, b = min(reachable)
-                yield (
-                    f"the blocked ports and one other port must be open from {a} to {b}, to show that other "
-                    f"traffic still passes; {OPEN_PORTS}"
-                )
+            yield from _port_cut_problems(plan, port_cut, reachable, routes)
+
+
+def _port_cut_problems(plan: Plan, cut: PortCut, pairs: list[Pair], routes: ProbeRoutes) -> Iterator[str]:
+    """Yield a reason if none of these node pairs, probed only through their own ports, can verify a port cut.
+
+    Verification needs probes of the blocked ports and of one control port that stays open.
+    """
+    declared_ports = ports_of(plan)
+    for source, target in pairs:
+        blocked_ports = set(numbers(declared_ports[target], cut.ports))
+        if _has_control_port(routes, (source, target), blocked_ports):
+            return
+    a, b = min(pairs)
+    yield (
+        f"the blocked ports and one other port must be open from {a} to {b}, to show that other "
+        f"traffic still passes; {OPEN_PORTS}"
+    )
 
 
 def _has_control_port(routes: ProbeRoutes, pair: Pair, blocked: set[int]) -> bool:

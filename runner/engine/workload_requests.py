@@ -136,7 +136,10 @@ class WorkloadRequests:
         """
         load, nodes = sending.load, set(nodes)
         senders = [name for name in sending.senders if name in nodes]
+        readers = [name for name in sending.readers if name in nodes]
         reads_blocks = load.find is not None and load.find.by_height
+        block_readers = readers if reads_blocks else []
+        key_readers = [] if reads_blocks else readers
         return {
             "streams": [
                 {
@@ -148,16 +151,8 @@ class WorkloadRequests:
                 }
                 for name in senders
             ],
-            "walks": [
-                {**self.read_back_request(load, name), "from": start}
-                for name in (sending.readers if reads_blocks else ())
-                if name in nodes
-            ],
-            "finds": [
-                self.read_back_request(load, name)
-                for name in sending.readers
-                if name in nodes and not reads_blocks
-            ],
+            "walks": [{**self.read_back_request(load, name), "from": start} for name in block_readers],
+            "finds": [self.read_back_request(load, name) for name in key_readers],
             "reads": [
                 {"node": name, **self.build(load.read, name)}
                 for name in sending.read_at
@@ -221,27 +216,30 @@ class WorkloadRequests:
         self, request: RequestTemplate, node: NodeInfo, substitute_variables: Substitute
     ) -> dict[str, Any]:
         """Return the fields that say how to send a request: a command line, or an HTTP or RPC call."""
-        query = request.ask  # the endpoint or command, in the form of an observer's query
+        if request.program or request.ask.command:
+            return self._command_fields(request, substitute_variables)
+        return self._http_fields(request, node, substitute_variables)
 
-        def substitute(text: str) -> str:
-            """Substitute the node's variables.
+    def _command_fields(self, request: RequestTemplate, substitute_variables: Substitute) -> dict[str, Any]:
+        """Return the arguments, environment and working directory of a request's program or command."""
+        query = request.ask  # the command, in the form of an observer's query
+        env = {
+            name: resolve_credential(value, self._folder, substitute_variables)
+            for name, value in query.env.items()
+        }
+        if request.program:
+            key, argv = "program", [substitute_variables(argument) for argument in request.program]
+        else:
+            substitute = _template_substitution(request, substitute_variables)
+            key, argv = "command", [substitute(argument) for argument in query.command]
+        return {key: argv, "env": env, "cwd": str(self._folder)}
 
-            The agent later fills in placeholders such as ``$key``, so a literal dollar sign (``$$``) is sent
-            as the marker ``DOLLAR``. A block query (``by_height``) does not use that marker.
-            """
-            return substitute_variables(text if request.by_height else text.replace("$$", DOLLAR))
-
-        if arguments := request.program or query.command:
-            env = {
-                name: resolve_credential(value, self._folder, substitute_variables)
-                for name, value in query.env.items()
-            }
-            key = "program" if request.program else "command"
-            argv = [
-                substitute_variables(argument) if request.program else substitute(argument)
-                for argument in arguments
-            ]
-            return {key: argv, "env": env, "cwd": str(self._folder)}
+    def _http_fields(
+        self, request: RequestTemplate, node: NodeInfo, substitute_variables: Substitute
+    ) -> dict[str, Any]:
+        """Return the endpoint, content, success condition and credentials of an HTTP or RPC request."""
+        query = request.ask  # the endpoint, in the form of an observer's query
+        substitute = _template_substitution(request, substitute_variables)
         group = with_node_ports(group_of(self._driver.network, node.name), node.name)
         observer = queries.observer_of(query, group)
         # In a URL path, a literal dollar sign is percent-encoded.
@@ -263,3 +261,14 @@ class WorkloadRequests:
                 "value": request.ok.value,
             }
         return fields | credential_fields(query, self._folder, substitute_variables)
+
+
+def _template_substitution(request: RequestTemplate, substitute_variables: Substitute) -> Substitute:
+    """Return a function that substitutes a node's variables in a text of the request.
+
+    The agent later fills in placeholders such as ``$key``, so a literal dollar sign (``$$``) is sent as the
+    marker ``DOLLAR``. A block query (``by_height``) does not use that marker.
+    """
+    if request.by_height:
+        return substitute_variables
+    return lambda text: substitute_variables(text.replace("$$", DOLLAR))

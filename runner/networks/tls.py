@@ -92,15 +92,21 @@ def resolve_tls(tls: TlsFields, folder: Path, put: Callable[[str], str]) -> dict
     for name in ("ca", "cert", "key"):
         if (source := getattr(tls, name)) is not None:
             settings[name] = _read_pem(name, source, folder, put)
-            private_key_body = settings[name].partition("PRIVATE KEY-----")[2].partition("-----END")[0]
-            for line in private_key_body.split():
-                if len(line) >= _MIN_KEY_LINE_CHARS:  # shorter lines are too unspecific to redact
-                    register(line)
+            _redact_private_key(settings[name])
     try:
-        read_tls(settings)
+        read_tls(settings)  # only to validate them with the agent's own parser
     except Refused as error:
         raise TlsUnavailable(str(error)) from None
     return settings
+
+
+def _redact_private_key(pem: str) -> None:
+    """Register the base64 lines of the private key in a PEM text, if it has one, as secrets to redact."""
+    _, _, after_header = pem.partition("PRIVATE KEY-----")
+    key_body, _, _ = after_header.partition("-----END")
+    for line in key_body.split():
+        if len(line) >= _MIN_KEY_LINE_CHARS:  # shorter lines are too unspecific to redact
+            register(line)
 
 
 def _read_pem(name: str, source: SecretFields, folder: Path, expand: Callable[[str], str]) -> str:

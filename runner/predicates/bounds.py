@@ -65,16 +65,18 @@ def _on_graph(view: View, bound: Bound, targets: Targets, share: str, graph: str
 
 def _examine_each_node(view: View, bound: Bound, nodes: tuple[str, ...], share: str, graph: str) -> Evidence:
     """Compare a fact, or the degree in the graph, with the bound at each of the nodes."""
-    if bound.fact != "degree":
+    # Each result is the node's evidence, and the distance by which its value misses the bound.
+    if bound.fact == "degree":
+        neighbors = adjacency(view, graph)
+        if neighbors is None:
+            return GRAPH_UNOBSERVED
+        results = {node: examine_value(view, bound, len(neighbors[node])) for node in nodes}
+    else:
         results = {node: examine_fact(view, node, bound) for node in nodes}
         # Facts from log lines can also show a violation between two samples. That does not work for a share
         # such as 'exactly 1', which counts the nodes at one instant.
         if view.memory.logged and not parse_share(share).is_capped:
             results |= _between_samples(view, bound, nodes)
-    elif (neighbors := adjacency(view, graph)) is not None:
-        results = {node: examine_value(view, bound, len(neighbors[node])) for node in nodes}
-    else:
-        return GRAPH_UNOBSERVED
     return Evidence(
         summary=str(bound),
         nodes={node: outcome for node, (outcome, _) in results.items()},
@@ -97,17 +99,19 @@ def _between_samples(
     previous_sample_t, _ = view.memory.last_two_sample_times
     if view.phase not in ("during", "always") or previous_sample_t < view.span_start:
         return {}
+    # Under ``not``, the expectation fails when the bound is met.
     failing_outcome = Observed.MATCH if view.negated else Observed.MISMATCH
     results = {}
     for node in nodes:
         if node not in view.memory.logged:
             continue
-        values = (
-            line_facts[bound.fact] for line_facts in view.memory.logged[node] if bound.fact in line_facts
-        )
-        # A bound without an operator, such as ``synced``, applies only to booleans.
-        comparable = (value for value in values if bound.op is not None or isinstance(value, bool))
-        for value in comparable:
+        for line_facts in view.memory.logged[node]:
+            if bound.fact not in line_facts:
+                continue
+            value = line_facts[bound.fact]
+            # A bound without an operator, such as ``synced``, applies only to booleans.
+            if bound.op is None and not isinstance(value, bool):
+                continue
             (outcome, text), distance = examine_value(view, bound, value)
             if outcome is failing_outcome:
                 results[node] = (outcome, text), distance
@@ -124,28 +128,12 @@ def _examine_whole_graph(view: View, bound: Bound, targets: tuple[str, ...], gra
     """Compare the component count, diameter or edge connectivity of the targets' subgraph with the bound."""
     if not targets:
         return Evidence(nodes={})
-    value: int | None
-    if bound.fact == "components":
-        if (all_components := components(view, graph)) is None:
-            return GRAPH_UNOBSERVED
-        target_set = set(targets)
-        target_components = sorted(
-            (component & target_set for component in all_components if component & target_set),
-            key=len,
-            reverse=True,
-        )
-        value = len(target_components)
-        detail = sizes(target_components) if target_components else ""
-    elif (edges := edges_of(view, graph)) is None:
+    measured = _measure_graph(view, bound.fact, targets, graph)
+    if measured is None:
         return GRAPH_UNOBSERVED
-    elif bound.fact == "diameter":
-        value = graph_algorithms.diameter(edges, targets)
-        if value is None:
-            return Evidence(counterexample="the graph is disconnected and has no diameter")
-        detail = f"the diameter is {value}"
-    else:
-        value = graph_algorithms.edge_connectivity(edges, targets)
-        detail = f"the loss of {value} connections can split the graph"
+    value, detail = measured
+    if value is None:
+        return Evidence(counterexample=detail)
     (outcome, text), distance = examine_value(view, bound, value)
     if outcome is Observed.GAP:
         return Evidence(gaps=(Gap(f"the graph {text}", f"compare {bound.fact} with a number"),))
@@ -161,3 +149,28 @@ def _examine_whole_graph(view: View, bound: Bound, targets: tuple[str, ...], gra
         distance=float(distance),
         unit=bound.fact,
     )
+
+
+def _measure_graph(
+    view: View, fact: str, targets: tuple[str, ...], graph: str
+) -> tuple[int | None, str] | None:
+    """Compute one of the ``GRAPH_FACTS`` for the targets, and return its value and a description.
+
+    The value is None for the diameter of a disconnected graph. Return None if the graph was not observed.
+    """
+    if fact == "components":
+        if (all_components := components(view, graph)) is None:
+            return None
+        target_set = set(targets)
+        target_components = [component & target_set for component in all_components if component & target_set]
+        target_components.sort(key=len, reverse=True)
+        return len(target_components), sizes(target_components) if target_components else ""
+    if (edges := edges_of(view, graph)) is None:
+        return None
+    if fact == "diameter":
+        diameter = graph_algorithms.diameter(edges, targets)
+        if diameter is None:
+            return None, "the graph is disconnected and has no diameter"
+        return diameter, f"the diameter is {diameter}"
+    connectivity = graph_algorithms.edge_connectivity(edges, targets)
+    return connectivity, f"the loss of {connectivity} connections can split the graph"

@@ -82,10 +82,14 @@ class Column:
         return self._series_by_node
 
     def _add(self, t: float, value: float | None, nodes: Sequence[str]) -> None:
-        """Append a value to the nodes' series, first copying any series that other nodes share too."""
-        # Group the nodes by the series object that they share; None stands for nodes without a series.
+        """Append a value to the nodes' series.
+
+        Nodes with the same history share one series object. A series that other nodes share too is copied
+        first, so that those nodes do not get the value.
+        """
+        # Group the nodes by their series object; None stands for nodes without a series.
         series_by_id = {id(series): series for series in map(self._series_by_node.get, nodes)}
-        if len(series_by_id) == 1:
+        if len(series_by_id) == 1:  # a shortcut: all the nodes share one series
             groups = [(next(iter(series_by_id.values())), nodes)]
         else:
             nodes_by_series: dict[int, list[str]] = {key: [] for key in series_by_id}
@@ -93,6 +97,7 @@ class Column:
                 nodes_by_series[id(self._series_by_node.get(node))].append(node)
             groups = [(series_by_id[key], members) for key, members in nodes_by_series.items()]
         for series, members in groups:
+            # ``_sharers`` counts all the nodes that use a series, whether or not they are in this group.
             if series is None or self._sharers[id(series)] != len(members):
                 series = self._unshare(series, members)
             series.add(t, value)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import Any
 
 from runner.records.journal import encode
@@ -18,10 +18,14 @@ def text_lines(table: FactTable, *, changes: bool) -> Iterator[str]:
         max(len(_cell(value)) for value in (name, *column))
         for name, column in zip(table.columns, values, strict=True)
     ]
-    for rows in ([table.columns], table.rows(changes=changes)):
-        for row in rows:
-            padded_cells = map(str.ljust, map(_cell, row), widths)
-            yield "  ".join(padded_cells).rstrip() + "\n"
+
+    def aligned(row: Iterable[Any]) -> str:
+        padded_cells = map(str.ljust, map(_cell, row), widths)
+        return "  ".join(padded_cells).rstrip() + "\n"
+
+    yield aligned(table.columns)  # the heading
+    for row in table.rows(changes=changes):
+        yield aligned(row)
 
 
 def csv_lines(table: FactTable, *, changes: bool) -> Iterator[str]:

@@ -32,27 +32,35 @@ def render_text(
         for i, part in enumerate(wrap(text, width - 4)):
             indent = "  " if i == 0 else "    "
             lines.append(indent + part)
+    if rule_lines := _rule_lines(gate, paint):
+        lines += ["", *rule_lines]
+    lines += ["", *_series_table(gate, width, paint)]
+    lines += ["", *(f"  {text}" for text in notes(gate)), f"  details: {clean(directory)}"]
+    return "\n".join(lines) + "\n"
+
+
+def _rule_lines(gate: Mapping[str, Any], paint: Paint) -> list[str]:
+    """Format each rule's name, status and evidence as one unwrapped line, so that logs can be searched."""
     rule_rows = rules(gate, most=6)
     rule_width = max((len(name) for name, _, _ in rule_rows), default=0)
-    if rule_rows:
-        lines.append("")
-    for rule, status, evidence in rule_rows:  # not wrapped, so that logs can be searched by rule
-        lines.append(
-            f"  {rule:<{rule_width}}  "
-            f"{paint(f'{status:<14}', _STATUS_TONES.get(status, 'yellow'))}  {evidence}"
-        )
+    lines = []
+    for rule, status, evidence in rule_rows:
+        status_cell = paint(f"{status:<14}", _STATUS_TONES.get(status, "yellow"))
+        lines.append(f"  {rule:<{rule_width}}  {status_cell}  {evidence}")
+    return lines
+
+
+def _series_table(gate: Mapping[str, Any], width: int, paint: Paint) -> list[str]:
+    """Format a heading and one line per series of trials, for a terminal of ``width`` characters."""
     rows = [row(series) for series in gate["series"]]
     # The other columns and the gaps take about 54 characters. Names get the rest, but at least 12.
     available_width = max(width - 54, 12)
     longest_name = max(len(cells[0]) for cells in [HEADING, *rows])
     name_width = min(longest_name, available_width)
-    lines += [
-        "",
+    return [
         paint(_format_series_line(HEADING, name_width), "dim"),
-        *(_format_series_line(row, name_width) for row in rows),
+        *(_format_series_line(cells, name_width) for cells in rows),
     ]
-    lines += ["", *(f"  {text}" for text in notes(gate)), f"  details: {clean(directory)}"]
-    return "\n".join(lines) + "\n"
 
 
 def markdown(gate: Mapping[str, Any]) -> str:
@@ -77,21 +85,22 @@ def blind_spots(gate: Mapping[str, Any], *, limit: int | None = None) -> list[st
     incidents = [
         clean(f"warning: {incident['trial']}: {incident['text']}") for incident in gate.get("incidents", ())
     ]
-    spots = gate.get("blind_spots", ())
+    spot_lines = _blind_spot_lines(gate.get("blind_spots", ()))
+    warnings = _first_with_overflow(incidents, MAX_INCIDENTS, "more incident")
+    warnings += _first_with_overflow(spot_lines, limit or len(spot_lines), "more blind spot")
+    if not_analysed := gate.get("not_analysed"):
+        warnings.append(clean(f"blind spots were not analysed in {names(not_analysed, 3)}"))
+    return warnings
+
+
+def _blind_spot_lines(spots: Sequence[Mapping[str, Any]]) -> list[str]:
+    """Return one line for each distinct blind spot, naming the scenarios that have it."""
     scenarios_by_text: dict[str, list[str]] = {}
-    for name in dict.fromkeys(spot["scenario"] for spot in spots):
-        for text in not_checked(spot for spot in spots if spot["scenario"] == name):
-            scenarios_by_text.setdefault(text, []).append(clean(name))
-    lines = [
-        f"not checked in {names(scenario_names, 3)}: {text}"
-        for text, scenario_names in scenarios_by_text.items()
-    ]
-    not_analysed = gate.get("not_analysed")
-    return [
-        *_first_with_overflow(incidents, MAX_INCIDENTS, "more incident"),
-        *_first_with_overflow(lines, limit or len(lines), "more blind spot"),
-        *([clean(f"blind spots were not analysed in {names(not_analysed, 3)}")] if not_analysed else []),
-    ]
+    for scenario in dict.fromkeys(spot["scenario"] for spot in spots):
+        own_spots = (spot for spot in spots if spot["scenario"] == scenario)
+        for text in not_checked(own_spots):
+            scenarios_by_text.setdefault(text, []).append(clean(scenario))
+    return [f"not checked in {names(scenarios, 3)}: {text}" for text, scenarios in scenarios_by_text.items()]
 
 
 def _first_with_overflow(texts: list[str], limit: int, noun: str) -> list[str]:

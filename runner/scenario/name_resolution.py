@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import fnmatch
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Container, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -60,33 +60,16 @@ def collect_names(
 ) -> Names:
     """Collect node and group names, and report collisions.
 
-    ``complete`` means that all nodes are known. A group has ``find`` if its nodes already exist.
+    ``complete`` means that all nodes are known, and ``units`` has the protocol time units.
     """
     names = Names(units=units, complete=complete)
     kind_by_name: dict[str, str] = {}
     members_by_group: dict[str, tuple[str, ...]] = {}
     for group in groups:
-        group_loc = (*group.loc, "group") if group.named else group.loc
         if group.named:
-            _register_name(group.name, "group", group_loc, kind_by_name, names, context)
+            _register_name(group.name, "group", (*group.loc, "group"), kind_by_name, names, context)
         members_by_group[group.name] = (*members_by_group.get(group.name, ()), *group.members)
-        # A single node may have the name of its own group.
-        clashes = [
-            member
-            for member in group.members
-            if member in kind_by_name and not (group.named and member == group.name)
-        ]
-        if clashes and group.validated is not None and group.validated.find:
-            _report_duplicate(clashes[0], kind_by_name[clashes[0]], (*group.loc, "find"), context)
-        elif clashes:
-            others = f" and {len(clashes) - 1} more" if len(clashes) > 1 else ""
-            context.report.add(
-                (*group.loc, "names"),
-                f"node '{clashes[0]}'{others} would have the name of a {kind_by_name[clashes[0]]}: "
-                "give 'names' a prefix of its own",
-            )
-        elif group.members and (group.members[0] in RESERVED | AMOUNTS or group.members[0] in CLOCK_UNITS):
-            context.report.add((*group.loc, "names"), f"'{group.members[0]}' is a reserved word")
+        _check_node_names(group, kind_by_name, context)
         kind_by_name.update({member: "node" for member in group.members if member not in kind_by_name})
     names.groups = members_by_group
     names.nodes = frozenset(member for members in members_by_group.values() for member in members)
@@ -94,6 +77,30 @@ def collect_names(
         zone for group in groups if group.validated is not None for zone in group.validated.zones if zone
     )
     return names
+
+
+def _check_node_names(group: ParsedGroup, kind_by_name: Mapping[str, str], context: Context) -> None:
+    """Report a group whose nodes have a name that is reserved or already taken.
+
+    ``kind_by_name`` maps each name that is taken to what it names: a node or a group.
+    """
+    # A single node may have the name of its own group.
+    clashes = [
+        member
+        for member in group.members
+        if member in kind_by_name and not (group.named and member == group.name)
+    ]
+    if clashes and group.validated is not None and group.validated.find:  # existing nodes, found by discovery
+        _report_duplicate(clashes[0], kind_by_name[clashes[0]], (*group.loc, "find"), context)
+    elif clashes:
+        others = f" and {len(clashes) - 1} more" if len(clashes) > 1 else ""
+        context.report.add(
+            (*group.loc, "names"),
+            f"node '{clashes[0]}'{others} would have the name of a {kind_by_name[clashes[0]]}: "
+            "give 'names' a prefix of its own",
+        )
+    elif group.members and (group.members[0] in RESERVED | AMOUNTS or group.members[0] in CLOCK_UNITS):
+        context.report.add((*group.loc, "names"), f"'{group.members[0]}' is a reserved word")
 
 
 def _report_duplicate(name: str, subject: str, loc: Loc, context: Context) -> None:
@@ -129,7 +136,10 @@ def _unit_words(units: Mapping[str, float]) -> set[str]:
 
 
 def name_steps(raw: Any, names: Names, context: Context) -> list[str]:
-    """Return a name for each step, by default from its fault kind and position (``kill-3``)."""
+    """Return a name for each step, by default from its fault kind and position (``kill-3``).
+
+    ``raw`` is the unvalidated timeline. An explicit name that is reserved or taken is reported.
+    """
     items = raw if isinstance(raw, list) else []
     # Names that are taken. Explicit step names are registered first, so that generated names avoid them.
     kind_by_name = dict.fromkeys(names.nodes, "node") | {
@@ -148,13 +158,19 @@ def name_steps(raw: Any, names: Names, context: Context) -> list[str]:
             continue
         fault_kinds = faults_in(item, context) if isinstance(item, dict) else []
         kind = fault_kinds[0] if fault_kinds else "step"
-        name = base = f"{kind}-{index + 1}"
-        number = 2
-        while name in kind_by_name:
-            name, number = f"{base}-{number}", number + 1
-        kind_by_name[name] = "step"
-        step_names.append(name)
+        generated_name = _unused_name(f"{kind}-{index + 1}", kind_by_name)
+        kind_by_name[generated_name] = "step"
+        step_names.append(generated_name)
     return step_names
+
+
+def _unused_name(base: str, taken: Container[str]) -> str:
+    """Return the first of ``BASE``, ``BASE-2``, ``BASE-3`` and so on that is not taken."""
+    name, number = base, 2
+    while name in taken:
+        name = f"{base}-{number}"
+        number += 1
+    return name
 
 
 def check_mentions(names: Names, context: Context) -> None:

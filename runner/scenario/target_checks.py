@@ -28,6 +28,7 @@ def check_choices(
 
     Steps that select another step's targets are skipped.
     """
+    # Selection needs all nodes to be known, and all groups to be valid.
     if not network.complete or any(group.validated is None for group in network.groups):
         return
     nodes = node_infos(network)
@@ -36,14 +37,7 @@ def check_choices(
         for mention in context.mentions
         if mention.kind == "target" and _refers_to_step(mention.value, names)
     }
-    # Nodes that wait for a later start cannot be targets, unless some step can start them.
-    absent = frozenset(
-        member
-        for group in network.groups
-        if group.validated and group.validated.waits
-        for member in group.members
-    )
-    has_start_step = _any_start(parsed_steps)
+    absent = _never_started(parsed_steps, network)
     # Steps with the same fault and duration have the same result, so each is tried once.
     error_cache: dict[tuple[str, str, float | None], str | None] = {}
     for parsed in parsed_steps:
@@ -56,16 +50,30 @@ def check_choices(
                 nodes=nodes,
                 rng=random.Random(0),
                 quorum=network.quorum,
-                absent=frozenset() if has_start_step else absent,
+                absent=absent,
                 units=names.units,
                 lasting_s=duration_s,
             )
             error_cache[key] = _selection_error(parsed, pool)
         message = error_cache[key]
-        if message is not None:
-            loc = _error_location(parsed)
-            if not context.report.found_at(loc) and not _has_unknown_target(parsed, names, context):
-                context.report.add(loc, message)
+        if message is None:
+            continue
+        # Do not repeat a problem that another check reports.
+        loc = _error_location(parsed)
+        if not context.report.found_at(loc) and not _has_unknown_target(parsed, names, context):
+            context.report.add(loc, message)
+
+
+def _never_started(parsed_steps: Sequence[ParsedStep], network: ParsedNetwork) -> frozenset[str]:
+    """Return the nodes that wait for a later start, unless the timeline has a step that can start them."""
+    if _any_start(parsed_steps):
+        return frozenset()
+    return frozenset(
+        member
+        for group in network.groups
+        if group.validated and group.validated.waits
+        for member in group.members
+    )
 
 
 def _selection_error(parsed: ParsedStep, pool: Pool) -> str | None:

@@ -9,6 +9,7 @@ import networkx as nx
 
 from runner.judge.judge import index_of
 from runner.judge.state.history import GAP, MIN_GAP_S, History
+from runner.judge.state.index import JournalIndex
 from runner.observers.peer_lists import OBSERVED_GRAPHS
 from runner.predicates.snapshot import Snapshot
 from runner.records.journal import Event
@@ -24,29 +25,15 @@ def graph_at(journal: Iterable[Event], at: str | float | None, kind: str) -> nx.
     index, _ = index_of(journal)
     # ``closed`` is the end of observation.
     until = index.closed if at is None else run_time(index, at)
-    # Replay the journal. Collect the names of all graphs, and keep the last snapshot that has this one.
-    history = History(index, frozenset())
-    kinds = set(OBSERVED_GRAPHS)
-    last_observed = None
-    for event in journal:
-        if event["event"] == "sample" and event["t"] > until:
-            break
-        for snapshot in history.feed(event):
-            kinds.update(snapshot.reported)
-            if _edges(snapshot, kind) is not None:
-                last_observed = snapshot
-    require_known("graph", [kind], sorted(kinds))
+    last_observed = _last_observation(journal, index, kind, until)
+    not_observed = f"the graph '{kind}' was not observed at {until - index.start:.1f}s"
+    if last_observed is None:
+        raise SelectionError(f"{not_observed} or before")
+    observed_at_s = last_observed.t - index.start
     # For an explicit time, the last observation must be at most a few sampling intervals old.
-    if last_observed is None or (
-        at is not None and until - last_observed.t > max(GAP * index.every(), MIN_GAP_S)
-    ):
-        last = (
-            f"; it was last observed at {last_observed.t - index.start:.1f}s"
-            if last_observed
-            else " or before"
-        )
-        raise SelectionError(f"the graph '{kind}' was not observed at {until - index.start:.1f}s{last}")
-    graph: nx.Graph[str] = nx.Graph(name=kind, time_s=round(last_observed.t - index.start, 3))
+    if at is not None and until - last_observed.t > max(GAP * index.every(), MIN_GAP_S):
+        raise SelectionError(f"{not_observed}; it was last observed at {observed_at_s:.1f}s")
+    graph: nx.Graph[str] = nx.Graph(name=kind, time_s=round(observed_at_s, 3))
     for node in index.nodes:
         view = last_observed.nodes[node.name]
         graph.add_node(
@@ -59,6 +46,27 @@ def graph_at(journal: Iterable[Event], at: str | float | None, kind: str) -> nx.
         )
     graph.add_edges_from(_edges(last_observed, kind) or ())
     return graph
+
+
+def _last_observation(
+    journal: Iterable[Event], index: JournalIndex, kind: str, until: float
+) -> Snapshot | None:
+    """Replay the journal up to the time ``until``, and return the last snapshot that has the graph ``kind``.
+
+    Raises SelectionError if neither Seatrial nor any node provides a graph of that name.
+    """
+    history = History(index, frozenset())  # keep the history of no facts
+    known_kinds = set(OBSERVED_GRAPHS)
+    last_observed = None
+    for event in journal:
+        if event["event"] == "sample" and event["t"] > until:
+            break
+        for snapshot in history.feed(event):
+            known_kinds.update(snapshot.reported)
+            if _edges(snapshot, kind) is not None:
+                last_observed = snapshot
+    require_known("graph", [kind], sorted(known_kinds))
+    return last_observed
 
 
 def _edges(snapshot: Snapshot, kind: str) -> Iterable[tuple[str, str]] | None:

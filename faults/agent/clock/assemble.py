@@ -35,18 +35,14 @@ def assemble(machine: str) -> tuple[bytes, dict[str, int]]:
         if shutil.which(tool) is None:
             raise FileNotFoundError(f"{tool} is missing: install binutils")
     assembler, linker, objcopy, nm = tools(machine)
-    stubs = [f"stub_{name}" for name in PARTS[machine]]
-    names = [
-        "index",
-        "saved",
-        "ring",
-        "code",
-        *stubs,
-        *(stub.replace("stub", "original") for stub in stubs),
-        "end",
-    ]
+    # The labels of ``blob.S`` to export: its sections, and two for each patched vDSO function.
+    functions = PARTS[machine]
+    stubs = [f"stub_{function}" for function in functions]
+    originals = [f"original_{function}" for function in functions]
+    names = ["index", "saved", "ring", "code", *stubs, *originals, "end"]
     with tempfile.TemporaryDirectory() as folder:
         obj, elf, flat = (f"{folder}/{name}" for name in ("blob.o", "blob.elf", "blob.bin"))
+        # Assemble, link at address 0 so that symbol addresses are offsets, and extract the raw code.
         for argv in (
             [assembler, "-o", obj, str(HERE / machine / "blob.S")],
             [linker, "-Ttext=0", "-e", "0", "-o", elf, obj],

@@ -82,6 +82,7 @@ def find(what: Description, foreign: ExcludedProcesses) -> FoundProcesses:
 
 
 def _find_by_pidfile(path: str, excluded: ExcludedProcesses) -> FoundProcesses:
+    """Find the process whose ID is the first word of a pid file. Raises NotFound."""
     try:
         with open(path, encoding="ascii", errors="replace", opener=_open_nonblocking) as file:
             text = file.read(64).strip()
@@ -201,11 +202,10 @@ def _group_folder(name: str) -> str | None:
         candidates = [name]
     else:
         relative_path = name.strip("/")
-        mounts = (
-            [_CGROUP_ROOT, *(entry.path for entry in os.scandir(_CGROUP_ROOT) if entry.is_dir())]
-            if os.path.isdir(_CGROUP_ROOT)
-            else []
-        )
+        # cgroup v2 is mounted at the root, and each cgroup v1 hierarchy in a folder below it.
+        mounts: list[str] = []
+        if os.path.isdir(_CGROUP_ROOT):
+            mounts = [_CGROUP_ROOT, *(entry.path for entry in os.scandir(_CGROUP_ROOT) if entry.is_dir())]
         candidates = [os.path.join(mount, relative_path) for mount in mounts if relative_path]
     for folder in candidates:
         if ".." not in folder.split("/") and os.path.exists(os.path.join(folder, "cgroup.procs")):

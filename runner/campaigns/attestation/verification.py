@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import json
 import os
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Literal
@@ -94,8 +94,8 @@ def verify_results(
 ) -> Iterator[Finding]:
     """Yield the stored results that contradict their journals, skipping runs with ``changed`` inputs.
 
-    A run of an earlier version was judged by other rules. Unless it is violated by today's, a difference is
-    only added to ``notes``.
+    An earlier version of Seatrial judged by other rules. For its runs, a difference is only appended to
+    ``notes``, unless it is serious: the run is now violated, or cannot be judged.
     """
     for run in found.runs:
         prefix = "" if run == "." else f"{run}/"
@@ -107,10 +107,12 @@ def verify_results(
         if not is_readable or {journal_path, scenario_path} & set(changed):
             continue
         difference, is_serious = _verdict_difference(found.path / run, allow_exec=allow_exec)
-        # Only runs of earlier versions lack ``inputs.json``.
-        if difference and (is_serious or f"{prefix}inputs.json" in found.files):
+        if not difference:
+            continue
+        is_from_earlier_version = f"{prefix}inputs.json" not in found.files
+        if is_serious or not is_from_earlier_version:
             yield Finding(verdict_path, "untrue", difference)
-        elif difference:
+        else:
             notes.append(f"{verdict_path} is from an earlier version of Seatrial; {difference}")
     # A gate's decision is checked only if every file could be hashed.
     if found.files.get(gates.FILE) and all(found.files.values()):
@@ -200,23 +202,7 @@ def _verify_gate(content: FolderContent, *, allow_exec: bool) -> Iterator[Findin
     except gates.GateFolderError as error:
         yield Finding(gates.FILE, "untrue", str(error))
         return
-    unmatched_by_run = {r.run: r for r in derived.history.results}
-    for result in (r for r in stored.results if r.run):
-        run = f"{gates.TRIALS}/{result.run}"
-        recomputed = unmatched_by_run.pop(result.run, None)
-        if recomputed is None:
-            yield Finding(gates.FILE, "untrue", f"{result.trial} refers to missing run '{result.run}'")
-        elif _comparable_fields(recomputed) != _comparable_fields(result):
-            text = (
-                f"{result.trial} is {recomputed.outcome} in {run}, "
-                f"which does not match its entry ({result.outcome})"
-            )
-            yield Finding(gates.FILE, "untrue", text)
-    # ``gate.json`` may omit only held trials.
-    for result in (r for r in unmatched_by_run.values() if r.run and not r.held):
-        yield Finding(
-            gates.FILE, "untrue", f"it omits {gates.TRIALS}/{result.run}, which is {result.outcome}"
-        )
+    yield from _compare_trials(listed=stored.results, derived=derived.history.results)
     if stored.gate.rules != derived.gate.rules:
         yield Finding(gates.FILE, "untrue", f"its rules differ from those in {state.DEFINITION}")
     for result in derived.history.results:
@@ -225,6 +211,31 @@ def _verify_gate(content: FolderContent, *, allow_exec: bool) -> Iterator[Findin
     if decision.answer != stored.answer:
         text = f"the decision recomputed from the trials is '{decision.answer}', not '{stored.answer}'"
         yield Finding(gates.FILE, "untrue", f"{text}: {decision.reasons[0]}")
+
+
+def _compare_trials(listed: Iterable[Result], derived: Iterable[Result]) -> Iterator[Finding]:
+    """Compare the trials that are ``listed`` in ``gate.json`` with those ``derived`` from the trial folders.
+
+    ``Result.run`` names a trial's folder. Trials without one are skipped.
+    """
+    unlisted_by_run = {result.run: result for result in derived}
+    for entry in listed:
+        if not entry.run:
+            continue
+        recomputed = unlisted_by_run.pop(entry.run, None)
+        if recomputed is None:
+            yield Finding(gates.FILE, "untrue", f"{entry.trial} refers to missing run '{entry.run}'")
+        elif _comparable_fields(recomputed) != _comparable_fields(entry):
+            text = (
+                f"{entry.trial} is {recomputed.outcome} in {gates.TRIALS}/{entry.run}, "
+                f"which does not match its entry ({entry.outcome})"
+            )
+            yield Finding(gates.FILE, "untrue", text)
+    # ``gate.json`` may omit only held trials.
+    for unlisted in unlisted_by_run.values():
+        if unlisted.run and not unlisted.held:
+            text = f"it omits {gates.TRIALS}/{unlisted.run}, which is {unlisted.outcome}"
+            yield Finding(gates.FILE, "untrue", text)
 
 
 def _verify_coverage(

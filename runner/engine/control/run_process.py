@@ -29,6 +29,8 @@ _ROOT = str(Path(runner.__file__).parents[1])
 
 def child_command(module: str) -> list[str]:
     """Return the command that runs a module of this installation, whatever the working directory holds."""
+    # ``-P`` keeps the working directory off ``sys.path``. The script puts this installation (``_ROOT``) first
+    # on the path, and then runs the module as ``python -m`` would.
     start = (
         "import runpy, sys; sys.path.insert(0, sys.argv[2]); runpy.run_module(sys.argv[1], {}, '__main__')"
     )

@@ -90,22 +90,11 @@ class TimelineRequests:
         used_names = {step.name for step in plan.scenario.timeline}
         used_names |= {occurrence.step for occurrence in live.watch.history.occurrences.values()}
         steps = [_parse_step(raw_step) for raw_step in message.get("steps") or [message.get("step") or {}]]
-        # ``whose`` is the ID of the client's session, if it has one.
-        session_steps = (
-            live.run_control.steps_by_session.get(str(message["whose"])) if "whose" in message else set()
-        )
-        if session_steps is None:
-            raise RequestRefused("the experiment is over")
+        session_steps = self._session_steps(message)
         for step in steps:
             default_start = now if "when" in step else earliest_start
             step.setdefault("at", f"{default_start - since_s:.3f}s")
-            step.setdefault("name", _unused_name(used_names))
-            if step["name"] in used_names:
-                raise RequestRefused(
-                    f"a step named '{step['name']}' already exists: choose another name (a later experiment"
-                    " can reuse the name once that step has ended)"
-                )
-            used_names.add(step["name"])
+            _reserve_name(step, used_names)
         extended_plan = edits.with_steps(
             plan,
             steps,
@@ -116,19 +105,23 @@ class TimelineRequests:
         )
         new_step_names = {step["name"] for step in steps}
         require_injectable(extended_plan, new_step_names, live.driver.network)
-        new_occurrences = [
-            occurrence for occurrence in extended_plan.occurrences if occurrence.step in new_step_names
-        ]
-        overdue = next((occurrence for occurrence in new_occurrences if occurrence.start_s < now), None)
-        if overdue is not None:
-            raise RequestRefused(
-                f"'{overdue.name}' is scheduled in the past: it starts at {overdue.start_s:g}s, "
-                f"and the timeline is at {now:.1f}s"
-            )
+        _refuse_past_starts(extended_plan, new_step_names, now)
         live.switch_plan(extended_plan)
         session_steps |= new_step_names  # in place, so that the session records its new steps
         live.scheduler.send_ahead()
         reply(_injection_reply(extended_plan, steps[0]["name"]))
+
+    def _session_steps(self, message: Mapping[str, Any]) -> set[str]:
+        """Return the mutable set of step names of the client's session, whose ID is the message's ``whose``.
+
+        A client without a session gets a new, empty set. Raises RequestRefused if the session has ended.
+        """
+        if "whose" not in message:
+            return set()
+        session_steps = self._live.run_control.steps_by_session.get(str(message["whose"]))
+        if session_steps is None:
+            raise RequestRefused("the experiment is over")
+        return session_steps
 
     def _reply_when_active(self, message: Mapping[str, Any], reply: Reply) -> None:
         """Reply with a step's targets and times once it is active.
@@ -305,7 +298,11 @@ class TimelineRequests:
     def _poll_expectation(
         self, expectation: Expectation, requested_at: float, reply: Reply
     ) -> Callable[[], bool]:
-        """Return a poll function that replies once the expectation has held long enough or timed out."""
+        """Return a poll function that replies once the expectation has held long enough or timed out.
+
+        The condition must become true within ``within_s`` of ``requested_at``, and then stay true for
+        ``hold_s``. The poll function returns whether it has replied.
+        """
         live = self._live
         units = live.scheduler.plan.scenario.network.units
         within_s, hold_s = within_and_hold(expectation, units, live.watch.history.hold_s())
@@ -329,12 +326,8 @@ class TimelineRequests:
             began_in_time = held_since is not None and held_since <= deadline
             if now > deadline and not began_in_time:
                 verdict = "unknown" if result.answer is Answer.UNKNOWN else "violated"
-                reply(
-                    {
-                        "verdict": verdict,
-                        "reason": f"condition not met within {within_s:g} s: {result.reason}",
-                    }
-                )
+                reason = f"condition not met within {within_s:g} s: {result.reason}"
+                reply({"verdict": verdict, "reason": reason})
                 return True
             return False
 
@@ -392,10 +385,11 @@ class TimelineRequests:
         emit(live.write, AnewEvent, forgotten=dropped_occurrences)
 
     def _finish(self, message: Mapping[str, Any], reply: Reply) -> None:
-        """Heal and judge the run, keeping its network. A ``why`` marks the run as interrupted.
+        """End an externally controlled run, and reply once it is healed and judged. Its network stays up.
 
-        ``expect`` lists the expectations added during the run, and ``failed`` the reasons why it is
-        inconclusive. ``skipped`` omits the scenario's own expectations.
+        The message's keys are all optional. ``why`` marks the run as interrupted, with that reason.
+        ``failed`` lists the reasons why the run is inconclusive. ``expect`` lists the expectations added
+        during the run, and ``skipped`` omits the scenario's own expectations.
         """
         live = self._live
         if not live.run_control.is_externally_controlled:
@@ -472,6 +466,27 @@ def _parse_step(step: Mapping[str, Any] | str) -> dict[str, Any]:
 def _unused_name(used_names: Collection[str]) -> str:
     """Generate an unused step name."""
     return next(name for n in count(1) if (name := f"injected-{n}") not in used_names)
+
+
+def _reserve_name(step: dict[str, Any], used_names: set[str]) -> None:
+    """Name a step that has no name, and add its name to ``used_names``. Raises RequestRefused if taken."""
+    step.setdefault("name", _unused_name(used_names))
+    if step["name"] in used_names:
+        raise RequestRefused(
+            f"a step named '{step['name']}' already exists: choose another name (a later experiment"
+            " can reuse the name once that step has ended)"
+        )
+    used_names.add(step["name"])
+
+
+def _refuse_past_starts(plan: Plan, step_names: Collection[str], now: float) -> None:
+    """Raise RequestRefused if an occurrence of these steps starts before the timeline time ``now``."""
+    for occurrence in plan.occurrences:
+        if occurrence.step in step_names and occurrence.start_s < now:
+            raise RequestRefused(
+                f"'{occurrence.name}' is scheduled in the past: it starts at {occurrence.start_s:g}s, "
+                f"and the timeline is at {now:.1f}s"
+            )
 
 
 def _injection_reply(plan: Plan, step: str) -> dict[str, Any]:

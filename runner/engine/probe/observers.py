@@ -42,24 +42,15 @@ class ObserverProbe:
             )
             pending = [(query, entry) for query, entry in pending if not results[query.key].ok]
         exchanges = [results.get(query.key) or self._unpolled(query) for query, _ in queries]
-        # A fact is not missing if another query to the same node provides it.
-        provided = {(exchange.node, fact) for exchange in exchanges for fact in exchange.facts}
-        return [
-            replace(
-                exchange,
-                missing={
-                    fact: missing_fact
-                    for fact, missing_fact in exchange.missing.items()
-                    if (exchange.node, fact) not in provided
-                },
-            )
-            for exchange in exchanges
-        ]
+        return _without_facts_provided_elsewhere(exchanges)
 
     def _height(self, query: NodeQuery, blocks_back: int) -> int:
-        """Return the height ``blocks_back`` below the node's tip; without a tip, count up from 1."""
+        """Return the block height to query: ``blocks_back`` below the node's tip, but at least 1.
+
+        If no tip has been sampled, successive attempts query the heights 1, 2, 3 and so on instead.
+        """
         facts = self._sampled.get(query.node, {})
-        # The sampled value of the query's fact is the tip: [height, hash].
+        # The tip is the sampled [height, hash] of the query's own fact, or else the fact ``height``.
         block = facts.get(query.height_fact or "")
         tip = block[0] if isinstance(block, list | tuple) else facts.get("height")
         return max(1, tip - blocks_back) if isinstance(tip, int) else 1 + blocks_back
@@ -102,15 +93,9 @@ class ObserverProbe:
         if not absent:
             return replace(exchange, facts=facts)
         if query.spec.prometheus is not None:
-            return replace(exchange, facts=facts, missing=self._missing_series(absent, request, reading))
-        # The remaining facts are paths into a document, which a JSON-RPC response wraps in ``result``.
-        document = parse_output(reply["body"])
-        document = document.get("result") if query.spec.rpc else document
-        hints = {name: explain_missing(document, name, path, height) for name, path in absent.items()}
-        missing = {
-            name: MissingFact(reason or reading.why, suggestion)
-            for name, (reason, suggestion) in hints.items()
-        }
+            missing = self._missing_series(absent, request, reading)
+        else:
+            missing = _missing_paths(query, absent, reply["body"], reading, height)
         return replace(exchange, facts=facts, missing=missing)
 
     def _failure(self, query: NodeQuery, reply: Mapping[str, Any]) -> str:
@@ -161,3 +146,34 @@ class ObserverProbe:
         }
         facts = {name: sampled_facts[name] for name in query.spec.facts if name in sampled_facts}
         return Exchange(query.node, _ROLE, f"log {log}" if log else "derived", facts=facts, missing=missing)
+
+
+def _without_facts_provided_elsewhere(exchanges: list[Exchange]) -> list[Exchange]:
+    """Return the exchanges, no longer listing as missing a fact that any query to the same node provides."""
+    provided = {(exchange.node, fact) for exchange in exchanges for fact in exchange.facts}
+    result = []
+    for exchange in exchanges:
+        still_missing = {
+            fact: explanation
+            for fact, explanation in exchange.missing.items()
+            if (exchange.node, fact) not in provided
+        }
+        result.append(replace(exchange, missing=still_missing))
+    return result
+
+
+def _missing_paths(
+    query: NodeQuery, paths: Mapping[str, str], body: str, reading: Reading, height: int | None
+) -> dict[str, MissingFact]:
+    """Explain why the response ``body`` lacks each fact in ``paths`` (fact → path), and suggest a fix.
+
+    ``height`` is the queried block height, if any. The parser's explanation, ``reading.why``, is the default.
+    """
+    document = parse_output(body)
+    if query.spec.rpc:  # a JSON-RPC response wraps the document in ``result``
+        document = document.get("result")
+    missing = {}
+    for name, path in paths.items():
+        reason, suggestion = explain_missing(document, name, path, height)
+        missing[name] = MissingFact(reason or reading.why, suggestion)
+    return missing

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
-from itertools import islice
 from math import inf
 from typing import Any
 
@@ -139,25 +138,9 @@ class Analysis:
         Return one entry for each period, or one for the whole run if all periods are alike.
         """
         attempts = [attempt for attempt in self._attempts(defect) if attempt.outcome.result != "impossible"]
-        uncaught = [attempt for attempt in attempts if attempt.outcome.result != "caught"]
-        if attempts and not uncaught:
+        if attempts and all(attempt.outcome.result == "caught" for attempt in attempts):
             return [CaughtDefect(defect, ALWAYS)]
-        missed = [attempt for attempt in uncaught if attempt.outcome.result == "missed"]
-        # Build the entry for the whole run, from which those for single periods are derived below. The defect
-        # was either planted and missed, or nothing in the run observes it.
-        if missed:
-            latest_miss = max(missed, key=lambda attempt: attempt.onset.at)
-            blind_spot = BlindSpot(defect, ALWAYS, self._remedy(defect, latest_miss))
-        else:
-            # Without any attempt, the defect could not be planted even in the blocks or heights that the
-            # nodes do report, which needs a different remedy.
-            remedy = remedies.for_unobserved(
-                defect,
-                self._index,
-                has_chain=not attempts and bool(self._block_facts),
-                has_height=not attempts and self._has_height,
-            )
-            blind_spot = BlindSpot(defect, ALWAYS, remedy, cause="unobserved")
+        blind_spot = self._whole_run_blind_spot(defect, attempts)
         period_names = dict.fromkeys(
             attempt.onset.period.name for attempt in sorted(attempts, key=_period_start)
         )
@@ -169,7 +152,7 @@ class Analysis:
             for period_name in period_names
         }
         distinct_results = set(blind_nodes_by_period.values())
-        if len(distinct_results) <= 1:
+        if len(distinct_results) <= 1:  # all periods are alike
             blind_nodes = next(iter(distinct_results), None)
             return [replace(blind_spot, nodes=blind_nodes or ())]
         return [
@@ -179,8 +162,31 @@ class Analysis:
             for period_name, nodes in blind_nodes_by_period.items()
         ]
 
+    def _whole_run_blind_spot(self, defect: Defect, attempts: list[Attempt]) -> BlindSpot:
+        """Return the blind spot of a defect that is not always caught, with the advice on how to catch it.
+
+        The defect was either planted and missed in some of the ``attempts``, or nothing observes it.
+        """
+        missed = [attempt for attempt in attempts if attempt.outcome.result == "missed"]
+        if missed:
+            latest_miss = max(missed, key=lambda attempt: attempt.onset.at)
+            return BlindSpot(defect, ALWAYS, self._remedy(defect, latest_miss))
+        # Without any attempt, the defect could not be planted even in the blocks or heights that the nodes do
+        # report, which needs a different remedy.
+        remedy = remedies.for_unobserved(
+            defect,
+            self._index,
+            has_chain=not attempts and bool(self._block_facts),
+            has_height=not attempts and self._has_height,
+        )
+        return BlindSpot(defect, ALWAYS, remedy, cause="unobserved")
+
     def _blind_nodes(self, attempts: list[Attempt]) -> tuple[str, ...] | None:
-        """Return the nodes at which a defect is not always caught: None for none, and empty for all."""
+        """Return the nodes at which some of these attempts were not caught, in network order.
+
+        Return None if every attempt was caught. If all attempted nodes are affected, return an empty tuple,
+        which is how ``BlindSpot.nodes`` says "at every node".
+        """
         blind = {node for attempt in attempts if attempt.outcome.result != "caught" for node in attempt.nodes}
         if not blind:
             return None
@@ -191,24 +197,16 @@ class Analysis:
     def _attempts(self, defect: Defect) -> Iterator[Attempt]:
         """Plant a defect at one node of each class of equivalent nodes; yield each onset time's outcome.
 
-        A lasting defect is planted only at nodes that run until the end. A lost write is tried for each
-        workload that is read back. A halt affects all nodes, so one class is enough.
+        A momentary defect is planted only at times when the node is running. A lost write is tried for each
+        workload that is read back.
         """
         is_momentary = defect in MOMENTARY
         stall_s = self._stall_s if defect in ("halt", "stuck_node") else MIN_STALL_S
         onsets = onsets_of(self._index, self._periods, is_permanent=not is_momentary, stall_s=stall_s)
-        classes = [nodes for nodes in self._classes if is_momentary or nodes[0] in self._lasting]
         loads = [name for name, load in self._index.loads.items() if load.readers and defect == "lost_write"]
         for load in loads or (None,):  # None: a single pass that concerns no workload
             search = Search(self._replays, defect, has_finality="finalized" in self._block_facts, load=load)
-            # Remove the nodes that cannot have this defect from each class, and skip the emptied classes.
-            exempt = self._exempt(defect, load)
-            eligible_classes = (
-                members
-                for nodes in classes
-                if (members := tuple(node for node in nodes if node not in exempt))
-            )
-            for nodes in islice(eligible_classes, 1) if defect == "halt" else eligible_classes:
+            for nodes in self._eligible_classes(defect, load):
                 representative = nodes[0]
                 possible_onsets = [
                     candidate
@@ -217,6 +215,19 @@ class Analysis:
                 ]
                 for onset, outcome in search.run(representative, possible_onsets).items():
                     yield Attempt(nodes, load, onset, outcome)
+
+    def _eligible_classes(self, defect: Defect, load: str | None) -> list[tuple[str, ...]]:
+        """Return the classes of equivalent nodes to plant a defect in, without the nodes that cannot have it.
+
+        ``load`` names the workload of a lost write.
+        """
+        # A permanent defect is planted only at nodes that run until the end.
+        classes = [nodes for nodes in self._classes if defect in MOMENTARY or nodes[0] in self._lasting]
+        exempt = self._exempt(defect, load)
+        without_exempt = [tuple(node for node in nodes if node not in exempt) for nodes in classes]
+        eligible = [nodes for nodes in without_exempt if nodes]
+        # A halt affects all nodes, so one class is enough.
+        return eligible[:1] if defect == "halt" else eligible
 
     def _exempt(self, defect: Defect, load: str | None) -> frozenset[str]:
         """Return the nodes at which a defect cannot be planted, because a partner client has that role.

@@ -15,7 +15,7 @@ from runner.plan.membership import event_of
 from runner.plan.model import PlannedOccurrence
 from runner.predicates.share import names
 from runner.records.events import base
-from runner.records.events.evidence import ResetCheckEvent
+from runner.records.events.evidence import ResetCheckEvent, ResetEvent
 from runner.records.events.writing import emit
 from runner.records.verdict import Evidence
 
@@ -32,23 +32,10 @@ def reset_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval)
 
     It is confirmed if the agents destroyed connections, some were listed beforehand, and none survived.
     """
-    since, until = interval.start - TOLERANCE_S, interval.start + WITHIN_S
     # The agents report the connections that they destroyed (``resets``). The runner lists the connections
     # before and after the reset independently (``checks``).
-    resets = [
-        event
-        for event in index.resets
-        if event["event"] == "reset"
-        and since <= float(event["t"]) <= until
-        and _concerns(event.get("pairs"), occurrence)
-    ]
-    checks = [
-        event
-        for event in index.resets
-        if event["event"] == "reset_check" and event.get("trial") == occurrence.name
-    ]
-    # An occurrence can have several resets. Keep the checks whose second listing (``to``) is near this one.
-    checks = [event for event in checks if abs(float(event["to"]) - interval.start) < WITHIN_S + TOLERANCE_S]
+    resets = _reported_resets(index, occurrence, interval.start)
+    checks = _survivor_checks(index, occurrence, interval.start)
     if not resets:
         return ClaimResult(
             effective=None, healed=None, why="the agent did not report resetting any connections"
@@ -57,30 +44,23 @@ def reset_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval)
     destroyed_count = sum(int(event.get("destroyed") or 0) for event in resets)
     remaining_count = sum(int(event.get("left") or 0) for event in resets)
     survivors = [f"{a}–{b}" for event in checks for a, b in event.get("left", ())]
-    summary = (
-        f"{destroyed_count} destroyed, {remaining_count} left"
-        if remaining_count
-        else f"{destroyed_count} destroyed"
-    )
+    count_before = sum(int(event.get("before") or 0) for event in checks)
+
+    summary = f"{destroyed_count} destroyed"
+    if remaining_count:
+        summary += f", {remaining_count} left"
     had_connections = bool(destroyed_count or remaining_count)
     all_destroyed = not remaining_count if had_connections else None
     evidence = [Evidence("connections", "none left", summary, reset_at, all_destroyed)]
     if checks:
-        count_before = sum(int(event.get("before") or 0) for event in checks)
-        text = (
-            f"of {count_before} earlier connections, {names(survivors, 5)} survived"
-            if survivors
-            else f"none of {count_before} earlier connections survived"
-        )
-        evidence.append(
-            Evidence("connections before and after the reset", "none survives", text, reset_at, not survivors)
-        )
+        evidence.append(_survivor_evidence(count_before, survivors, reset_at))
+
     unproved = partial(ClaimResult, healed=None, effective_at=reset_at, evidence=tuple(evidence))
     if remaining_count or survivors:
         return unproved(effective=False, why=f"connections survived the reset: {summary}")
     if not destroyed_count:
         return unproved(effective=None, why="there was no connection to reset")
-    if not any(int(event.get("before") or 0) for event in checks):
+    if not count_before:
         reason = (
             "no connection was observed before the reset" if checks else "the connections were not sampled"
         )
@@ -88,6 +68,46 @@ def reset_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval)
     # A reset is instantaneous, so it is healed as soon as it takes effect.
     return ClaimResult(
         effective=True, healed=True, effective_at=reset_at, healed_at=reset_at, evidence=tuple(evidence)
+    )
+
+
+def _reported_resets(index: JournalIndex, occurrence: Occurrence, scheduled_at: float) -> list[ResetEvent]:
+    """Return the agents' reports of the fault occurrence's reset that was due at ``scheduled_at``."""
+    since, until = scheduled_at - TOLERANCE_S, scheduled_at + WITHIN_S
+    return [
+        event
+        for event in index.resets
+        if event["event"] == "reset"
+        and since <= float(event["t"]) <= until
+        and _concerns(event.get("pairs"), occurrence)
+    ]
+
+
+def _survivor_checks(
+    index: JournalIndex, occurrence: Occurrence, scheduled_at: float
+) -> list[ResetCheckEvent]:
+    """Return the runner's comparisons of the connections before and after the reset at ``scheduled_at``."""
+    checks = [
+        event
+        for event in index.resets
+        if event["event"] == "reset_check" and event.get("trial") == occurrence.name
+    ]
+    # An occurrence can have several resets. Keep the checks whose second listing (``to``) is near this one.
+    return [event for event in checks if abs(float(event["to"]) - scheduled_at) < WITHIN_S + TOLERANCE_S]
+
+
+def _survivor_evidence(count_before: int, survivors: list[str], reset_at: float) -> Evidence:
+    """Describe which of the ``count_before`` connections from before a reset survived it."""
+    if survivors:
+        seen = f"of {count_before} earlier connections, {names(survivors, 5)} survived"
+    else:
+        seen = f"none of {count_before} earlier connections survived"
+    return Evidence(
+        what="connections before and after the reset",
+        expected="none survives",
+        seen=seen,
+        at_s=reset_at,
+        agrees=not survivors,
     )
 
 

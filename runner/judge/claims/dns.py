@@ -62,26 +62,12 @@ def dns_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -
             unverified_reasons.append(f"{node}: {reason or 'DNS was not queried during the fault'}")
             continue
         for t, responses in checks:
-            summary, unaffected = _compare_responses(before, responses, blocked_hostnames)
-            disproved = disproved or bool(unaffected)
-            # The control query is for a name that no fault blocks. Its response shows that DNS is reachable.
-            control_ok = all(
-                _has_response(response)
-                for host, response in responses.items()
-                if host not in blocked_hostnames
-            )
-            agrees = three_valued(disproved=bool(unaffected), unverified=not control_ok)
-            if not control_ok and not unaffected:
+            measurement = _fault_evidence(node, blocked_hostnames, before, responses, t)
+            evidence.append(measurement)
+            if measurement.agrees is False:
+                disproved = True
+            elif measurement.agrees is None:
                 unverified_reasons.append(f"{node}: the control DNS query also failed")
-            evidence.append(
-                Evidence(
-                    what=f"DNS queries from {node}",
-                    expected=f"DNS failure for {names(blocked_hostnames, 3)}",
-                    seen=summary,
-                    at_s=t,
-                    agrees=agrees,
-                )
-            )
         if not occurrence.permanent:
             heals.append(_healed(index, node, blocked_hostnames, before, after, end, evidence))
     effective = three_valued(disproved=disproved, unverified=bool(unverified_reasons) or not evidence)
@@ -146,6 +132,28 @@ def _compare_responses(before: Responses | None, responses: Responses, hosts: An
         for host, reply in responses.items()
     ]
     return ", ".join(descriptions), unaffected
+
+
+def _fault_evidence(
+    node: str, blocked_hostnames: Any, before: Responses | None, responses: Responses, t: float
+) -> Evidence:
+    """Compare a node's DNS ``responses`` at time ``t``, during the fault, with those ``before`` the fault.
+
+    The evidence disproves the fault if a blocked hostname resolves as before. Otherwise it confirms the
+    fault, or is inconclusive if the control query failed too.
+    """
+    summary, unaffected = _compare_responses(before, responses, blocked_hostnames)
+    # The control query is for a name that no fault blocks. Its response shows that DNS is reachable.
+    control_ok = all(
+        _has_response(response) for host, response in responses.items() if host not in blocked_hostnames
+    )
+    return Evidence(
+        what=f"DNS queries from {node}",
+        expected=f"DNS failure for {names(blocked_hostnames, 3)}",
+        seen=summary,
+        at_s=t,
+        agrees=three_valued(disproved=bool(unaffected), unverified=not control_ok),
+    )
 
 
 def _healed(
@@ -216,22 +224,26 @@ class DnsMeasurement(Measurement):
             if is_active:
                 # Remember the hostnames, so that a later phase can query them to verify the heal.
                 self._blocked_hosts[occurrence.name] = self._hosts_by_node(occurrence, phase.change.at_s)
-            now, until, available_s = phase.now_s, phase.until_s, phase.available_s
-            # For an occurrence that is no longer active, the query verifies its heal.
-            ended_occurrence = "" if is_active else occurrence.name
-            # The last query must finish before the phase ends (``until``), if that end is known.
-            last_query_s = (
-                now + OPEN_PHASE_SAMPLE_S if until is None else until - BEFORE_END_S - QUERY_TIMEOUT_S
-            )
-            if available_s <= MIN_QUERY_TIMEOUT_S:  # the phase is too short for a query
-                continue
-            # Query once the change has settled, and again near the end of an active fault.
-            for node, hosts in self._blocked_hosts.get(occurrence.name, {}).items():
-                self._run.at(
-                    now + SETTLE_S, partial(self._resolve, node, hosts, available_s, ended_occurrence)
-                )
-                if is_active and last_query_s > now + SETTLE_S + QUERY_TIMEOUT_S:
-                    self._run.at(last_query_s, partial(self._resolve, node, hosts, QUERY_TIMEOUT_S))
+            if phase.available_s > MIN_QUERY_TIMEOUT_S:  # the phase is long enough for a query
+                self._schedule_queries(occurrence.name, phase, is_active=is_active)
+
+    def _schedule_queries(self, occurrence: str, phase: Phase, *, is_active: bool) -> None:
+        """Schedule the DNS queries for a fault occurrence's hostnames in this phase.
+
+        The first query waits until the change has settled, and verifies the fault or, if it is no longer
+        active, its heal. An active fault gets a second query late in the phase, if there is time for both.
+        """
+        first_query_s = phase.now_s + SETTLE_S
+        if phase.until_s is None:  # the end of the phase is not known
+            last_query_s = phase.now_s + OPEN_PHASE_SAMPLE_S
+        else:
+            last_query_s = phase.until_s - BEFORE_END_S - QUERY_TIMEOUT_S
+        ended_occurrence = "" if is_active else occurrence
+        for node, hosts in self._blocked_hosts.get(occurrence, {}).items():
+            first_query = partial(self._resolve, node, hosts, phase.available_s, ended_occurrence)
+            self._run.at(first_query_s, first_query)
+            if is_active and last_query_s > first_query_s + QUERY_TIMEOUT_S:
+                self._run.at(last_query_s, partial(self._resolve, node, hosts, QUERY_TIMEOUT_S))
 
     def _hosts_by_node(self, occurrence: PlannedOccurrence, t: float) -> dict[str, frozenset[str]]:
         """Return the hostnames that the occurrence blocks at each node at ``t``."""

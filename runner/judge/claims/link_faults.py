@@ -72,15 +72,12 @@ def link_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) 
         for check in _checks(index, interval.start, end + TOLERANCE_S)
         if check.event.get("trial") == occurrence.name
     ]
-    pairs_by_check = [
-        (check, list(_affected_pairs(index, occurrence, check, interval, end)))
-        for check in checks_during_fault
-    ]
-    results = [
-        result
-        for check, pairs in pairs_by_check
-        for result in _findings(check, pairs, times=len(pairs_by_check))
-    ]
+    measured_pairs: list[MeasuredPair] = []
+    results: list[ParameterResult] = []  # one for each link parameter and expected value in each check
+    for check in checks_during_fault:
+        pairs = list(_affected_pairs(index, occurrence, check, interval, end))
+        measured_pairs += pairs
+        results += _findings(check, pairs, times=len(checks_during_fault))
     effective, reason = _combine(results)
     if not results:
         reason = (
@@ -88,9 +85,7 @@ def link_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) 
             if any(_has_cut_pair(index, check) for check in checks_during_fault)
             else "the affected links were not measured"
         )
-    healed, heal_problem, heal_results = _verify_heal(
-        index, occurrence, [pair for _, pairs in pairs_by_check for pair in pairs], end
-    )
+    healed, heal_problem, heal_results = _verify_heal(index, occurrence, measured_pairs, end)
     evidence = tuple(item for result in (*results, *heal_results) for item in result.evidence)
     measured = ClaimResult(effective, healed, evidence=evidence, why=reason, why_left=heal_problem)
     # Date the effect and the heal by when the agents finished applying and removing the fault.
@@ -227,18 +222,22 @@ def _finding(check: _Check, parameter: str, group: list[MeasuredPair], level: fl
             _evidence(check, parameter, [case], comparison) for case, comparison in refuting[:SHOWN]
         )
         return ParameterResult(parameter, False, counterexamples)
-    reason = next((comparison.why for _, comparison in compared if comparison.agrees is None), "")
-    if agreeing and parameter in PROBABILITIES and not reason:
-        reason = ambiguity_reason(parameter, [case for case, _ in agreeing], level)
+    inconclusive_reason = next(
+        (comparison.why for _, comparison in compared if comparison.agrees is None), ""
+    )
+    is_confirmed = bool(agreeing)
+    if is_confirmed and parameter in PROBABILITIES:
+        if not inconclusive_reason:
+            inconclusive_reason = ambiguity_reason(parameter, [case for case, _ in agreeing], level)
+        is_confirmed = not inconclusive_reason
+    agrees = True if is_confirmed else None
     # The evidence describes the matching pairs, or all pairs if none matches.
     reported = agreeing or compared
     cases = [case for case, _ in reported]
     comparisons = [comparison for _, comparison in reported]
     summary = comparisons[0] if len(comparisons) == 1 else _summarize_pairs(parameter, comparisons, cases)
-    is_ambiguous = parameter in PROBABILITIES and bool(reason)
-    agrees = True if agreeing and not is_ambiguous else None
     evidence = _evidence(check, parameter, cases, Match(agrees, summary.seen))
-    return ParameterResult(parameter, agrees, (evidence,), "" if agrees else reason)
+    return ParameterResult(parameter, agrees, (evidence,), why="" if is_confirmed else inconclusive_reason)
 
 
 def _summarize_pairs(parameter: str, matches: list[Match], cases: list[MeasuredPair]) -> Match:
@@ -289,25 +288,11 @@ def _verify_heal(
         return None, "", []
     unchecked_pairs = {case.pair: case for case in cases}
     findings: list[ParameterResult] = []
-    # For each pair, use the first measurement in which its condition differs from that during the fault.
-    # The fault's condition is now the alternative to rule out.
+    # Judge each pair by the first measurement in which its condition differs from that during the fault.
     for check in _checks(index, end, float("inf"), when=" after the heal"):
-        after_heal = []
-        for pair, stats in check.stats_by_pair():
-            during_fault = unchecked_pairs.get(pair)
-            expected = _constant_condition(index, check, pair) if during_fault else None
-            if during_fault is not None and expected is not None and expected != during_fault.expected:
-                after_heal.append(
-                    MeasuredPair(
-                        pair,
-                        stats,
-                        expected,
-                        alternative=during_fault.expected,
-                        base=during_fault.base,
-                        base_condition=during_fault.base_condition,
-                    )
-                )
-                del unchecked_pairs[pair]
+        after_heal = list(_pairs_after_heal(index, check, unchecked_pairs))
+        for case in after_heal:
+            del unchecked_pairs[case.pair]
         findings += _findings(check, after_heal)
     agrees, reason = _combine(findings)
     if agrees is False:
@@ -318,6 +303,30 @@ def _verify_heal(
     if not findings:
         return None, "the affected links were not measured after the heal", []
     return agrees, reason, findings
+
+
+def _pairs_after_heal(
+    index: JournalIndex, check: _Check, faulted_pairs: Mapping[Pair, MeasuredPair]
+) -> Iterator[MeasuredPair]:
+    """Yield the pairs in the measurement ``check`` that should no longer have a fault's link condition.
+
+    ``faulted_pairs`` has the pairs as measured during the fault. The condition that they had then becomes the
+    alternative that ``check`` must rule out.
+    """
+    for pair, stats in check.stats_by_pair():
+        during_fault = faulted_pairs.get(pair)
+        if during_fault is None:
+            continue
+        expected = _constant_condition(index, check, pair)
+        if expected is not None and expected != during_fault.expected:
+            yield MeasuredPair(
+                pair,
+                stats,
+                expected,
+                alternative=during_fault.expected,
+                base=during_fault.base,
+                base_condition=during_fault.base_condition,
+            )
 
 
 class LinkMeasurement(Measurement):
@@ -390,17 +399,16 @@ class LinkMeasurement(Measurement):
         available_s, until = phase.available_s, phase.until_s
         pairs = self._pairs(occurrence, model, at_s)
         expected = {pair: model.link(*pair) for pair in pairs}
-        model_without_fault = model_at(
-            phase.plan,
-            at_s,
-            among=[other for other in phase.plan.occurrences if other.name != occurrence.name],
-        )
+        other_faults = [other for other in phase.plan.occurrences if other.name != occurrence.name]
+        model_without_fault = model_at(phase.plan, at_s, among=other_faults)
         conditions_without_fault = {pair: model_without_fault.link(*pair) for pair in pairs}
-        self._conditions.setdefault(occurrence.name, {}).update(expected)
+        self._conditions.setdefault(occurrence.name, {}).update(expected)  # kept for the heal check
+
         # Measure a second time only if the fault ends with this phase.
         second_at_s = None
         if until is not None and not active_units(occurrence.spans, until):
             second_at_s = self._second_measurement_time(expected, until, available_s)
+
         link_states = {pair: (expected[pair], model.is_cut(*pair)) for pair in pairs}
         per_measurement_s = available_s if second_at_s is None else available_s / 2
         measure = partial(
@@ -418,23 +426,21 @@ class LinkMeasurement(Measurement):
     ) -> float | None:
         """Return the time for a second measurement, which detects early removal of the fault.
 
-        Return None if it does not fit in the phase. Probabilistic parameters need their full packet count.
-        ``expected`` has the pairs' link conditions. The phase ends at the timeline time ``until``, and has
-        ``available_s`` seconds for measurements.
+        Return None if it does not fit in the phase. ``expected`` has the pairs' link conditions. The phase
+        ends at the timeline time ``until``, and has ``available_s`` seconds for measurements.
         """
         # With two measurements, each gets only half of the available time.
         full_time_requests = requests(expected, available_s, self._run.fleet.host_of)
         half_time_requests = requests(expected, available_s / 2, self._run.fleet.host_of)
+        all_pairs_fit = sum(len(request.pairs) for request in half_time_requests) == len(expected)
+        if not all_pairs_fit or any(request.over_s < MIN_DURATION_S for request in half_time_requests):
+            return None
+        # Testing a probability, such as loss, takes as many packets as a single measurement would send.
         is_probabilistic = any(
             getattr(expected_condition, parameter)
             for expected_condition in expected.values()
             for parameter in PROBABILITIES
         )
-        fits = sum(len(request.pairs) for request in half_time_requests) == len(expected) and all(
-            request.over_s >= MIN_DURATION_S for request in half_time_requests
-        )
-        if not fits:
-            return None
         if is_probabilistic:
             half_time_packet_counts = [request.count for request in half_time_requests]
             full_time_packet_counts = [request.count for request in full_time_requests]

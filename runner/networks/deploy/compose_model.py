@@ -47,15 +47,24 @@ def isolate(model: Model, name: str) -> Model:
         service.pop("profiles", None)  # the model has only the active services
         if service.pop("build", None):  # a build per trial would give each trial another image
             service.update(image=service.get("image") or f"{model['name']}-{key}", pull_policy="never")
-        # Containers get new names, so their original host names become DNS aliases.
-        if container_name := service.get("container_name"):
-            service["container_name"] = f"{name}-{container_name}"
-            _add_aliases(service, [container_name])
-        elif replicas(service) == 1:
-            _add_aliases(service, [f"{model['name']}-{key}-1"])
-        else:  # all replicas would share an alias, so rewrite the references to them instead
-            _rename_hosts(isolated, f"{model['name']}-{key}-", f"{name}-{key}-")
+        _rename_containers(isolated, key, original=model)
     return isolated
+
+
+def _rename_containers(isolated: Model, key: str, original: Model) -> None:
+    """Keep the containers of the service ``key`` reachable under the new project name of ``isolated``.
+
+    Compose names a container ``PROJECT-SERVICE-NUMBER``, unless it has a fixed ``container_name``, which gets
+    the project as a prefix here. Its host name in the ``original`` model becomes a DNS alias where possible.
+    """
+    project, service = isolated["name"], isolated["services"][key]
+    if container_name := service.get("container_name"):
+        service["container_name"] = f"{project}-{container_name}"
+        _add_aliases(service, [container_name])
+    elif replicas(service) == 1:
+        _add_aliases(service, [f"{original['name']}-{key}-1"])
+    else:  # all replicas would share an alias, so rewrite the references to them instead
+        _rename_hosts(isolated, f"{original['name']}-{key}-", f"{project}-{key}-")
 
 
 def _rename_hosts(model: Model, old: str, new: str) -> None:
@@ -154,15 +163,20 @@ def tasks(model: Model) -> dict[str, bool]:
     result = {}
     for key, service in model["services"].items():
         policy = restart_policy(service)
-        check = service.get("healthcheck", {})
-        has_check = bool(check) and not check.get("disable") and check.get("test") != ["NONE"]
-        is_server = has_check or service.get("ports") or service.get("expose") or sidecars(model, {key})
-        is_explicit = "restart" in service or "restart_policy" in service.get("deploy", {})
         if key in awaited:
             result[key] = True
-        elif policy in ("no", "on-failure") and not is_server:
+        elif policy in ("no", "on-failure") and not _looks_like_server(model, key):
+            is_explicit = "restart" in service or "restart_policy" in service.get("deploy", {})
             result[key] = policy == "no" and is_explicit
     return result
+
+
+def _looks_like_server(model: Model, key: str) -> bool:
+    """Return whether the service ``key`` has an enabled health check, ports or sidecars."""
+    service = model["services"][key]
+    check = service.get("healthcheck", {})
+    has_check = bool(check) and not check.get("disable") and check.get("test") != ["NONE"]
+    return bool(has_check or service.get("ports") or service.get("expose") or sidecars(model, {key}))
 
 
 def sidecars(model: Model, keys: Collection[str]) -> set[str]:
@@ -244,14 +258,13 @@ def single_container(model: Model, key: str, container: str, image: str, volumes
     Compose cannot create or start a single replica, so a replica gets a copy of its service, named after
     ``container``. ``volumes`` maps mount points to the anonymous volumes that the container keeps.
     """
-    services, own_key = copy.deepcopy(model["services"]), own_service(model, key, container)
-    services[own_key] = service = copy.deepcopy(services[key])
+    services = copy.deepcopy(model["services"])
+    own_key = own_service(model, key, container)
+    service = copy.deepcopy(services[key])
+    services[own_key] = service
     service.pop("scale", None)
     service.get("deploy", {}).pop("replicas", None)
-    # Hooks that ran in the service's old image follow it to the new one.
-    for hook in service.get("pre_start", ()):
-        if hook.get("image") == service["image"]:
-            hook["image"] = image
+    _move_hooks_to_image(service, image)
     labels = {**service.get("labels", {}), ORIGIN: key}
     service.update(container_name=container, image=image, pull_policy="never", labels=labels)
     _add_aliases(service, [key])  # the original service's name still resolves to this container
@@ -262,18 +275,27 @@ def single_container(model: Model, key: str, container: str, image: str, volumes
     # Sidecars and dependents that referred to the first replica must refer to its new service.
     if own_key != key and is_first_replica(model, key, container):
         for other_service in services.values():
-            other_service.update(
-                {
-                    namespace_key: f"service:{own_key}"
-                    for namespace_key in _NAMESPACES
-                    if other_service.get(namespace_key) == f"service:{key}"
-                }
-            )
-            if key in other_service.get("depends_on", {}):
-                other_service["depends_on"][own_key] = other_service["depends_on"].pop(key)
+            _redirect_references(other_service, old_key=key, new_key=own_key)
     # The kept volumes already exist, so declare them as external.
     declared = {**model.get("volumes", {}), **{name: {"external": True} for name in volumes.values()}}
     return {**model, "services": services, "volumes": declared}
+
+
+def _move_hooks_to_image(service: Model, new_image: str) -> None:
+    """Make the ``pre_start`` hooks that run in the service's current image run in ``new_image``."""
+    for hook in service.get("pre_start", ()):
+        if hook.get("image") == service["image"]:
+            hook["image"] = new_image
+
+
+def _redirect_references(service: Model, old_key: str, new_key: str) -> None:
+    """Make a service that depends on the service ``old_key``, or joins its namespaces, use ``new_key``."""
+    for namespace_key in _NAMESPACES:
+        if service.get(namespace_key) == f"service:{old_key}":
+            service[namespace_key] = f"service:{new_key}"
+    dependencies = service.get("depends_on", {})
+    if old_key in dependencies:
+        dependencies[new_key] = dependencies.pop(old_key)
 
 
 def with_services(model: Model, sources: Mapping[str, Model]) -> Model:

@@ -87,11 +87,11 @@ class PacketEngine:
         # Wait with select() on the epoll fd: epoll scales to many descriptors but has only millisecond
         # timeouts.
         self._poll = select.epoll()
-        self._models: dict[int, PacketModel] = {}
-        self._scheduled: list[Waiting] = []
-        self._sequence = 0
+        self._models: dict[int, PacketModel] = {}  # by traffic class
+        self._scheduled: list[Waiting] = []  # a heap of the delayed packets, by release time
+        self._sequence = 0  # keeps packets with the same release time in order
         self._random = random.Random()
-        self._next_check = 0.0
+        self._next_check = 0.0  # when to check next for packets that the kernel dropped
 
     def run(self) -> None:
         """Queue and release packets until the agent closes the control socket, then release all of them."""
@@ -195,6 +195,7 @@ class PacketEngine:
         """Handle all pending commands and return whether the agent is still connected."""
         while True:
             try:
+                # Read one message of up to ``LARGEST`` bytes plus a margin, with at most one descriptor.
                 data, fds, _, _ = socket.recv_fds(self._control, LARGEST + 1024, 1)
             except BlockingIOError:
                 return True
@@ -232,7 +233,7 @@ class PacketEngine:
             return f"the NFQUEUE queues {BULK} and {WHOLE} cannot be opened: {problem}"
         finally:
             os.close(namespace_fd)
-        self._shut(key)
+        self._shut(key)  # stop serving any earlier namespace with this key
         self._namespaces[key] = namespace
         for queue in namespace.queues:
             self._namespace_by_queue[queue] = namespace
@@ -300,6 +301,7 @@ def _run_child(control: socket.socket, parent_pid: int) -> NoReturn:
         syscalls.die_with_parent(signal.SIGKILL)
         if os.getppid() != parent_pid:  # the agent died before that call
             os._exit(1)
+        # Drop the signal handling inherited from the agent, and leave Ctrl-C to the agent.
         signal.set_wakeup_fd(-1)
         for signum in (signal.SIGCHLD, signal.SIGTERM, signal.SIGHUP):
             signal.signal(signum, signal.SIG_DFL)

@@ -51,8 +51,12 @@ _Key = tuple[str, int]
 def dropped(sock: socket.socket) -> int:
     """Return how many datagrams the kernel dropped because this socket's buffer was full."""
     # SO_MEMINFO returns an array of 4-byte counters, which may end before the one at index ``_DROPS``.
-    raw = sock.getsockopt(socket.SOL_SOCKET, SO_MEMINFO, 4 * (_DROPS + 1))
-    return int(struct.unpack_from("=I", raw, 4 * _DROPS)[0]) if len(raw) >= 4 * (_DROPS + 1) else 0
+    offset = 4 * _DROPS
+    needed_bytes = offset + 4
+    raw = sock.getsockopt(socket.SOL_SOCKET, SO_MEMINFO, needed_bytes)
+    if len(raw) < needed_bytes:
+        return 0
+    return int(struct.unpack_from("=I", raw, offset)[0])
 
 
 class _Endpoint:
@@ -74,7 +78,7 @@ class Heartbeats:
         self._loop, self._nodes, self._emit = loop, nodes, emit
         self._endpoints: dict[_Key, _Endpoint] = {}
         self._pairs: list[Pair] = []
-        self._cut: set[tuple[Any, ...]] = set()
+        self._cut: set[tuple[Any, ...]] = set()  # the (from, to) and (from, to, port) that faults cut
         self._needed_endpoint_count = 0  # ``_rebuild_indexes`` derives this and the next four fields
         self._receivers: list[tuple[_Key, socket.socket]] = []
         self._by_key: dict[int, Pair] = {}
@@ -84,12 +88,13 @@ class Heartbeats:
         """Whether a node's namespace or address has changed since the last ``_rebuild_indexes``."""
         self._steady_since = 0.0
         """The time since which all heartbeats were sent on schedule."""
-        self._reported_at = 0.0
-        self._period = 0.05
+        self._reported_at = 0.0  # the time of the last ``sending`` event
+        self._period = 0.05  # seconds between ticks
         self.is_slow = False
         self._next_tick_at = 0.0
         self._timer: MonitorTimer | None = None
         self._stall_free_time_s = 0.0
+        """The clock for timeouts: the time that has passed, without the stalls of this process."""
         self._last_tick_at = 0.0
         nodes.on_change(self._on_nodes_changed)
 
@@ -202,9 +207,12 @@ class Heartbeats:
         probe, route = pair.port_probe, pair.route
         if probe is None:
             return route.paths(self._nodes, sender, sender.port(PORT)) if route else []
-        # ``probe.to`` is True if the probed port is the destination port, and False if it is the source.
-        port = number_of(self._nodes.ports_of(pair.b if probe.to else pair.a), probe.port) or 0
-        src_port, dst_port = (sender.port(PORT), port) if probe.to else (port, receiver.port(PORT))
+        if probe.to:  # the probe goes to the receiver's port
+            src_port = sender.port(PORT)
+            dst_port = number_of(self._nodes.ports_of(pair.b), probe.port) or 0
+        else:  # the probe comes from the sender's port
+            src_port = number_of(self._nodes.ports_of(pair.a), probe.port) or 0
+            dst_port = receiver.port(PORT)
         if route and route.protocol == probe.protocol:
             # A probe to the port uses the route's paths to that port, and a probe from it all the others.
             receiver_port = number_of(self._nodes.ports_of(pair.b), probe.port)
@@ -291,15 +299,7 @@ class Heartbeats:
     def _tick(self) -> None:
         """Send one heartbeat for each pair, evaluate the arrivals, and schedule the next tick."""
         now = monotonic()
-        # Timeouts use a clock that leaves out this process's stalls, so that a stall does not look like
-        # packet loss. Any time between two ticks beyond two periods is a stall.
-        self._stall_free_time_s += min(now - self._last_tick_at, 2 * self._period)
-        # A stall ends the period of steady sending. A long one is also reported as a gap in observation.
-        if now - self._last_tick_at > LOST_AFTER_S:
-            self._steady_since = now
-        if now - self._last_tick_at > BLIND_S:
-            self._emit({"event": "blind", "at": now, "from": self._last_tick_at, "to": now})
-        self._last_tick_at = now
+        self._advance_clock(now)
         if self._stale or len(self._endpoints) < self._needed_endpoint_count:
             self._reopen()
         for pair in self._sending_pairs:
@@ -311,6 +311,24 @@ class Heartbeats:
         if len(self._receiving_pairs) < len(self._pairs) and now - self._reported_at >= REPORT_EVERY_S:
             self._reported_at = now
             self._emit({"event": "sending", "at": now, "from": self._steady_since})
+        self._schedule_next_tick(now)
+
+    def _advance_clock(self, now: float) -> None:
+        """Advance the clock for timeouts to the tick at ``now``, and handle any stall since the last tick.
+
+        That clock leaves out this process's stalls, so that a stall does not look like packet loss.
+        """
+        elapsed_s = now - self._last_tick_at
+        self._stall_free_time_s += min(elapsed_s, 2 * self._period)  # any time beyond two periods is a stall
+        # A stall ends the period of steady sending. A long one is also reported as a gap in observation.
+        if elapsed_s > LOST_AFTER_S:
+            self._steady_since = now
+        if elapsed_s > BLIND_S:
+            self._emit({"event": "blind", "at": now, "from": self._last_tick_at, "to": now})
+        self._last_tick_at = now
+
+    def _schedule_next_tick(self, now: float) -> None:
+        """Set the timer for the next tick: a period later or, in slow mode, after ``SLOW_PERIOD_S``."""
         self._next_tick_at += self._period
         if self._next_tick_at < now:  # late by a period or more: skip the missed ticks
             self._next_tick_at = now + self._period

@@ -220,26 +220,36 @@ class _Measurement:
         """
         count, duration_s = self._limit_stream()
         start = monotonic() + 0.002  # the first slot begins in 2 ms
-        # An entry is (due time, flow index, sequence number).
-        schedule = sorted(
-            (start + duration_s * (number + random.random()) / count, flow.index, number)
-            for flow in self._flows
-            for number in range(count)
-        )
+        schedule = self._stream_schedule(start, duration_s, count)
         wake_at, position = start, 0
         while position < len(schedule):
             yield wake_at
             self._record_stall(wake_at)
             slice_end = monotonic() + SLICE_S
-            while position < len(schedule) and schedule[position][0] <= (now := monotonic()):
+            while position < len(schedule):
                 due, index, number = schedule[position]
+                now = monotonic()
+                if now < due:
+                    break
                 self._send_lags.append(now - due)
                 self._send(self._flows[index], number)
                 position += 1
                 if now > slice_end:
                     break
             if position < len(schedule):
-                wake_at = min(schedule[position][0], monotonic() + _TICK_S)
+                next_due, _, _ = schedule[position]
+                wake_at = min(next_due, monotonic() + _TICK_S)
+
+    def _stream_schedule(self, start: float, duration_s: float, count: int) -> list[tuple[float, int, int]]:
+        """Return (due time, flow index, sequence number) for ``count`` packets per flow, in order of time.
+
+        The duration is divided into ``count`` equal slots, and a packet is due at a random time in its slot.
+        """
+        return sorted(
+            (start + duration_s * (number + random.random()) / count, flow.index, number)
+            for flow in self._flows
+            for number in range(count)
+        )
 
     def _limit_stream(self) -> tuple[int, float]:
         """Return the packets per pair and the duration. Shrink the stream to fit a bandwidth limit."""
@@ -305,18 +315,15 @@ class _Measurement:
         # The train lasts long enough for ``_TRAIN_PACKETS`` to pass at the limit, within fixed bounds.
         shortest_s, longest_s = _TRAIN_S
         duration_s = min(max(shortest_s, _TRAIN_PACKETS * packet_bits / rate), longest_s)
-        # Send faster on lossy links, so that the packets that survive still exceed the limit.
-        # The delivery ratio is the worst that the preceding low-rate stream measured among these flows.
-        delivery_ratio = min(len(flow.received_copies) / flow.sent if flow.sent else 0.0 for flow in flows)
-        offered_bit_s = _OVERLOAD_FACTOR * rate / max(delivery_ratio, _MIN_DELIVERY_RATIO)
-        packets_per_s = min(offered_bit_s, _MAX_TRAIN_BIT_S) / packet_bits
+        packets_per_s = _offered_bit_s(flows, rate) / packet_bits
         # A train repeats one packet, whose sequence number and send time are unused.
         packets = {
             flow.index: HEAD.pack(self._train_id, flow.index, 0, 0.0).ljust(payload_bytes, b"\0")
             for flow in flows
         }
         sent_counts = dict.fromkeys(packets, 0)
-        start = now = wake_at = monotonic()
+
+        start = now = monotonic()
         while now < start + duration_s:
             slice_end = now + SLICE_S
             for flow in flows:
@@ -399,6 +406,17 @@ def _trains_finished(flows: Iterable[Flow], now: float) -> bool:
     """Return whether every train has delivered packets and then been idle for ``_SILENT_S``."""
     # ``train`` holds the (arrival time, bytes) of each received packet.
     return all(flow.train and now - flow.train[-1][0] > _SILENT_S for flow in flows)
+
+
+def _offered_bit_s(flows: list[Flow], rate: float) -> float:
+    """Return the bit rate at which to send bursts, so that these flows exceed the bandwidth limit ``rate``.
+
+    Lossy links need a higher rate, so that the packets that survive still exceed the limit.
+    """
+    # Use the worst delivery ratio that the preceding low-rate stream measured among these flows.
+    delivery_ratio = min(len(flow.received_copies) / flow.sent if flow.sent else 0.0 for flow in flows)
+    offered_bit_s = _OVERLOAD_FACTOR * rate / max(delivery_ratio, _MIN_DELIVERY_RATIO)
+    return min(offered_bit_s, _MAX_TRAIN_BIT_S)
 
 
 def _train_size(rate: float) -> int:

@@ -60,6 +60,7 @@ class _Group:
         self.names = [node.name for node in nodes]
         # The positions of the nodes on other hosts, which have negative indexes.
         self.remote_indexes = {i for i, node in enumerate(nodes) if node.index < 0}
+        # Hosts do not share their node order, so a scan across hosts derives the IDs from the names.
         self.numbers = (
             [zlib.crc32(name.encode()) for name in self.names] if self.remote_indexes else range(len(nodes))
         )
@@ -169,14 +170,11 @@ class ReachabilityScanner:
     ) -> Task[ScanResult]:
         """Send a datagram between all pairs, wait, retry missing ones if warranted, and return the result.
 
-        ``mark`` is the scan's ID, which all hosts share. ``group.remote_indexes`` has the indexes of nodes on
-        other hosts, and ``tolerances`` the tolerances for injected delay and loss.
+        The scan starts no earlier than ``start_at``. ``wait_s`` is the base time to wait for the datagrams,
+        and ``mark`` the scan's ID, which all hosts share.
         """
         group = self._group(names)  # bind first: other hosts may start slightly earlier
-        # A pair with a route through a firewall also gets a crafted probe, which needs a raw socket.
-        for pair, route in self.routes.items():
-            for name in set(pair).intersection(group.names):
-                self._route_sockets.listen(name, route.protocol)
+        self._listen_on_routes(group)
         if start_at > monotonic():
             yield start_at
             self._check_namespaces(group)
@@ -188,13 +186,36 @@ class ReachabilityScanner:
             group.numbers, group.remote_indexes, random.getrandbits(31) if mark is None else mark
         )
         drops_before = group.drops()
-        local_loss = False  # whether overload of this host, not the network, may have lost a datagram
+        send_overloaded = yield from self._send_to_all(group, arrivals)
+        yield from self._wait_for_arrivals(group, arrivals, wait_s)
+        # Whether overload of this host, not the network, may have lost a datagram.
+        local_loss = send_overloaded or drops_before != group.drops()
+        if retries := self._retries(group, arrivals, local_loss):
+            yield from self._resend(group, arrivals, retries)
+            yield from self._wait_for_arrivals(group, arrivals, wait_s)
+        result = ScanResult(started_at, monotonic() - started_at, compress(group.names, arrivals.missing()))
+        if len(group.names) == len(self._nodes):
+            self.latest = result
+        return result
+
+    def _listen_on_routes(self, group: _Group) -> None:
+        """Open raw sockets at the nodes that have a route through a firewall, for their crafted probes."""
+        for pair, route in self.routes.items():
+            for name in set(pair).intersection(group.names):
+                self._route_sockets.listen(name, route.protocol)
+
+    def _send_to_all(self, group: _Group, arrivals: _Arrivals) -> Task[bool]:
+        """Send a datagram from each local node to all others; return whether local overload failed a send.
+
+        After each time slice, receive the arrivals and yield to the event loop.
+        """
+        is_overloaded = False
         slice_end = monotonic() + SLICE_S
         local_senders = [sender for sender in range(len(group.names)) if sender not in group.remote_indexes]
         for sender in local_senders:
             failed = group.sender.to_others(group.fds[sender], sender, arrivals.number(sender))
             # ``OURS`` are the send errors caused by local overload.
-            local_loss = local_loss or any(code in OURS for _, code in failed)
+            is_overloaded = is_overloaded or any(code in OURS for _, code in failed)
             for receiver in group.remote_indexes:
                 self._send_routed(group, arrivals, sender, receiver)
             if monotonic() >= slice_end:
@@ -202,21 +223,7 @@ class ReachabilityScanner:
                 yield None
                 self._check_namespaces(group)
                 slice_end = monotonic() + SLICE_S
-        yield from self._wait_for_arrivals(group, arrivals, wait_s)
-        local_loss = local_loss or drops_before != group.drops()
-        # Retry only after local overload or under injected delay or loss. Arrivals at remote receivers cannot
-        # be seen here (``unseen``), so those pairs count as missing.
-        missing = [*arrivals.missing(), *group.unseen()] if local_loss or self.tolerances else []
-        retries = [
-            (pair, copies) for pair in missing if (copies := self._retry_count(group, pair, local_loss))
-        ]
-        if retries:
-            yield from self._resend(group, arrivals, retries)
-            yield from self._wait_for_arrivals(group, arrivals, wait_s)
-        result = ScanResult(started_at, monotonic() - started_at, compress(group.names, arrivals.missing()))
-        if len(group.names) == len(self._nodes):
-            self.latest = result
-        return result
+        return is_overloaded
 
     def _wait_for_arrivals(self, group: _Group, arrivals: _Arrivals, wait_s: float) -> Task[None]:
         """Receive until the scan is complete or times out. Stalls extend the deadline."""
@@ -233,6 +240,19 @@ class ReachabilityScanner:
                 deadline += wakeup_delay_s
             pause_s = min(2 * pause_s, 0.05)
             self._drain(group, arrivals)
+
+    def _retries(
+        self, group: _Group, arrivals: _Arrivals, local_loss: bool
+    ) -> list[tuple[tuple[int, int], int]]:
+        """Return ((sender index, receiver index), number of copies) for each missing datagram to resend.
+
+        Nothing is resent unless this host was overloaded (``local_loss``) or delay or loss is being injected.
+        """
+        if not local_loss and not self.tolerances:
+            return []
+        # Arrivals at remote receivers cannot be seen here (``unseen``), so those pairs count as missing.
+        missing = [*arrivals.missing(), *group.unseen()]
+        return [(pair, copies) for pair in missing if (copies := self._retry_count(group, pair, local_loss))]
 
     def _retry_count(self, group: _Group, pair: tuple[int, int], local_loss: bool) -> int:
         """Return the number of retries for a (sender, receiver) pair whose first datagram is missing.

@@ -114,12 +114,10 @@ class DeployedPods(KubernetesDriver):
         """
         group, pod = group_of(self.network, node), self._pod_of(node)
         owner = "/".join(pod.workload) if pod.workload_kind else f"Pod/{pod.name}"
-        all_workloads = workloads.workloads_of(
-            [manifest for manifest in self.installation.objects if title(manifest) == owner]
-        )
-        initial_image = (
-            str(workloads.node_container(group, all_workloads[0].template)["image"]) if all_workloads else ""
-        )
+        owner_manifests = [manifest for manifest in self.installation.objects if title(manifest) == owner]
+        initial_image = ""
+        if owners := workloads.workloads_of(owner_manifests):
+            initial_image = str(workloads.node_container(group, owners[0].template)["image"])
         return self._images.get(node) or initial_image.removesuffix(pods.HELD)
 
     def _apply_image(self, node: str, pod: Json) -> None:
@@ -158,15 +156,7 @@ class DeployedPods(KubernetesDriver):
         """
         namespace, name = self.installation.namespace, pod["metadata"]["name"]
         manifests = {title(manifest): manifest for manifest in self.installation.objects}
-        owner_spec = manifests.get("/".join(pods.read(pod).workload), {}).get("spec", {})
-        # A StatefulSet recreates the claims TEMPLATE-POD, and this method those in the manifests.
-        recreatable_claims = [
-            f"{template['metadata']['name']}-{name}"
-            for template in owner_spec.get("volumeClaimTemplates", ())
-        ]
-        recreatable_claims += [
-            key.partition("/")[2] for key in manifests if key.startswith("PersistentVolumeClaim/")
-        ]
+        recreatable_claims = _recreatable_claims(pod, manifests)
         claims, result = storage.plan_wipe(pod, namespace.pods(), recreatable_claims)
         old_claims = [(CLAIMS, self._cluster.get(CLAIMS, claim, self._namespace)) for claim in claims]
         for claim in claims:
@@ -203,12 +193,11 @@ class DeployedPods(KubernetesDriver):
             for pod in self._pods.values()
             for image_and_digest in (*pod.init_images, *pod.images.values())
         }
-        helpers = (
-            fingerprints.of_image(group="", name=pod_image, digest=digest)
-            for pod_image, digest in sorted(pod_images)
-        )
-        digests = {program.sha256 for program in programs}
-        yield from (helper for helper in helpers if helper.sha256 not in digests)
+        node_digests = {program.sha256 for program in programs}
+        for pod_image, digest in sorted(pod_images):
+            fingerprint = fingerprints.of_image(group="", name=pod_image, digest=digest)
+            if fingerprint.sha256 not in node_digests:  # the image of an init or sidecar container
+                yield fingerprint
         for node in sorted(self._not_started):
             image = self._image_of(node)
             yield fingerprints.of_image(
@@ -227,9 +216,9 @@ class DeployedPods(KubernetesDriver):
             described["find"] = {"pod": self._pods[node.name].host_uid}
         else:
             described |= {"absent": False, "find": dict(self._find(node))}
-        return (
-            {**described, "running": self._versions[node.name]} if node.name in self._versions else described
-        )
+        if node.name in self._versions:  # its container has been replaced, as in an upgrade
+            return {**described, "running": self._versions[node.name]}
+        return described
 
     def _handle_event(self, event: Event) -> None:
         """Track signals, upgrades and wipes from an agent's event, then pass the event on.
@@ -248,10 +237,21 @@ class DeployedPods(KubernetesDriver):
             # Handle a move to another host, which was put off during the wipe.
             threading.Thread(target=self._pod_changed, args=(node, self._pod_of(node)), daemon=True).start()
         super()._handle_event(event)
-        if event["event"] == "moved" and event["pids"]:  # neither host's agent saw the process start
-            version = self._versions.get(node) or group_of(self.network, node).version
-            started = {"node": node, "pid": event["pids"][0], "why": "supervisor", "at": event["at"]}
-            self._on_event({"event": "started", **started, **({"version": version} if version else {})})
+        if event["event"] == "moved" and event["pids"]:
+            self._report_start_after_move(node, pid=event["pids"][0], at=event["at"])
+
+    def _report_start_after_move(self, node: str, pid: int, at: float) -> None:
+        """Emit a ``started`` event for a node that moved, because neither host's agent saw it start."""
+        started: dict[str, Any] = {
+            "event": "started",
+            "node": node,
+            "pid": pid,
+            "why": "supervisor",
+            "at": at,
+        }
+        if version := self._versions.get(node) or group_of(self.network, node).version:
+            started["version"] = version
+        self._on_event(started)
 
     def _pod_changed(self, name: str, pod: pods.Pod | None) -> None:
         """Handle a change of a node's pod (None: deleted), and notify the agents.
@@ -265,7 +265,26 @@ class DeployedPods(KubernetesDriver):
             except NetworkError as error:
                 self._on_event({"event": "driver_error", "text": f"{name} could not be restarted: {error}"})
         with self._pod_change_lock:
-            stays_on_host = pod is None or pod.host == self.link.host_of(name)
-            # Hand a node over to another host only once its containers exist and its wipe has ended.
-            if stays_on_host or (pod and pod.containers and name not in self._replacing):
-                super()._pod_changed(name, pod)
+            if pod is not None and pod.host != self.link.host_of(name):
+                # Hand a node over to another host only once its containers exist and its wipe has ended.
+                is_ready_to_move = bool(pod.containers) and name not in self._replacing
+                if not is_ready_to_move:
+                    return
+            super()._pod_changed(name, pod)
+
+
+def _recreatable_claims(pod: Json, manifests: Mapping[str, Json]) -> list[str]:
+    """Return the names of the PersistentVolumeClaims that can be created again after a wipe of this pod.
+
+    ``manifests`` has the deployment's objects by ``Kind/name``.
+    """
+    owner_spec = manifests.get("/".join(pods.read(pod).workload), {}).get("spec", {})
+    # A StatefulSet recreates one claim for each of its templates, named TEMPLATE-POD.
+    from_templates = [
+        f"{template['metadata']['name']}-{pod['metadata']['name']}"
+        for template in owner_spec.get("volumeClaimTemplates", ())
+    ]
+    # Seatrial recreates the claims that are in the manifests.
+    prefix = "PersistentVolumeClaim/"
+    from_manifests = [key.removeprefix(prefix) for key in manifests if key.startswith(prefix)]
+    return from_templates + from_manifests
