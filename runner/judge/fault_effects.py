@@ -68,19 +68,20 @@ def _postponements(index: JournalIndex, occurrence: Occurrence) -> Iterator[tupl
     A step that is tied to a protocol time, such as an epoch, is allowed less delay than other steps.
     """
     for event in index.effects:
-        if event["event"] == "postponed" and event["step"] == occurrence.step:
-            delay_s = occurrence.start - event["due"]
-            allowed_delay_s = index.every() + (PROTOCOL_TIME_S if event["protocol_time"] else SHIFT_S)
-            # The event names only the step, which may repeat, so match the occurrence by its start time.
-            if abs(occurrence.start - event["start"]) <= PROTOCOL_TIME_S and delay_s > allowed_delay_s:
-                reason = f"it began {delay_s:.1f} s after its planned time"
-                if event["due"] < index.start:
-                    yield (
-                        f"{reason}, which was before the steady state",
-                        "set a later 'at', such as 'next epoch'",
-                    )
-                else:
-                    yield reason, CHECK_LOAD
+        if event["event"] != "postponed" or event["step"] != occurrence.step:
+            continue
+        delay_s = occurrence.start - event["due"]
+        sampling_interval_s = index.every()
+        allowed_delay_s = sampling_interval_s + (PROTOCOL_TIME_S if event["protocol_time"] else SHIFT_S)
+        # The event names only the step, which may repeat, so match the occurrence by its start time.
+        is_this_occurrence = abs(occurrence.start - event["start"]) <= PROTOCOL_TIME_S
+        if is_this_occurrence and delay_s > allowed_delay_s:
+            reason = f"it began {delay_s:.1f} s after its planned time"
+            if event["due"] < index.start:
+                remedy = "set a later 'at', such as 'next epoch'"
+                yield f"{reason}, which was before the steady state", remedy
+            else:
+                yield reason, CHECK_LOAD
 
 
 def _late_injections(
@@ -167,23 +168,28 @@ def _memory(index: JournalIndex, occurrence: Occurrence) -> str:
         # An interval applies to the targets in ``units``, or to all of them if that is None.
         nodes = [node for node in occurrence.targets if interval.units is None or node in interval.units]
         for node in nodes:
-            limited_resources = limits.get(node, {}).keys()
-            if "memory" not in limited_resources or (
-                len(limited_resources) > 1 and _owns_other_limit(index, occurrence, node)
-            ):
-                return ""  # this is not a pure memory limit, so the rule does not apply
-            usages = (event["nodes"].get(node) for event in index.usages)
-            samples = (usage for usage in usages if usage and interval.start <= usage["at"] <= end)
-            for sample in samples:
-                used_bytes = max(sample.get("memory") or 0, sample.get("memory_peak") or 0)
-                if sample.get("memory_failures") or used_bytes >= NEAR_LIMIT * limits[node]["memory"]:
+            node_limits = limits.get(node, {})
+            if "memory" not in node_limits:
+                return ""  # the rule applies only to memory limits
+            if len(node_limits) > 1 and _owns_other_limit(index, occurrence, node):
+                return ""  # the fault may have had its effect through the other resource
+            for used_bytes, allocation_failed in _memory_samples(index, node, interval.start, end):
+                if allocation_failed or used_bytes >= NEAR_LIMIT * node_limits["memory"]:
                     return ""
                 peak_bytes = max(peak_bytes, used_bytes)
-            if any(
-                crash.node == node and interval.start <= crash.t <= end for crash in index.processes.crashes
-            ):
+            crash_times = (crash.t for crash in index.processes.crashes if crash.node == node)
+            if any(interval.start <= t <= end for t in crash_times):
                 return ""  # an OOM kill can precede the first sample
     return f"no target reached the memory limit; peak usage was {format_bytes(peak_bytes)}"
+
+
+def _memory_samples(index: JournalIndex, node: str, start: float, end: float) -> Iterator[tuple[int, bool]]:
+    """Yield (peak bytes used, whether an allocation failed) for the node's samples in the time range."""
+    for event in index.usages:
+        usage = event["nodes"].get(node)
+        if usage and start <= usage["at"] <= end:
+            used_bytes = max(usage.get("memory") or 0, usage.get("memory_peak") or 0)
+            yield used_bytes, bool(usage.get("memory_failures"))
 
 
 def _owns_other_limit(index: JournalIndex, occurrence: Occurrence, node: str) -> bool:

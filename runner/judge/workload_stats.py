@@ -36,11 +36,7 @@ def _statistics(load: WorkloadHistory, index: JournalIndex) -> WorkloadVerdict:
     """
     streams = [*load.streams.values()]
     total = tally((stream, stream.first, stream.due(stream.sent)) for stream in streams)
-    reasons: dict[str, int] = {}
-    for stream in streams:
-        for reason, failures in stream.failure_reasons.items():
-            reasons[reason] = reasons.get(reason, 0) + failures
-    most_frequent_first = sorted(reasons, key=lambda reason: (-reasons[reason], reason))
+    failures_by_reason = _failures_by_reason(streams)
     outage = _outage(load, streams, steady_at=index.start)
     node_outage = _longest_node_outage(load, index, outage)
     losses, is_certain = confirmed_losses(load)
@@ -56,7 +52,7 @@ def _statistics(load: WorkloadHistory, index: JournalIndex) -> WorkloadVerdict:
         acknowledged=total.acknowledged,
         refused=total.refused,
         unknown=total.unknown + total.missed,
-        whys={reason: reasons[reason] for reason in most_frequent_first},
+        whys=failures_by_reason,
         outage=outage,
         node_outage=node_outage,
         latency={phase: _latency(requests) for phase, requests in phases.items() if requests.acknowledged},
@@ -70,6 +66,16 @@ def _statistics(load: WorkloadHistory, index: JournalIndex) -> WorkloadVerdict:
             if not requests.acknowledged and (requests.refused or requests.unknown)
         ),
     )
+
+
+def _failures_by_reason(streams: Sequence[Stream]) -> dict[str, int]:
+    """Count the streams' failed requests by reason, with the most frequent reason first."""
+    counts: dict[str, int] = {}
+    for stream in streams:
+        for reason, failures in stream.failure_reasons.items():
+            counts[reason] = counts.get(reason, 0) + failures
+    most_frequent_first = sorted(counts, key=lambda reason: (-counts[reason], reason))
+    return {reason: counts[reason] for reason in most_frequent_first}
 
 
 def confirmed_losses(load: WorkloadHistory) -> tuple[MissingWrites, bool]:
@@ -117,21 +123,12 @@ def _outage(
     which a step started the streams' node.
     """
     slot_count = int((load.stopped - load.started_at) / SLOT_S) + 1
-    # Each stream has one byte per time slot, which is non-zero if a request was acknowledged in it.
-    # Reading the bytes as one large integer lets a single OR combine all slots of a stream.
-    served = 0
-    for stream in streams:
-        served |= int.from_bytes(stream.served[:slot_count], "little")
     # Ignore the slots before the steady state, and before the node joined. Old journals, which have no final
     # audit, count from the workload's start instead of the steady state.
     ignored_slots = max(0, ceil((steady_at - load.started_at) / SLOT_S)) if load.has_final_audit else 0
     if joined is not None:
         ignored_slots = max(ignored_slots, ceil((min(joined, load.stopped) - load.started_at) / SLOT_S))
-    # An outage is a run of zero bytes: slots without an acknowledgement in any stream.
-    outages = re.compile(rb"\0+").finditer(served.to_bytes(slot_count, "little"), ignored_slots)
-    start_slot, end_slot = max(
-        (outage.span() for outage in outages), key=lambda span: span[1] - span[0], default=(0, 0)
-    )
+    start_slot, end_slot = _longest_unserved_slots(streams, first_slot=ignored_slots, slot_count=slot_count)
     # Ignore an outage that is brief, or that spans only a few request intervals.
     min_outage_s = max(SHORTEST_S, GAPS * load.every / len(streams))
     if (end_slot - start_slot) * SLOT_S < min_outage_s:
@@ -141,6 +138,22 @@ def _outage(
         to_s=load.started_at + end_slot * SLOT_S - steady_at,
         ongoing=end_slot == slot_count,
     )
+
+
+def _longest_unserved_slots(
+    streams: Sequence[Stream], *, first_slot: int, slot_count: int
+) -> tuple[int, int]:
+    """Return the longest range of time slots, from ``first_slot`` on, without an acknowledged request.
+
+    The range is (start, exclusive end), or (0, 0) if some stream got an acknowledgement in every slot.
+    """
+    # Each stream has one byte per time slot, which is non-zero if a request was acknowledged in it.
+    # Reading the bytes as one large integer lets a single OR combine all slots of a stream.
+    served = 0
+    for stream in streams:
+        served |= int.from_bytes(stream.served[:slot_count], "little")
+    zero_runs = re.compile(rb"\0+").finditer(served.to_bytes(slot_count, "little"), first_slot)
+    return max((run.span() for run in zero_runs), key=lambda span: span[1] - span[0], default=(0, 0))
 
 
 def _tally_phases(load: WorkloadHistory, index: JournalIndex) -> Mapping[str, Tally]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from bisect import bisect_right
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from operator import itemgetter
 from typing import Any
@@ -83,21 +83,9 @@ def resolve_takeovers(occurrences: Sequence[PlannedOccurrence]) -> tuple[Planned
     outlasting_kinds = {occurrence.kind for occurrence in occurrences if _outlasts(occurrence)}
     if not outlasting_kinds:
         return tuple(occurrences)
-    # (fault kind, node or link) → the (start, end, occurrence) of each of its spans. An end of -1 means that
-    # the span never ends.
-    intervals_by_unit: dict[tuple[str, Unit], list[tuple[float, float, PlannedOccurrence]]] = {}
-    for occurrence in occurrences:
-        if occurrence.kind not in outlasting_kinds:
-            continue
-        for span in occurrence.spans:
-            end = -1.0 if span.end_s is None else span.end_s
-            units = occurrence.fault.units(occurrence.chosen) if span.units is None else span.units
-            for unit in units:
-                intervals_by_unit.setdefault((occurrence.kind, unit), []).append(
-                    (span.start_s, end, occurrence)
-                )
-    for intervals in intervals_by_unit.values():
-        intervals.sort(key=itemgetter(0, 1))
+    intervals_by_unit = _intervals_by_unit(
+        [occurrence for occurrence in occurrences if occurrence.kind in outlasting_kinds]
+    )
     return tuple(
         replace(occurrence, spans=_split_spans(occurrence, intervals_by_unit))
         if _outlasts(occurrence)
@@ -109,6 +97,26 @@ def resolve_takeovers(occurrences: Sequence[PlannedOccurrence]) -> tuple[Planned
 def _outlasts(occurrence: PlannedOccurrence) -> bool:
     """Return whether a fault's effect continues after its step ends, until a later step ends it."""
     return not occurrence.permanent and any(span.end_s is None for span in occurrence.spans)
+
+
+def _intervals_by_unit(
+    occurrences: Sequence[PlannedOccurrence],
+) -> dict[tuple[str, Unit], list[tuple[float, float, PlannedOccurrence]]]:
+    """Map (fault kind, node or link) to the sorted (start, end, occurrence) of each period under that fault.
+
+    An end of -1 means that the period never ends.
+    """
+    intervals_by_unit: dict[tuple[str, Unit], list[tuple[float, float, PlannedOccurrence]]] = {}
+    for occurrence in occurrences:
+        for span in occurrence.spans:
+            end = -1.0 if span.end_s is None else span.end_s
+            interval = span.start_s, end, occurrence
+            units = occurrence.fault.units(occurrence.chosen) if span.units is None else span.units
+            for unit in units:
+                intervals_by_unit.setdefault((occurrence.kind, unit), []).append(interval)
+    for intervals in intervals_by_unit.values():
+        intervals.sort(key=itemgetter(0, 1))
+    return intervals_by_unit
 
 
 def _split_spans(
@@ -129,21 +137,9 @@ def _split_spans(
             units_by_span.setdefault((span.start_s, span.end_s), set()).update(units)
             continue
         for unit in units:
-            active_since: float | None = span.start_s
             intervals = intervals_by_unit[occurrence.kind, unit]
-            first_later = bisect_right(intervals, span.start_s, key=itemgetter(0))
-            for start, end, other in intervals[first_later:]:
-                if active_since is None:
-                    break
-                is_later_fault = other is not occurrence and other.start_s >= (occurrence.end_s or 0.0)
-                if not is_later_fault or start <= active_since:
-                    continue
-                # The other fault takes over, so the effect pauses at ``start``.
-                units_by_span.setdefault((active_since, start), set()).add(unit)
-                # The effect resumes when the other fault ends, unless that one is instantaneous or permanent.
-                active_since = end if end > start else None
-            if active_since is not None:
-                units_by_span.setdefault((active_since, None), set()).add(unit)
+            for period in _active_periods(occurrence, span.start_s, intervals):
+                units_by_span.setdefault(period, set()).add(unit)
     # A single span that covers every unit is written with None for its units.
     spans = [
         Span(start, end, None if units == all_units and len(units_by_span) == 1 else frozenset(units))
@@ -151,6 +147,27 @@ def _split_spans(
     ]
     # Sort by start and then by end, with endless spans last.
     return tuple(sorted(spans, key=lambda s: (s.start_s, s.end_s is None, s.end_s or 0.0)))
+
+
+def _active_periods(
+    occurrence: PlannedOccurrence, start_s: float, intervals: Sequence[tuple[float, float, PlannedOccurrence]]
+) -> Iterator[tuple[float, float | None]]:
+    """Yield the (start, end) periods in which an endless effect from ``start_s`` on is not taken over.
+
+    ``intervals`` has the sorted (start, end, occurrence) of all faults of this kind on one node or link. Only
+    those whose occurrence starts after this one's end take over. A yielded end of None means endless.
+    """
+    active_since = start_s
+    first_later = bisect_right(intervals, start_s, key=itemgetter(0))
+    for other_start, other_end, other in intervals[first_later:]:
+        is_later_fault = other is not occurrence and other.start_s >= (occurrence.end_s or 0.0)
+        if not is_later_fault or other_start <= active_since:
+            continue
+        yield active_since, other_start
+        if other_end <= other_start:
+            return  # the other fault is instantaneous, or permanent (-1), so the effect never resumes
+        active_since = other_end
+    yield active_since, None
 
 
 def unit_names(units: frozenset[Unit] | None, chosen: Chosen) -> tuple[str, ...]:

@@ -26,12 +26,7 @@ def conjunction(parts: Sequence[Finding]) -> Finding:
         return parts[0]
     rank = min(map(_rank, parts))
     worst = [part for part in parts if _rank(part) == rank]
-    # Keep each node's worst result, which has the lowest ``SEVERITY``.
-    nodes: dict[str, tuple[Answer, str]] = {}
-    for part in parts:
-        for node, (answer, text) in part.nodes.items():
-            if node not in nodes or SEVERITY[answer] < SEVERITY[nodes[node][0]]:
-                nodes[node] = answer, text
+    nodes = _worst_by_node(parts)
     poll_times = [part.polled for part in worst if part.polled is not None]
     # Unmerged fields come from one of the worst findings, if possible one with a distance from its bound.
     base = next((part for part in worst if part.distance is not None), worst[0])
@@ -57,6 +52,17 @@ def conjunction(parts: Sequence[Finding]) -> Finding:
         # The request time of rarely polled facts applies only if all the worst findings have one.
         polled=max(poll_times) if len(poll_times) == len(worst) else None,
     )
+
+
+def _worst_by_node(parts: Sequence[Finding]) -> dict[str, tuple[Answer, str]]:
+    """Return each node's worst result among the findings, with its description."""
+    worst: dict[str, tuple[Answer, str]] = {}
+    for part in parts:
+        for node, (answer, text) in part.nodes.items():
+            # A lower ``SEVERITY`` is worse.
+            if node not in worst or SEVERITY[answer] < SEVERITY[worst[node][0]]:
+                worst[node] = answer, text
+    return worst
 
 
 def applicable(parts: Sequence[Finding]) -> Sequence[Finding]:

@@ -25,6 +25,8 @@ VALID_SAMPLES = 10
 FIRST_SAMPLES = 4
 """Samples within which the first confirmation is expected."""
 RECENT_BLOCKS = 4
+_NO_TIP = -1, ""
+"""The (height, hash) of a node that has reported no block."""
 WAIT = "wait for {} to rise in 'before: faults'"
 INTACT = Observed.MATCH, "prefix intact"
 
@@ -66,29 +68,33 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
         summary = "the blocks finalized before the fault are unchanged"
         # A node's refutation is a mismatch (it lost or replaced a block), a gap (it reports none), or None.
         refutations = {node: self._refute(view, ledger, node, fault_times) for node in self.judged(view)}
+
         # No anchors are read again in an old journal without audits, or in a window without a fault.
         if not view.memory.has_final_audit or view.phase in ("before", "trigger"):
             caveat = f"{self.fact} blocks from before the window were not read again"
             nodes = {node: refutation or INTACT for node, refutation in refutations.items()}
             return Evidence(summary=summary, nodes=nodes, share=self.share, caveats=(caveat,))
+
         # If nothing was finalized before the fault, there is no prefix that could have been lost.
         nothing_is_refuted = refutations and not any(refutations.values())
         if nothing_is_refuted and not any(self._anchor(view, n) for n in view.running()):
             gap = Gap(f"no {self.fact} block above height 0 preceded the fault", WAIT.format(self.fact))
             return Evidence(nodes=dict.fromkeys(refutations, INTACT), pending=gap)
+
         confirmed = {
             n for n in view.running() if not refutations.get(n) and self._is_confirmed(view, ledger, n)
         }
-        outcomes = {
-            node: refutation
-            or (INTACT if node in confirmed else self._unconfirmed(view, ledger, node, confirmed))
-            for node, refutation in refutations.items()
-        }
+        outcomes: dict[str, NodeEvidence] = {}
+        for node, refutation in refutations.items():
+            if refutation:
+                outcomes[node] = refutation
+            elif node in confirmed:
+                outcomes[node] = INTACT
+            elif outcome := self._unconfirmed(view, ledger, node, confirmed):  # None: the node is exempt
+                outcomes[node] = outcome
         return Evidence(
             summary=summary,
-            nodes={
-                node: outcome for node, outcome in outcomes.items() if outcome
-            },  # None: the node is exempt
+            nodes=outcomes,
             share=self.share,
             coverage=(Coverage("nodes with a pre-fault block read again", len(confirmed), minimum=0),),
             remedy=f"query {self.fact} by $height in 'observe', so that old blocks can be read again",
@@ -118,10 +124,12 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
             return height
         # A wipe resets the series that ``number`` reads. ``values`` spans wipes, and begins with the last
         # value up to the given time, if there is one.
-        last_report = view.memory.values(self.fact, node, view.begun)[:1]
-        for reported_at, value in last_report:
-            if reported_at <= view.begun and not isinstance(value, str):
-                return float(value)
+        reports = view.memory.values(self.fact, node, view.begun)
+        if not reports:
+            return None
+        reported_at, value = reports[0]
+        if reported_at <= view.begun and not isinstance(value, str):
+            return float(value)
         return None
 
     def _refute(self, view: View, ledger: Ledger, node: str, fault_times: list[float]) -> NodeEvidence | None:
@@ -142,7 +150,17 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
             return Observed.MISMATCH, f"{self.fact} is at {node_height:g}, at {height_before:g} before"
         if node not in ledger.latest:
             return Observed.GAP, NO_HASH.format(self.fact)
+        return self._replaced_block(ledger, node, fault_times)
+
+    @staticmethod
+    def _replaced_block(ledger: Ledger, node: str, fault_times: list[float]) -> NodeEvidence | None:
+        """Return a mismatch if the node has a block other than the one from before a fault, or else None.
+
+        Only the heights at which several hashes were reported (``forked``) can have such a block.
+        ``fault_times`` has the starts of the faults in order.
+        """
         for height in ledger.forked:
+            # Hash → when any node first reported it at this height.
             first_reported = {
                 digest: min(reporters.values()) for digest, reporters in ledger.reports[height].items()
             }
@@ -199,7 +217,7 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
         if it shares a recent block with one of the ``confirmed`` nodes, whose anchors were read again.
         """
         anchor = self._anchor(view, node)
-        height, digest = ledger.tip.get(node, (-1, ""))
+        height, _ = ledger.tip.get(node, _NO_TIP)
         if anchor is not None and height < anchor:  # a wiped node has to catch up only by a deadline
             behind_text = f"{self.fact} is at {height}, at {anchor:g} before"
             return (Observed.MISMATCH, behind_text) if view.phase == "after" else None
@@ -207,26 +225,39 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
         # Reports count from the window's opening, the fault's start or the node's restart, whichever is last.
         counts_from = self._earliest(view, node)
         if anchor is not None and view.now.t - counts_from < FIRST_SAMPLES * view.sample_s:
-            # The first re-read is not due yet. Under ``not`` or a share such as "at most", an intact prefix
-            # is the failure. Waiting at the start of a window could hide that failure, so the wait is a gap.
-            intact_is_failure = view.negated or parse_share(self.share).is_capped
-            window_start = max(view.span_start, view.begun)
-            window_just_opened = view.phase != "after" and counts_from == window_start
-            return (Observed.GAP if intact_is_failure and window_just_opened else Observed.PENDING), text
+            return self._outcome_before_reread(view, counts_from), text
         if self._decreased_after(view, node, view.begun):
             return Observed.GAP, text  # after a rewrite, other nodes' confirmations may be outdated too
-        # Hashes commit to their ancestors. So a current block at or above the anchor proves the prefix, if a
-        # confirmed node has the same block.
-        recent = ((height, digest), *islice(reversed(ledger.latest[node].items()), RECENT_BLOCKS))
-        for block_height, block_hash in recent:
-            # Node → when it first reported this block.
-            reporters = ledger.reports.get(block_height, {}).get(block_hash, {})
-            is_recent = block_height == height or reporters[node] >= counts_from
-            if (
-                is_recent
-                and block_hash != EMPTY
-                and block_height >= (anchor or 0)
-                and not confirmed.isdisjoint(reporters)
-            ):
-                return Observed.MATCH, "shares a later block with a node whose prefix is intact"
+        if self._shares_block(ledger, node, confirmed, min_height=anchor or 0, since=counts_from):
+            return Observed.MATCH, "shares a later block with a node whose prefix is intact"
         return Observed.GAP, text
+
+    def _outcome_before_reread(self, view: View, waiting_since: float) -> Observed:
+        """Return the outcome of a node whose pre-fault block is not yet due to be read again.
+
+        It is normally pending. But under ``not``, or a share such as "at most", an intact prefix is the
+        failure. A wait at the start of the window could hide that failure, so it is a gap.
+        """
+        intact_is_failure = view.negated or parse_share(self.share).is_capped
+        window_start = max(view.span_start, view.begun)
+        window_just_opened = view.phase != "after" and waiting_since == window_start
+        return Observed.GAP if intact_is_failure and window_just_opened else Observed.PENDING
+
+    @staticmethod
+    def _shares_block(
+        ledger: Ledger, node: str, others: set[str], *, min_height: float, since: float
+    ) -> bool:
+        """Return whether one of the ``others`` reported a current block of the node, from ``min_height`` up.
+
+        Hashes commit to their ancestors, so both nodes then have the same chain up to that block. The node's
+        current blocks are its tip, and those of its last few that it first reported from ``since`` on.
+        """
+        tip_height, tip_hash = ledger.tip.get(node, _NO_TIP)
+        last_blocks = islice(reversed(ledger.latest[node].items()), RECENT_BLOCKS)
+        for height, digest in ((tip_height, tip_hash), *last_blocks):
+            # Node → when it first reported this block.
+            reporters = ledger.reports.get(height, {}).get(digest, {})
+            is_current = height == tip_height or reporters[node] >= since
+            if is_current and digest != EMPTY and height >= min_height and not others.isdisjoint(reporters):
+                return True
+        return False

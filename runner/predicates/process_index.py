@@ -115,14 +115,8 @@ class ProcessIndex:
     def _exit(self, event: _Exit, t: float) -> None:
         """Record an exit, and classify it as expected, part of the deployment, a suspect or a crash."""
         crash = Crash.of(event)
-        # The node's main process ended, so open a stopped period. Its end is inf until the next start.
-        if event["event"] == "exited":
-            stopped_spans = self._stopped.setdefault(crash.node, [])
-            is_already_stopped = stopped_spans and stopped_spans[-1][1] == inf
-            if not is_already_stopped:
-                stopped_spans.append((t, inf))
-                if event.get("expected"):
-                    self._not_restarted[crash.node] = t
+        if event["event"] == "exited":  # the node's main process ended
+            self._open_stopped_period(crash.node, t, is_expected=bool(event.get("expected")))
         if event.get("in_deployment"):
             self.deployment_exits.add(crash.node)
         # It is only a suspect if the process may have been a helper, or another container of the pod.
@@ -135,6 +129,18 @@ class ProcessIndex:
             program_just_crashed = previous and previous.program and t - previous.t < _SAME_CRASH_S
             if crash.program or not program_just_crashed:
                 self.crashes.append(crash)
+
+    def _open_stopped_period(self, node: str, t: float, *, is_expected: bool) -> None:
+        """Note that the node has no main process from ``t`` on, unless it is stopped already.
+
+        The period's end is inf until the next start. ``is_expected`` means that a fault stopped the node.
+        """
+        stopped_spans = self._stopped.setdefault(node, [])
+        is_already_stopped = stopped_spans and stopped_spans[-1][1] == inf
+        if not is_already_stopped:
+            stopped_spans.append((t, inf))
+            if is_expected:
+                self._not_restarted[node] = t
 
     def doubt_next_kill(self, node: str, since: float) -> None:
         """Reclassify the node's first crash from ``since`` on as a suspect if it resembles a stop.

@@ -98,26 +98,13 @@ class _NodeReorgs:
         the node's previous height.
         """
         tip_height = tip[0] if tip else self.tip
-        has_fallen = tip_height < self.tip
-        # A fall after a restart is a rewind: the node may just replay its chain. The restart may be recorded
-        # up to a second after this report.
-        if has_fallen and any(self._tip_seen_at < restart <= t + 1 for restart in restarts):
-            former_tip = max(self.tip, self.rewind.tip if self.rewind else 0)
-            self.rewind = _Rewind(t, former_tip, replayed=-1, checked=t)
-        elif has_fallen:
-            # Any other fall abandons the blocks above the new tip.
-            self.reorgs.append(
-                _Reorg(
-                    after=self._tip_seen_at, noticed=t, lowest=tip_height + 1, highest=self.tip, top=self.tip
-                )
-            )
-            self._blocks = {h: block for h, block in self._blocks.items() if h <= tip_height}
-            self._top = self.tip = tip_height
+        if tip_height < self.tip:
+            self._record_fall(t, tip_height, restarts)
         for height, digest in points:
             self._store_block(t, height, digest, tip_height)
         if tip:
             if self.rewind and tip_height >= self.rewind.tip:
-                self.rewind = None  # from here on, the former tip is read again like any other
+                self.rewind = None  # the node has regained the height that it had before its restart
             # The node advanced, and its former tip has not been read a second time (``verified``). Until it
             # is, the advance could hide a reorg to a longer chain.
             if self.verified < self.tip < tip_height:
@@ -126,6 +113,24 @@ class _NodeReorgs:
             self.tip = tip_height
             self._top = max(self._top, self.tip)
             self._tip_seen_at = t
+
+    def _record_fall(self, t: float, new_height: int, restarts: Sequence[float]) -> None:
+        """Record that the node's height fell from ``self.tip`` to ``new_height`` in the report at ``t``.
+
+        A fall after one of the node's ``restarts`` is a rewind: the node may just replay its chain. Any other
+        fall is a reorg, which abandons the blocks above the new height.
+        """
+        # The restart may be recorded up to a second after this report.
+        if any(self._tip_seen_at < restart <= t + 1 for restart in restarts):
+            former_tip = max(self.tip, self.rewind.tip if self.rewind else 0)
+            self.rewind = _Rewind(t, former_tip, replayed=-1, checked=t)
+            return
+        reorg = _Reorg(
+            after=self._tip_seen_at, noticed=t, lowest=new_height + 1, highest=self.tip, top=self.tip
+        )
+        self.reorgs.append(reorg)
+        self._blocks = {height: block for height, block in self._blocks.items() if height <= new_height}
+        self._top = self.tip = new_height
 
     def bounds(self, reorg: _Reorg) -> tuple[int, int]:
         """Return the least and the greatest number of blocks that a reorg replaced.
@@ -203,15 +208,8 @@ class _NodeReorgs:
             )
             self.rewind = None
             return
-        # Widen a reorg that was noticed after the old block was last seen, and that may have covered its
-        # height.
-        for reorg in self._reorgs_since(old):
-            is_inside = old.last_seen < reorg.noticed and reorg.intact < height <= reorg.top
-            if is_inside and not self._is_separate(reorg, height, old):
-                if height < reorg.lowest:  # ``is_buried`` is whether the lowest block had a descendant
-                    reorg.is_buried = old.is_buried
-                reorg.lowest, reorg.highest = min(reorg.lowest, height), max(reorg.highest, height)
-                return
+        if self._widen_reorg(height, old):
+            return
         top = max(self._top, height)
         self.reorgs.append(
             _Reorg(
@@ -223,6 +221,21 @@ class _NodeReorgs:
                 is_buried=old.is_buried,
             )
         )
+
+    def _widen_reorg(self, height: int, old: _Block) -> bool:
+        """Add the replaced block ``old`` at ``height`` to a known reorg; return False if none explains it.
+
+        The reorg must have been noticed after the block was last seen, and may have replaced only the heights
+        above ``intact``, up to ``top``. ``lowest`` to ``highest`` are those that it certainly replaced.
+        """
+        for reorg in self._reorgs_since(old):
+            is_inside = old.last_seen < reorg.noticed and reorg.intact < height <= reorg.top
+            if is_inside and not self._is_separate(reorg, height, old):
+                if height < reorg.lowest:  # ``is_buried`` is whether the lowest block had a descendant
+                    reorg.is_buried = old.is_buried
+                reorg.lowest, reorg.highest = min(reorg.lowest, height), max(reorg.highest, height)
+                return True
+        return False
 
     def _is_separate(self, reorg: _Reorg, height: int, old: _Block) -> bool:
         """Return whether the replaced block ``old`` at ``height`` may belong to another reorg than ``reorg``.
@@ -309,13 +322,15 @@ class Reorgs:
         # replaced.
         if rewind := node_reorgs.rewind:
             depths.append(Depth(most=rewind.tip - rewind.replayed, searching=now - rewind.checked < search_s))
-        if now - node_reorgs.unverified_since > REREAD_SAMPLES * sample_s:
+        # The node has advanced, but no earlier block has been read again in the time that this should take.
+        reread_s = REREAD_SAMPLES * sample_s
+        if now - node_reorgs.unverified_since > reread_s:
             depths.append(Depth(most=node_reorgs.tip))  # any reorg to a longer chain would go unnoticed
         # A jump is (time, former height) of an advance after which no earlier block was read again. Take the
         # latest one for which that re-read is overdue.
-        old_jump_count = bisect_left(node_reorgs.jumps, (now - REREAD_SAMPLES * sample_s, 0))
-        if old_jump_count:
-            jumped_at, former_height = node_reorgs.jumps[old_jump_count - 1]
+        overdue_count = bisect_left(node_reorgs.jumps, (now - reread_s, 0))
+        if overdue_count:
+            jumped_at, former_height = node_reorgs.jumps[overdue_count - 1]
             if jumped_at >= since:
                 depths.append(Depth(most=former_height))  # the jump may have replaced the whole chain
         return deepest(*depths)

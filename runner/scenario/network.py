@@ -85,6 +85,8 @@ def read_network(raw: Any, loc: Loc, context: Context) -> ParsedNetwork:
                 loc, "'network' must be a mapping (driver, nodes, …) or the path of a network file"
             )
         return ParsedNetwork(None)
+
+    # Read the driver and the nodes first, because the other sections depend on them.
     driver = _read_driver(raw, loc, context)
     settings = (
         driver_settings.read_driver_settings(raw, loc, driver, context)
@@ -103,12 +105,11 @@ def read_network(raw: Any, loc: Loc, context: Context) -> ParsedNetwork:
 
     groups, all_members_known = read_groups(raw.get("nodes"), (*loc, "nodes"), read_one_group, context)
     groups = read_participants(raw, loc, groups, context)
+
     units = _read_units(raw.get("units"), (*loc, "units"), groups, context)
     observe, facts = _read_observers(raw.get("observe"), (*loc, "observe"), groups, driver, context)
     setup = read_setup(raw.get("setup"), (*loc, "setup"), context)
-    if driver and not driver_keys(driver).starts_nodes and "setup" in raw and "deploy" not in raw:
-        text = "'setup' applies only to networks that Seatrial starts, not to an existing network"
-        context.report.add((*loc, "setup"), text, key=True)
+    _check_setup_applies(raw, loc, driver, context)
     genesis = read_genesis(raw.get("genesis"), (*loc, "genesis"), setup, facts, context)
     quorum = _read_quorum(raw, loc, context)
     links = read_links(raw.get("links"), (*loc, "links"), context)
@@ -117,6 +118,7 @@ def read_network(raw: Any, loc: Loc, context: Context) -> ParsedNetwork:
     _check_keys(raw, loc, driver or "", context)
     if group_model is not None:
         discovery.check_groups(groups, context)
+
     complete = driver in DRIVERS and all_members_known and bool(groups)
     will_be_discovered = group_model is not None and bool(groups)
     all_groups_are_valid = all(group.validated is not None for group in groups)
@@ -138,13 +140,9 @@ def read_network(raw: Any, loc: Loc, context: Context) -> ParsedNetwork:
             deploy=deploy,
             operations=operations,
         )
-    # The remaining checks need the network as a whole.
-    if network is not None and complete:
-        check_node_variables(network, groups, context)
-    if network:
-        for text in unit_conflicts(network):
-            context.report.add((*loc, "nodes"), text, key=True)
-    if (topology := read_topology(raw, loc, network, context)) and network:
+        _check_whole_network(network, groups, loc, context, all_nodes_known=complete)
+    topology = read_topology(raw, loc, network, context)
+    if topology and network:
         network = replace(network, topology=topology)
     return ParsedNetwork(
         network,
@@ -155,6 +153,23 @@ def read_network(raw: Any, loc: Loc, context: Context) -> ParsedNetwork:
         quorum=quorum,
         links=links,
     )
+
+
+def _check_setup_applies(raw: Mapping[str, Any], loc: Loc, driver: str | None, context: Context) -> None:
+    """Report ``setup`` in a network that Seatrial neither starts with its driver nor deploys."""
+    if driver and not driver_keys(driver).starts_nodes and "setup" in raw and "deploy" not in raw:
+        text = "'setup' applies only to networks that Seatrial starts, not to an existing network"
+        context.report.add((*loc, "setup"), text, key=True)
+
+
+def _check_whole_network(
+    network: Network, groups: tuple[ParsedGroup, ...], loc: Loc, context: Context, *, all_nodes_known: bool
+) -> None:
+    """Check the node variables, and report facts that the groups report in different units."""
+    if all_nodes_known:
+        check_node_variables(network, groups, context)
+    for text in unit_conflicts(network):
+        context.report.add((*loc, "nodes"), text, key=True)
 
 
 def _read_driver(raw: Mapping[str, Any], loc: Loc, context: Context) -> str | None:
@@ -186,16 +201,15 @@ def _check_keys(raw: Mapping[str, Any], loc: Loc, driver: str, context: Context)
         context.report.add(loc, "'nodes' is missing in the network: write nodes: {count: 9, use: devnet}")
     known_keys = [*NETWORK_KEYS, *driver_settings.setting_keys(driver)]
     for key in raw:
-        if key not in known_keys:
-            if not (owners := driver_settings.drivers_with_key(key)):
-                message = (
-                    f"unknown key '{key}' in the network"
-                    f"{nearest_or_all(key, known_keys, limit=len(known_keys))}"
-                )
-                context.report.add((*loc, key), message, key=True)
-            elif driver in DRIVERS:
-                message = f"'{key}' belongs to driver {' and '.join(owners)}, not to {driver}"
-                context.report.add((*loc, key), message, key=True)
+        if key in known_keys:
+            continue
+        owners = driver_settings.drivers_with_key(key)
+        if not owners:
+            hint = nearest_or_all(key, known_keys, limit=len(known_keys))
+            context.report.add((*loc, key), f"unknown key '{key}' in the network{hint}", key=True)
+        elif driver in DRIVERS:  # an unknown driver has been reported already
+            message = f"'{key}' belongs to driver {' and '.join(owners)}, not to {driver}"
+            context.report.add((*loc, key), message, key=True)
 
 
 def _read_units(raw: Any, loc: Loc, groups: tuple[ParsedGroup, ...], context: Context) -> dict[str, float]:
@@ -210,18 +224,34 @@ def _read_units(raw: Any, loc: Loc, groups: tuple[ParsedGroup, ...], context: Co
         return units
     # The model wraps the key ``units``, so its path is that of the network.
     fields = validate_model(_UnitFields, {"units": raw}, loc[:-1], context.report)
-    unresolved = dict(fields.units) if fields is not None else {}
-    for name in list(unresolved):
+    if fields is None:
+        return units
+    declared = _valid_units(fields.units, loc, context)
+    return _resolve_units(declared, units, loc, context)
+
+
+def _valid_units(declared: Mapping[str, Duration], loc: Loc, context: Context) -> dict[str, Duration]:
+    """Return the declared protocol units, except those with a reserved name or no length; report those."""
+    valid: dict[str, Duration] = {}
+    for name, length in declared.items():
         if name in ("ms", "s", "m", "h", "min", "sec") or name.rstrip("s") in ("block", "height"):
-            context.report.add(
-                (*loc, name), f"'{name}' is reserved and cannot name a protocol time unit", key=True
-            )
-            del unresolved[name]
-        elif unresolved[name].value <= 0:
-            context.report.add(
-                (*loc, name), f"a protocol time unit must be longer than 0s, not {unresolved[name]}"
-            )
-            del unresolved[name]
+            text = f"'{name}' is reserved and cannot name a protocol time unit"
+            context.report.add((*loc, name), text, key=True)
+        elif length.value <= 0:
+            context.report.add((*loc, name), f"a protocol time unit must be longer than 0s, not {length}")
+        else:
+            valid[name] = length
+    return valid
+
+
+def _resolve_units(
+    declared: Mapping[str, Duration], built_in: Mapping[str, float], loc: Loc, context: Context
+) -> dict[str, float]:
+    """Return the length in seconds of the ``built_in`` units and of the ``declared`` ones.
+
+    A unit whose length is given in an unknown unit, or is circular, is reported and left out.
+    """
+    units, unresolved = dict(built_in), dict(declared)
     # Each round resolves the units that are given in clock time or in a unit that is already resolved.
     while unresolved:
         resolvable = {
@@ -251,6 +281,14 @@ def _seconds_if_known(duration: Duration, units: Mapping[str, float]) -> float |
         return None
 
 
+def _default_ports(groups: tuple[ParsedGroup, ...]) -> dict[str, int]:
+    """Return the ports for queries without their own: those of the first non-helper group that has any."""
+    for group in groups:
+        if group.validated and group.validated.ports and not group.validated.helper:
+            return dict(group.validated.ports)
+    return {}
+
+
 def _read_observers(
     raw: Any, loc: Loc, groups: tuple[ParsedGroup, ...], driver: str | None, context: Context
 ) -> tuple[tuple[Observe, ...] | None, frozenset[str] | None]:
@@ -260,31 +298,23 @@ def _read_observers(
     observer. Without any of these, only the facts that the kernel shows are available. Both results are None
     if ``observe`` is invalid, and the facts are None if they depend on an unknown driver.
     """
-    # Queries without ports use those of the first group that declares any and is not a helper.
-    ports = next(
-        (
-            dict(group.validated.ports)
-            for group in groups
-            if group.validated and group.validated.ports and not group.validated.helper
-        ),
-        {},
-    )
+    ports = _default_ports(groups)
     queries = () if raw is None else read_observe(raw, loc, ports, context)
-    per_group = [
+    if queries is None:
+        return None, None
+    queries_by_group = [
         group.validated.observe
         for group in groups
         if group.validated is not None and group.validated.observe is not None
     ]
-    if queries is None:
-        return None, None
-    built_in = raw is None and any(group.use == "devnet" for group in groups)
-    if not (queries or per_group or built_in):
+    uses_devnet_observer = raw is None and any(group.use == "devnet" for group in groups)
+    if not (queries or queries_by_group or uses_devnet_observer):
         return (), (KERNEL_FACTS if driver in DRIVERS else None)
-    all_queries = [
-        *queries,
-        *(query for group_queries in per_group for query in group_queries),
-        *([DEVNET] if built_in else []),
-    ]
+    all_queries = list(queries)
+    for group_queries in queries_by_group:
+        all_queries.extend(group_queries)
+    if uses_devnet_observer:
+        all_queries.append(DEVNET)
     return queries, _available_facts(facts_of(all_queries))
 
 

@@ -76,12 +76,7 @@ def read_participants(
         for group in groups
         if group.validated is not None and group.name in fields.of
     }
-    staked_groups = [
-        raw_group.get("group", "nodes")
-        for raw_group in ensure_list(network.get("nodes"))
-        if _has_stake(raw_group)
-    ]
-    staked_groups = [name for name in staked_groups if name in layers]
+    staked_groups = [name for name in _groups_with_stake(network) if name in layers]
     try:
         _check_declaration(fields, groups, staked_groups)
         if not all(group.members for group in layers.values()):  # the nodes are not discovered yet
@@ -101,6 +96,12 @@ def read_participants(
 
 def _has_stake(group: Any) -> bool:
     return isinstance(group, dict) and "stake" in group
+
+
+def _groups_with_stake(network: Mapping[str, Any]) -> list[str]:
+    """Return the names of the groups that set ``stake``. A group without a name is called ``nodes``."""
+    raw_groups = ensure_list(network.get("nodes"))
+    return [raw_group.get("group", "nodes") for raw_group in raw_groups if _has_stake(raw_group)]
 
 
 def _check_declaration(
@@ -184,35 +185,61 @@ def _assign(
     ``layers`` has the groups by name, and ``numbers`` the participant of each of their nodes. The stakes come
     from ``staked_groups``. ``consensus`` names the group whose links carry the votes. Raises _Invalid.
     """
-    stakes: dict[str, float] = {}  # by participant
+    stakes = _stakes_by_participant(layers, numbers, staked_groups)
+    zones = _zones_by_participant(layers, numbers)
+    assigned: dict[str, Group] = {}
+    for name, group in layers.items():
+        participants = numbers[name]
+        node_zones = tuple(
+            own_zone or zones.get(participant, "")
+            for participant, own_zone in zip(participants, group.zones, strict=True)
+        )
+        assigned[name] = replace(
+            group,
+            participants=participants,
+            consensus=name == consensus,
+            stakes=tuple(stakes.get(participant, 1.0) for participant in participants),
+            zones=node_zones,
+        )
+    return assigned
+
+
+def _stakes_by_participant(
+    layers: Mapping[str, Group], numbers: Mapping[str, tuple[str, ...]], staked_groups: Sequence[str]
+) -> dict[str, float]:
+    """Return each participant's stake, from its nodes in ``staked_groups``; nothing without such groups.
+
+    ``layers`` has the groups by name, and ``numbers`` the participant of each of their nodes. Raises _Invalid
+    if a participant has two different stakes, or none.
+    """
+    if not staked_groups:
+        return {}
+    stakes: dict[str, float] = {}
     for name in staked_groups:
         for number, stake in zip(numbers[name], layers[name].stakes, strict=True):
             first_stake = stakes.setdefault(number, stake)
             if first_stake != stake:
                 raise _Invalid(f"the nodes of '{name}' give participant {number} two stakes: make them equal")
+    without_stake = [number for name in layers for number in numbers[name] if number not in stakes]
+    if without_stake:
+        raise _Invalid(
+            f"participant {without_stake[0]} has no node in '{staked_groups[0]}' to read its stake from: "
+            "set 'stake' on a group that all participants have"
+        )
+    return stakes
+
+
+def _zones_by_participant(
+    layers: Mapping[str, Group], numbers: Mapping[str, tuple[str, ...]]
+) -> dict[str, str]:
+    """Return each participant's zone, from the first of the groups in ``layers`` that gives it one.
+
+    ``numbers`` has, by group, the participant of each node.
+    """
     zones: dict[str, str] = {}
     for name, group in layers.items():
-        # A participant's zone is that of the first group which gives it one.
         group_zones = {
             participant: zone for participant, zone in zip(numbers[name], group.zones, strict=True) if zone
         }
         zones = group_zones | zones  # the zones from earlier groups take precedence
-        without_stake = [participant for participant in numbers[name] if participant not in stakes]
-        if staked_groups and without_stake:
-            raise _Invalid(
-                f"participant {without_stake[0]} has no node in '{staked_groups[0]}' to read its stake from: "
-                "set 'stake' on a group that all participants have"
-            )
-    return {
-        name: replace(
-            group,
-            participants=numbers[name],
-            consensus=name == consensus,
-            stakes=tuple(stakes.get(participant, 1.0) for participant in numbers[name]),
-            zones=tuple(
-                zone or zones.get(participant, "")
-                for participant, zone in zip(numbers[name], group.zones, strict=True)
-            ),
-        )
-        for name, group in layers.items()
-    }
+    return zones

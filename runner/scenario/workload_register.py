@@ -63,7 +63,8 @@ def _merge_with_preset(
     ``raw`` is the workload's document, ``send`` its write request, and ``loc`` the path of its ``register``.
     Problems are reported to ``context``, and make the result unusable.
     """
-    # If ``send`` is a client program, it handles all operations. Otherwise it is a placeholder for ``read``.
+    # The default register uses ``send`` for everything if that is a client program, which handles all
+    # operations. Otherwise ``read=send`` is only a placeholder, which ``fields.read`` must replace below.
     register = preset or Register(fields.keys, read=send, cas=send if send.program else None)
     if "keys" in fields.model_fields_set:
         register = replace(register, keys=fields.keys)
@@ -129,12 +130,14 @@ def _check_variables(key: str, request: RequestTemplate, loc: Loc, context: Cont
         context.report.add(loc, text, key=True)
         return
     used = _base_variables(request)
-    for name in sorted(used - {*_ALLOWED_VARIABLES[key]}):
-        allowed = ", ".join(f"${stem}" for stem in _ALLOWED_VARIABLES[key])
-        context.report.add(loc, f"a register's '{key}' cannot use '${name}': use {allowed}", key=True)
-    # The first two variables, ``$key`` and ``$value``, are required where they are allowed.
-    for name in (name for name in _ALLOWED_VARIABLES[key][:2] if name not in used):
-        context.report.add(loc, f"a register's '{key}' must contain '${name}'", key=True)
+    allowed = _ALLOWED_VARIABLES[key]
+    for name in sorted(used - set(allowed)):
+        choices = ", ".join(f"${variable}" for variable in allowed)
+        context.report.add(loc, f"a register's '{key}' cannot use '${name}': use {choices}", key=True)
+    # ``$key`` and ``$value`` are required wherever they are allowed.
+    for name in ("key", "value"):
+        if name in allowed and name not in used:
+            context.report.add(loc, f"a register's '{key}' must contain '${name}'", key=True)
 
 
 def _check_comparison(register: Register, loc: Loc, context: Context) -> None:

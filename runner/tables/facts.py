@@ -128,13 +128,14 @@ def _columns(states: list[Mapping[str, Any]], selected: Collection[str], owner: 
         values = [state.get(source) for state in states]
         # Prefix a fact whose name collides with a fixed column.
         column = f"fact:{name}" if name in (*KEY_COLUMNS, RESPONDS) else name
-        columns[column] = values
         # A block is a (height, hash) pair, which ``is_point`` recognises.
         holds_blocks = any(values) and all(value is None or is_point(value) for value in values)
-        if holds_blocks:
-            columns[column] = [None if value is None else value[0] for value in values]
-            if name not in derived:
-                # Use a colon if another fact already has the name ``NAME_hash``.
-                hash_column = f"{name}:hash" if f"{name}_hash" in names else f"{name}_hash"
-                columns[hash_column] = [None if value is None else value[1] for value in values]
+        if not holds_blocks:
+            columns[column] = values
+            continue
+        columns[column] = [None if block is None else block[0] for block in values]
+        if name not in derived:
+            # Use a colon if another fact already has the name ``NAME_hash``.
+            hash_column = f"{name}:hash" if f"{name}_hash" in names else f"{name}_hash"
+            columns[hash_column] = [None if block is None else block[1] for block in values]
     return columns

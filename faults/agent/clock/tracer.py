@@ -394,15 +394,7 @@ def _namespace(pid: int) -> int:
 
 def run(requests: socket.socket, parent: int) -> None:
     """Serve until the socket closes or ``parent`` (a pidfd) exits, then restore all clocks."""
-    null_fd = os.open("/dev/null", os.O_RDWR)
-    os.dup2(null_fd, 0)  # the client uses the inherited stdin and stdout for its own protocol
-    os.dup2(null_fd, 1)
-    close_other_fds(requests.fileno(), parent)
-    for signum in (signal.SIGINT, signal.SIGHUP):
-        signal.signal(signum, signal.SIG_IGN)
-    # Each traced process needs a file descriptor.
-    hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
-    resource.setrlimit(resource.RLIMIT_NOFILE, (hard_limit, hard_limit))
+    _prepare_process(requests.fileno(), parent)
     wakeup_read_fd, wakeup_write_fd = os.pipe2(os.O_NONBLOCK | os.O_CLOEXEC)
     termination_signals: list[int] = []
     signal.signal(signal.SIGTERM, lambda signum, _: termination_signals.append(signum))
@@ -410,7 +402,7 @@ def run(requests: socket.socket, parent: int) -> None:
     # The empty handler makes each ptrace stop wake up select() through the wakeup pipe.
     signal.signal(signal.SIGCHLD, lambda *_: None)
     signal.set_wakeup_fd(wakeup_write_fd, warn_on_full_buffer=False)
-    pending = b""
+    pending = b""  # the received part of the next request
     try:
         while not termination_signals:
             ready, _, _ = select.select([requests.fileno(), wakeup_read_fd, parent], [], [])
@@ -420,10 +412,7 @@ def run(requests: socket.socket, parent: int) -> None:
             service.pump()
             if requests.fileno() in ready:
                 data = requests.recv(1 << 16)
-                pending += data
-                while b"\n" in pending:
-                    raw_request, _, pending = pending.partition(b"\n")
-                    requests.sendall(json.dumps(_serve(service, raw_request)).encode() + b"\n")
+                pending = _serve_lines(service, requests, pending + data)
                 if not data:
                     break
             elif parent in ready:
@@ -432,6 +421,27 @@ def run(requests: socket.socket, parent: int) -> None:
         pass
     finally:
         service.end()
+
+
+def _prepare_process(requests_fd: int, parent_fd: int) -> None:
+    """Detach the tracer from the client's files and terminal signals, and raise its limit on open files."""
+    null_fd = os.open("/dev/null", os.O_RDWR)
+    os.dup2(null_fd, 0)  # the client uses the inherited stdin and stdout for its own protocol
+    os.dup2(null_fd, 1)
+    close_other_fds(requests_fd, parent_fd)
+    for signum in (signal.SIGINT, signal.SIGHUP):
+        signal.signal(signum, signal.SIG_IGN)
+    # Each traced process needs a file descriptor.
+    hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+    resource.setrlimit(resource.RLIMIT_NOFILE, (hard_limit, hard_limit))
+
+
+def _serve_lines(service: TracerService, client: socket.socket, received: bytes) -> bytes:
+    """Reply to each complete request line in ``received``, and return the incomplete rest."""
+    while b"\n" in received:
+        raw_request, _, received = received.partition(b"\n")
+        client.sendall(json.dumps(_serve(service, raw_request)).encode() + b"\n")
+    return received
 
 
 def _serve(service: TracerService, raw_request: bytes) -> dict[str, Any]:

@@ -271,15 +271,16 @@ class NodeTracker:
         # After a change of location, discovery has just identified the main process.
         main_candidate = _location(node).main if reason else _oldest(members)
         self._update_main(node, _main_process(node, members, main_candidate))
+
+        # Reapply the faults, except in the three cases that need no action.
         if not reason and not external_members:
-            return
+            return  # the location is unchanged, and no process was started externally
         if node.forked and node.pid is not None and not external_members and not moved:
             return  # the agent just started this process, with its faults already applied
         is_faulted = self._timeline.concerns(node.name, moved=moved) and bool(members)
-        # A new process of a running, unfaulted node needs neither faults nor an event.
         was_running = not had_no_processes and node.ended_at is None
         if reason is None and was_running and not is_faulted:
-            return
+            return  # a new process of a running, unfaulted node needs neither faults nor an event
         self._apply(
             node, external_members, reason or "a new process appeared", moved=moved, is_faulted=is_faulted
         )

@@ -215,8 +215,10 @@ class ProgramTransport:
         if status == self._success_reply:
             return self._compare(key, detail) if self._compare else DONE
         kind = self._other_replies.get(status)
-        reason = (detail if kind else b"it said: " + reply).decode(errors="replace").strip()
-        reason = excerpt(reason, _MAX_REASON_LENGTH) or status.decode(errors="replace")
+        raw_reason = detail if kind else b"it said: " + reply
+        reason = excerpt(raw_reason.decode(errors="replace").strip(), _MAX_REASON_LENGTH)
+        if not reason:
+            reason = status.decode(errors="replace")
         if kind == UNKNOWN and _NODE_ERROR.match(detail):
             reason = error_reason(reason)  # marks it as the node's error response, unless it is a timeout
         return kind or UNKNOWN, reason
@@ -237,8 +239,9 @@ class ProgramTransport:
         pending, self._outstanding = self._outstanding, {}
         self._deadlines.clear()
         for request_key in pending.values():
-            if request_key is not None:
+            if request_key is not None:  # None marks a request that has already timed out
                 self._done(request_key, now, (UNKNOWN, self._failure))
+        # Restart at once, unless the program exited soon after its start and may be in a crash loop.
         if now - self._started_at > _RESTART_INTERVAL_S:
             self._start()
         else:

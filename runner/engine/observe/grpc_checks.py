@@ -9,11 +9,16 @@ from runner.scenario.model import Observe
 
 
 def grpc_problems(queries: Iterable[Observe], folder: Path, label: str = "observe") -> list[str]:
-    """Return the problems of a missing extra, and of queries that do not fit their descriptor sets."""
+    """Return the gRPC queries' problems: a missing package, or a mismatch with their descriptor sets.
+
+    The paths of descriptor sets are relative to ``folder``. ``label`` is the scenario key that messages cite.
+    """
+    # Check identical calls only once.
     calls = {(query.grpc, query.descriptors, str(query.params)): query for query in queries if query.grpc}
     if not calls:
         return []
     try:
+        # This module is imported only to check that its dependencies are installed.
         import runner.networks.agents.grpc_client.translator  # noqa: F401
         from runner.networks.agents.grpc_client.schema import InvalidQuery, Method, Schema
     except ImportError as error:

@@ -81,19 +81,24 @@ class LogFollower:
         files = {name: str(log) for name, log in logs.items() if log is not None}
         if files == self._followed and not restart:
             return
-        fields: dict[str, Any] = {"files": files, "patterns": self._patterns}
-        if self._keeps_excerpts:
-            fields["keep"] = min(EXCERPT_BYTES, ALL_EXCERPTS_BYTES // len(logs))
-        # Nodes that were running before the trial have older log lines, which the first request skips.
-        # Later requests read the existing lines of a new file, with an unknown write time (``undated``).
-        if self._attached:
-            fields["from"] = "end" if self._followed is None else "undated"
+        fields = self._tail_fields(files, node_count=len(logs))
         # ``eye`` addresses the monitor processes. They reply with the nodes whose log file is missing.
         absent = self._driver.link.request("tail", eye=True, **fields).get("absent", ())
         unread = [name for name in self._names if name not in files or (self._attached and name in absent)]
         if unread != self._unread and self._patterns:
             emit(self._write, UnreadEvent, nodes=unread)
         self._followed, self._unread = files, unread
+
+    def _tail_fields(self, files: Mapping[str, str], node_count: int) -> dict[str, Any]:
+        """Return the fields of the ``tail`` request, which has the agents follow ``files`` (node → path)."""
+        fields: dict[str, Any] = {"files": files, "patterns": self._patterns}
+        if self._keeps_excerpts:
+            fields["keep"] = min(EXCERPT_BYTES, ALL_EXCERPTS_BYTES // node_count)
+        # Nodes that were running before the trial have older log lines, which the first request skips.
+        # Later requests read the existing lines of a new file, with an unknown write time (``undated``).
+        if self._attached:
+            fields["from"] = "end" if self._followed is None else "undated"
+        return fields
 
     def drain(self, until: float) -> bool:
         """Read more of the logs; return whether all lines before ``until`` are read. Raises LinkError."""

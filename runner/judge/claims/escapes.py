@@ -68,10 +68,10 @@ def escape_evidence(
         for node, since, until in escaped(index, occurrence, interval):
             text = f"escaped '{occurrence.name}' {format_span(since, until, index.start)}"
             evidence[node, since] = Evidence(
-                f"fault reapplied to {node}",
-                f"within {REAPPLY_S:g} s",
-                text,
-                since,
-                until - since <= REAPPLY_S,
+                what=f"fault reapplied to {node}",
+                expected=f"within {REAPPLY_S:g} s",
+                seen=text,
+                at_s=since,
+                agrees=until - since <= REAPPLY_S,
             )
     return tuple(evidence.values())

@@ -59,13 +59,16 @@ class _Flow:
         # Very small byte counts (below ``LEAST``) often match by chance.
         if min(sum(end.counts[latest_sample]) for end in (self, other)) < LEAST:
             return False
-        # The counts are (acknowledged, received), so reverse the other end's. The SYN may add a byte.
-        return all(
-            earlier <= later + SYN_BYTES
-            for flow, opposite in ((self, other), (other, self))
-            for i in consecutive
-            for earlier, later in zip(flow.counts[i], reversed(opposite.counts[i + 1]), strict=True)
-        )
+        return self._is_never_ahead_of(other, consecutive) and other._is_never_ahead_of(self, consecutive)
+
+    def _is_never_ahead_of(self, other: _Flow, samples: Iterable[int]) -> bool:
+        """Check that in each of the ``samples``, no byte count exceeds the other end's in its next sample."""
+        for i in samples:
+            # The counts are (acknowledged, received), so reverse the other end's.
+            for own_bytes, other_bytes in zip(self.counts[i], reversed(other.counts[i + 1]), strict=True):
+                if own_bytes > other_bytes + SYN_BYTES:  # the SYN may add a byte
+                    return False
+        return True
 
 
 class NatTraffic:
@@ -138,6 +141,7 @@ class NatTraffic:
         Return ``[(node, other node, reason)]``, or an empty list if there is no such pair.
         """
         # First look for a flow that one node sends and a node on the other side receives on the same port.
+        # ``clients`` and ``servers`` map nodes to their flows. Only an outgoing flow has a server to match.
         for (protocol, direction, port), clients in sorted(self._flows.items()):
             servers = self._flows.get((protocol, "in", port), {}) if direction != "in" else {}
             for a, b in self._separated(clients, servers):
@@ -147,7 +151,8 @@ class NatTraffic:
                     return [(a, b, UNIDENTIFIED.format(protocol=protocol, port=port))]
         # A node whose UDP packets cannot be counted may have such a flow, unless it used known addresses.
         uncounted_nodes = self._udp_errors.keys() - self._connected
-        for a, b in self._separated(uncounted_nodes, self._side_by_node):
+        if first_pair := next(self._separated(uncounted_nodes, self._side_by_node), None):
+            a, b = first_pair
             return [(a, b, UNCOUNTED.format(node=a, error=self._udp_errors[a]))]
         return self._short_lived_bypasses()
 
@@ -158,9 +163,11 @@ class NatTraffic:
         """
         # There is no bypass if any open or closed connection crossed the partition by known addresses,
         # because then those are the addresses that the nodes use.
-        known_pairs = ((node, peer) for node, peer, _ in self._closed if peer)
-        if self._connected or any(any(self._separated([node], [peer])) for node, peer in known_pairs):
+        if self._connected:
             return []
+        for node, peer, _ in self._closed:
+            if peer and any(self._separated([node], [peer])):
+                return []
         closed_with_unknown_peer = sorted((node, port) for node, peer, port in self._closed if peer is None)
         for node, port in closed_with_unknown_peer:
             for a, b in self._separated([node], self._side_by_node):
@@ -185,34 +192,51 @@ class NatTraffic:
         other side of the partition. The evidence, strongest first, is matching TCP byte counts, a common
         source port, and the mere presence of flows at both nodes.
         """
-        # Do both nodes also reach the other side by addresses that Seatrial knows? For UDP, only the same
-        # port number counts, because each protocol of a node may advertise a different address.
-        on_known_addresses = self._connected if protocol == "TCP" else self._known_ports.get(port, set())
-        uses_known_addresses = on_known_addresses.issuperset(pair)
-        # If so, the flows are attributed to peers outside the network, unless a node may have an unknown
-        # public address (``_unlisted``), or no flow was in the first sample (number 0). A flow that appears
-        # only during the partition looks like a fallback to another address.
-        is_in_first_sample = any(0 in flow.counts for flow in chain(sent, received))
-        leads_to_external_peers = (
-            uses_known_addresses and self._unlisted.isdisjoint(pair) and is_in_first_sample
-        )
+        uses_known_addresses = self._both_use_known_addresses(pair, protocol, port)
+        leads_to_external_peers = uses_known_addresses and self._may_be_external(pair, chain(sent, received))
+
+        # Evidence 1: matching byte counts.
         if (
             protocol == "TCP"
             and not leads_to_external_peers
             and any(outgoing.mirrors(incoming) for outgoing, incoming in product(sent, received))
         ):
             return True
-        if protocol == "TCP" or direction == "across":  # an idle flow may be blocked, or a client's
+
+        # From here on, ignore idle flows of these kinds: they may be blocked, or belong to a client.
+        if protocol == "TCP" or direction == "across":
             sent = [flow for flow in sent if flow.is_active]
             received = [flow for flow in received if flow.is_active]
+
+        # Evidence 2: a common source port.
         shared_source_ports = {flow.client_port for flow in sent} & {flow.client_port for flow in received}
         if shared_source_ports - {port}:  # a listening port may be the source port of every peer
             return True
         if direction == "across":  # normally dropped, so only the source port is evidence
             return bool(shared_source_ports) and not uses_known_addresses
-        # Packet counts cannot tell UDP flows apart: segmentation offload changes them on the way.
+
+        # Evidence 3: flows at both nodes. UDP flows are harder to rule out, because their packet counts
+        # cannot be compared: segmentation offload changes them on the way.
         is_ruled_out = uses_known_addresses if protocol == "TCP" else leads_to_external_peers
         return bool(sent and received) and not is_ruled_out
+
+    def _both_use_known_addresses(self, pair: tuple[str, str], protocol: str, port: int) -> bool:
+        """Check whether both nodes also reach the other side by addresses that Seatrial knows.
+
+        For UDP, only traffic on the same ``port`` counts, because each protocol of a node may advertise a
+        different address.
+        """
+        nodes = self._connected if protocol == "TCP" else self._known_ports.get(port, set())
+        return nodes.issuperset(pair)
+
+    def _may_be_external(self, pair: tuple[str, str], flows: Iterable[_Flow]) -> bool:
+        """Check whether two nodes' flows with unknown addresses can be attributed to external peers.
+
+        They cannot if either node may have an unknown public address (``_unlisted``). Nor can they if all the
+        flows appeared only during the partition, which looks like a fallback to another address.
+        """
+        is_in_first_sample = any(0 in flow.counts for flow in flows)  # samples are numbered from 0
+        return self._unlisted.isdisjoint(pair) and is_in_first_sample
 
     def _separated(
         self, first_nodes: Iterable[str], second_nodes: Iterable[str]

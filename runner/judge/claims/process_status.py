@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from functools import partial
-from typing import Literal
+from typing import Literal, NamedTuple
 
 from faults.model import NodeStatus
 from runner.judge.claims.claim import Claim
@@ -30,6 +30,23 @@ LATE_S = 1.0
 """The maximum delay until a fault takes effect. A later fault counts as ineffective."""
 RESTART_S = 30.0
 """The maximum time for a restart's exit, and then for its start, to be reported."""
+_HEAL_REPORT_S = 2.0
+"""The time for which a run must continue after a heal is due, before a missing report disproves the heal."""
+
+
+class _NodeCheck(NamedTuple):
+    """The findings about one node that should be down or paused."""
+
+    node: str
+    reported_at: float | None
+    """When the agent reported the kill or pause; None if it did not."""
+    is_unreported: bool
+    """Whether the agent's report is missing, although the node was not stopped already."""
+    had_exited: bool
+    """Whether the node had exited by itself before the fault."""
+    is_unsampled: bool
+    """Whether no sample confirms or contradicts the fault."""
+    counterexamples: list[Evidence]
 
 
 def process_claim(claim: ProcessClaim) -> Callable[[JournalIndex, Occurrence, Interval], ClaimResult]:
@@ -76,40 +93,21 @@ def _verify_lasting(
     """
     end = index.closed if interval.end is None else interval.end
     nodes = _nodes(occurrence, interval)
-    evidence: list[Evidence] = []
-    report_times: list[float] = []
-    unreported: list[str] = []
-    already_exited: list[str] = []
-    unsampled: list[str] = []
-    for node in nodes:
-        # The agent reports the fault with an event named like the claim: ``down`` or ``paused``.
-        event = _first_event(index, claim, node, interval.start - TOLERANCE_S, end)
-        if event is not None:
-            report_times.append(float(event["t"]))
-            if _had_exited(index, event, claim):
-                already_exited.append(node)
-        elif not _was_already_stopped(index, node, claim, interval.start):
-            unreported.append(node)
-        late_evidence = _late_evidence(index, node, claim, interval, event)
-        if late_evidence is not None:
-            evidence.append(late_evidence)
-        stopped_at = report_times[-1] if event is not None else interval.start
-        was_sampled, contradiction = _check_samples(index, occurrence, node, claim, stopped_at, end)
-        if contradiction is not None:
-            sampled_at, state = contradiction
-            evidence.append(_contradicting_sample_evidence(index, node, claim, sampled_at, state))
-        elif not was_sampled:
-            unsampled.append(node)
-        early_return = _premature_return(index, node, claim, stopped_at, end)
-        if early_return is not None:
-            evidence.append(_early_return_evidence(index, occurrence, node, claim, early_return))
-    disproved = bool(evidence)  # so far, the evidence consists only of counterexamples
+    checks = [_check_stopped_node(index, occurrence, interval, claim, node, end) for node in nodes]
+    unreported = [check.node for check in checks if check.is_unreported]
+    already_exited = [check.node for check in checks if check.had_exited]
+    unsampled = [check.node for check in checks if check.is_unsampled]
+    report_times = [check.reported_at for check in checks if check.reported_at is not None]
     effective_at = max(report_times, default=interval.start)
+
+    evidence = [counterexample for check in checks for counterexample in check.counterexamples]
+    disproved = bool(evidence)
     if not unreported and not already_exited and nodes:
         text = f"{names(nodes, most=6)}: {'gone' if claim == 'down' else 'stopped'}"
         evidence.append(
             Evidence("processes", expected=EXPECTED[claim], seen=text, at_s=effective_at, agrees=True)
         )
+
     healed, healed_at, heal_problem = _verify_heal(index, nodes, claim, interval.start, end)
     # If no node was reported and no network change was applied at the fault's start, the runner stalled
     # before it sent the fault. No report of a heal can follow then.
@@ -125,6 +123,42 @@ def _verify_lasting(
         why=_unverified_reason(claim, unreported, already_exited) or _unsampled_reason(unsampled),
         why_left=heal_problem,
     )
+
+
+def _check_stopped_node(
+    index: JournalIndex,
+    occurrence: Occurrence,
+    interval: Interval,
+    claim: ProcessClaim,
+    node: str,
+    end: float,
+) -> _NodeCheck:
+    """Check the reports and samples of a node that should be down or paused in ``interval``, until ``end``.
+
+    There are three kinds of counterexample: the fault took effect late, a sample contradicts it, or the node
+    ran again too early.
+    """
+    # The agent reports the fault with an event named like the claim: ``down`` or ``paused``.
+    report = _first_event(index, claim, node, interval.start - TOLERANCE_S, end)
+    reported_at = None if report is None else float(report["t"])
+    had_exited = report is not None and _had_exited(index, report, claim)
+    is_unreported = report is None and not _was_already_stopped(index, node, claim, interval.start)
+    stopped_at = interval.start if reported_at is None else reported_at
+
+    counterexamples: list[Evidence] = []
+    late_evidence = _late_evidence(index, node, claim, interval, report)
+    if late_evidence is not None:
+        counterexamples.append(late_evidence)
+    was_sampled, contradiction = _check_samples(index, occurrence, node, claim, stopped_at, end)
+    if contradiction is not None:
+        sampled_at, state = contradiction
+        counterexamples.append(_contradicting_sample_evidence(index, node, claim, sampled_at, state))
+    early_return = _premature_return(index, node, claim, stopped_at, end)
+    if early_return is not None:
+        counterexamples.append(_early_return_evidence(index, occurrence, node, claim, early_return))
+
+    is_unsampled = contradiction is None and not was_sampled
+    return _NodeCheck(node, reported_at, is_unreported, had_exited, is_unsampled, counterexamples)
 
 
 def _contradicting_sample_evidence(
@@ -193,8 +227,6 @@ def _check_samples(
     or None. A sample in any interval of the occurrence counts as having sampled the node, because a single
     interval of a flapping fault can be too short to be sampled.
     """
-    # The sampled state "none" means that the node had no process.
-    allowed_states = {"down": ("none",), "paused": ("none", "stopped")}[claim]
     # Use only samples that were taken well within a period in which the model has the node down or paused.
     samples = [
         (sample.t, sample.state)
@@ -203,35 +235,39 @@ def _check_samples(
         == index.model_timeline.status(sample.t + TOLERANCE_S, node)
         == claim
     ]
-    # A sample is suspect if the node ran, or if a paused node lost its processes without a reported exit.
-    suspect = [
-        (t, state)
-        for t, state in samples
-        if state not in allowed_states or _vanished(index, node, t, state, claim)
-    ]
-    suspect = [(t, state) for t, state in suspect if start + TOLERANCE_S <= t <= end - TOLERANCE_S]
-    # Changing a paused node's clock wakes it briefly, which does not contradict the pause.
-    if claim == "paused":
-        suspect = [
-            (t, state)
-            for t, state in suspect
-            if state != "running" or not _woken_by_tracer(index, node, t, samples)
-        ]
-    # A process that the agent immediately killed or paused again is no contradiction either.
-    contradiction = next(
-        (
-            (t, state)
-            for t, state in suspect
-            if not _was_faulted_again(index, node, claim, t, samples, allowed_states)
-        ),
-        None,
-    )
+    contradiction = _first_contradiction(index, node, claim, samples, start, end)
     was_sampled = any(
         interval.start <= t and (interval.end is None or t <= interval.end)
         for interval in occurrence.intervals
         for t, _ in samples
     )
     return was_sampled, contradiction
+
+
+def _first_contradiction(
+    index: JournalIndex,
+    node: str,
+    claim: ProcessClaim,
+    samples: list[tuple[float, str]],
+    start: float,
+    end: float,
+) -> tuple[float, str] | None:
+    """Return the first sample between ``start`` and ``end`` that contradicts the kill or pause, or None.
+
+    ``samples`` are the node's (time, process state) pairs. The state "none" means that it had no process.
+    """
+    allowed_states = {"down": ("none",), "paused": ("none", "stopped")}[claim]
+    for t, state in samples:
+        if state in allowed_states and not _vanished(index, node, t, state, claim):
+            continue  # the state is allowed, and is not due to an unreported exit of a paused node
+        if not start + TOLERANCE_S <= t <= end - TOLERANCE_S:
+            continue
+        if claim == "paused" and state == "running" and _woken_by_tracer(index, node, t, samples):
+            continue  # changing a paused node's clock wakes it briefly
+        if _was_faulted_again(index, node, claim, t, samples, allowed_states):
+            continue  # the agent immediately killed or paused this process too
+        return t, state
+    return None
 
 
 def _woken_by_tracer(index: JournalIndex, node: str, t: float, samples: list[tuple[float, str]]) -> bool:
@@ -356,20 +392,22 @@ def _verify_heal(
         or _restored_early(index, node, claim, start, due=due_at)
         for node, due_at in due_times.items()
     }
-    not_resumed = [node for node, t in resume_times.items() if t is None]
-    for node, t in resume_times.items():
-        if t is not None and (reason := _heal_contradiction(index, node, claim, start, t)):
+    resumed = {node: t for node, t in resume_times.items() if t is not None}
+    not_resumed = [node for node in resume_times if node not in resumed]
+    for node, t in resumed.items():
+        if reason := _heal_contradiction(index, node, claim, start, t):
             return False, None, f"{node} was reported to run again, but {reason}"
+
     if not not_resumed:
         # Date the heal by the nodes that no other fault delayed, if there are any.
-        on_time = [t for node, t in resume_times.items() if t is not None and due_times[node] == end]
-        return True, max(on_time or [t for t in resume_times.values() if t is not None]), ""
+        undelayed_times = [t for node, t in resumed.items() if due_times[node] == end]
+        return True, max(undelayed_times or resumed.values()), ""
+
     verb = "started again" if claim == "down" else "resumed"
     problem = f"{names(not_resumed)} {'was' if len(not_resumed) == 1 else 'were'} not {verb}"
-    # With less than 2 s of observation, the run may have ended before the report.
-    observed_s = index.observed_until - max(float(due_times[node] or end) for node in not_resumed)
-    if observed_s < 2.0:
-        return None, None, problem
+    last_due_at = max(float(due_times[node] or end) for node in not_resumed)
+    if index.observed_until - last_due_at < _HEAL_REPORT_S:
+        return None, None, problem  # the run may have ended before the report
     return False, None, problem
 
 
@@ -419,8 +457,10 @@ def _restored_early(
     This happens when an expired lease restores the node before the scheduled heal. ``start`` is the start of
     the fault. ``due`` is None if no heal is scheduled.
     """
-    sample = None if due is None else first_sample_after(index, node, due)
-    if due is None or sample is None or sample.state != "running":
+    if due is None:
+        return None
+    sample = first_sample_after(index, node, due)
+    if sample is None or sample.state != "running":
         return None
     if claim == "paused":
         return due if _first_event(index, "resumed", node, start, due) else None
@@ -436,8 +476,10 @@ def _start_deadline(index: JournalIndex, node: str, due: float) -> float:
     replacements = [
         event for event in index.replacements if event["node"] == node and event["t"] >= due - TOLERANCE_S
     ]
-    if replacements and replacements[0]["t"] <= due + RESTART_S:
-        due = next((event["t"] for event in replacements if event["done"]), due)
+    is_being_replaced = bool(replacements) and replacements[0]["t"] <= due + RESTART_S
+    if is_being_replaced:
+        replacement_ends = (event["t"] for event in replacements if event["done"])
+        due = next(replacement_ends, due)
     return due + RESTART_S
 
 
@@ -472,19 +514,19 @@ def _verify_momentary(
         if started is None:
             missing.append(node)
             continue
-        start_times.append(float(started["t"]))
-        agrees, finding = verify_new_processes(index, node, interval.start, start_times[-1])
+        started_at = float(started["t"])
+        start_times.append(started_at)
+        agrees, finding = verify_new_processes(index, node, interval.start, started_at)
         if agrees is False:
+            subject = f"sampled processes of {node}"
             expected = f"only processes started after '{occurrence.name}' began"
-            evidence.append(
-                Evidence(
-                    f"sampled processes of {node}", expected, seen=finding, at_s=start_times[-1], agrees=False
-                )
-            )
+            evidence.append(Evidence(subject, expected, seen=finding, at_s=started_at, agrees=False))
         elif agrees is None:
             unverified_reasons.append(finding)
+    disproved = bool(evidence)  # so far, the evidence consists only of counterexamples
+
     # If every start was reported and nothing contradicts it, add one entry for all nodes.
-    if not missing and not evidence and nodes:
+    if not missing and not disproved and nodes:
         evidence.append(
             Evidence(
                 "processes",
@@ -494,15 +536,12 @@ def _verify_momentary(
                 agrees=None if unverified_reasons else True,
             )
         )
-    reason = unverified_reasons[0] if unverified_reasons else ""
-    overlap_reason = ""
+
     if missing:
-        # A restart may be missing because it was due while the node's container was being replaced.
-        overlap_reason = early_restart(index, missing[0], interval.start) if claim == "restarted" else ""
-        reason = overlap_reason or (
-            f"the agent did not report that {names(missing)} {'was' if len(missing) == 1 else 'were'} {claim}"
-        )
-    disproved = any(item.agrees is False for item in evidence)
+        reason, remedy = _explain_missing_starts(index, missing, claim, due=interval.start)
+    else:
+        reason = unverified_reasons[0] if unverified_reasons else ""
+        remedy = ""
     verified = three_valued(disproved=disproved, unverified=bool(missing or unverified_reasons))
     last_start = max(start_times, default=None)
     # There is nothing to undo, so the heal is never reported as failed.
@@ -514,8 +553,19 @@ def _verify_momentary(
         evidence=tuple(evidence),
         why=reason,
         why_left=reason,
-        remedy=REMEDY if overlap_reason else "",
+        remedy=remedy,
     )
+
+
+def _explain_missing_starts(
+    index: JournalIndex, missing: list[str], claim: ProcessClaim, due: float
+) -> tuple[str, str]:
+    """Return a reason and a remedy (or "") for the nodes whose start or restart at ``due`` is unreported."""
+    # A restart may be missing because it was due while the node's container was being replaced.
+    if claim == "restarted" and (overlap_reason := early_restart(index, missing[0], due)):
+        return overlap_reason, REMEDY
+    verb = "was" if len(missing) == 1 else "were"
+    return f"the agent did not report that {names(missing)} {verb} {claim}", ""
 
 
 class ProcessMeasurement(Measurement):

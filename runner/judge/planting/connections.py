@@ -38,17 +38,7 @@ def disconnect(events: Events, node: str, start: float, end: float) -> list[Even
             directory.add_id(state.name, peer_id)
         if not start <= t < end:
             return {}, state.entry
-        facts: dict[str, Any] = {}
-        for name, text in state.facts.items():
-            is_peer_list = name.startswith(PREFIX)
-            if is_peer_list and text:
-                # The disconnected node loses all its peers. Every other node loses only that node.
-                peers = [] if state.name == node else text.split()
-                remaining = " ".join(
-                    peer for peer in peers if directory.resolve(peer, ids_complete=True) != {node}
-                )
-                if remaining != text:
-                    facts[name] = remaining
+        facts = _peer_lists_without(node, state, directory)
         listed_the_node = bool(facts)
         if isinstance(count := state.facts.get("peers"), int | float) and count > 0:
             if state.name == node:
@@ -58,6 +48,24 @@ def disconnect(events: Events, node: str, start: float, end: float) -> list[Even
         return facts, state.entry
 
     return samples.rewrite(changed, samples.node_names(events), edit)
+
+
+def _peer_lists_without(node: str, state: RecordedNode, directory: PeerDirectory) -> dict[str, Any]:
+    """Return the peer list facts of ``state`` that change when ``node`` is disconnected, with their new text.
+
+    The disconnected node loses all its peers. Every other node loses only that node. ``directory`` resolves
+    the entries of a peer list to node names.
+    """
+    changed_lists: dict[str, Any] = {}
+    for name, text in state.facts.items():
+        is_peer_list = name.startswith(PREFIX)
+        if not is_peer_list or not text:
+            continue
+        peers = [] if state.name == node else text.split()
+        remaining = " ".join(peer for peer in peers if directory.resolve(peer, ids_complete=True) != {node})
+        if remaining != text:
+            changed_lists[name] = remaining
+    return changed_lists
 
 
 def _directory(events: Events) -> PeerDirectory:
@@ -88,31 +96,35 @@ def _without_edges(
     for index, event in enumerate(events):
         if event["event"] != "sample":
             continue
-        # A sample lists only the graphs that changed. None means that the graphs were not observed.
-        graph = event.get("graph", {})
-        if graph is None:
-            recorded_graphs = {}
-        else:
-            recorded_graphs = recorded_graphs | {
-                kind: edges for kind, edges in graph.items() if edges is not None
-            }
+        graph_changes = event.get("graph", {})
+        recorded_graphs = _updated_graphs(recorded_graphs, graph_changes)
         is_cut = start <= event["t"] < end
-        # Rewrite the graphs when the disconnection begins or ends, and whenever they change during it.
-        if recorded_graphs and (is_cut != was_cut or (is_cut and graph)):
+        cut_begins_or_ends = is_cut != was_cut
+        graphs_change_during_cut = is_cut and bool(graph_changes)
+        if recorded_graphs and (cut_begins_or_ends or graphs_change_during_cut):
             planted_graphs = {
                 kind: [edge for edge in edges if not is_cut or node not in edge]
                 for kind, edges in recorded_graphs.items()
             }
-            peers = {
-                end_node for edge in recorded_graphs.get("overlay", ()) if node in edge for end_node in edge
-            }
-            # Replace the sample if it loses any edge, or if an earlier sample did: the edges must then stay
-            # out or, at the end of the disconnection, be restored.
-            if was_cut or any(
-                len(planted_graphs[kind]) != len(recorded_graphs[kind]) for kind in planted_graphs
-            ):
+            overlay_edges = recorded_graphs.get("overlay", ())
+            peers = {end_node for edge in overlay_edges if node in edge for end_node in edge}
+            loses_edges = any(
+                len(edges) != len(recorded_graphs[kind]) for kind, edges in planted_graphs.items()
+            )
+            # Once a sample has lost edges, later ones must keep them out, or restore them after the cut.
+            if was_cut or loses_edges:
                 result[index] = {**event, "graph": planted_graphs}
                 was_cut = is_cut
         if is_cut:
             neighbours[event["t"]] = peers
     return result, neighbours
+
+
+def _updated_graphs(graphs: dict[str, Any], changes: Mapping[str, Any] | None) -> dict[str, Any]:
+    """Return the peer graphs (kind → edges) after a sample, which lists only the graphs that changed.
+
+    ``changes`` is None if the graphs were not observed, in which case none is known afterwards.
+    """
+    if changes is None:
+        return {}
+    return graphs | {kind: edges for kind, edges in changes.items() if edges is not None}

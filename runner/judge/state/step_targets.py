@@ -63,16 +63,22 @@ class StepTargets:
                 relevant_by_step.append(_occurrences_in_window(repeats, begun, t + BEFORE_S))
         key = tuple((relevant[0].name, relevant[-1].name) for relevant in relevant_by_step)
         if key not in self._rosters:
-            # ``roster.hits`` maps the names of steps, occurrences and sides to their nodes.
-            nodes_by_name = dict(self.roster.hits)
-            for relevant in relevant_by_step:
-                # The sides are those of the latest occurrence, but the step's name selects all the targets.
-                nodes_by_name |= targets_of(relevant[-1])
-                nodes_by_name[relevant[-1].step] = tuple(
-                    dict.fromkeys(node for repeat in relevant for node in repeat.targets)
-                )
-            self._rosters[key] = Roster(self.roster.nodes, nodes_by_name)
+            self._rosters[key] = self._roster_with(relevant_by_step)
         return self._rosters[key]
+
+    def _roster_with(self, occurrences_by_step: Sequence[Sequence[Occurrence]]) -> Roster:
+        """Return a roster in which each step's name selects the targets of all its given occurrences.
+
+        The sides of a step are those of the last of these occurrences.
+        """
+        # ``roster.hits`` maps the names of steps, occurrences and sides to their nodes.
+        nodes_by_name = dict(self.roster.hits)
+        for occurrences in occurrences_by_step:
+            latest = occurrences[-1]
+            nodes_by_name |= targets_of(latest)
+            all_targets = (node for occurrence in occurrences for node in occurrence.targets)
+            nodes_by_name[latest.step] = tuple(dict.fromkeys(all_targets))
+        return Roster(self.roster.nodes, nodes_by_name)
 
 
 def _occurrences_in_window(repeats: Sequence[Occurrence], begun: float, now: float) -> Sequence[Occurrence]:

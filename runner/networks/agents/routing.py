@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from typing import Any
 
 from faults.conditions.condition import node_condition_kinds
@@ -30,37 +30,35 @@ def request_for_host(do: str, fields: Mapping[str, Any], host: str, host_of: Hos
     ``do`` is the request type. Each list or mapping in ``fields`` is reduced to the host's own nodes.
     ``host_of`` maps a node's name to its host or, for the request types in ``BY_QUERY_KEY``, a query's key.
     """
-    host_fields = dict(fields)
     if fields.get("node") is not None:
-        return host_fields if host_of(fields["node"]) == host else None
+        return dict(fields) if host_of(fields["node"]) == host else None
     if do == "reconcile":
-        host_fields["changes"] = [_change_for_host(change, host, host_of) for change in fields["changes"]]
-        return host_fields
-    # Each block below reduces the fields of some request types. A block that sets ``involves_host`` overrides
-    # the earlier ones.
-    involves_host = True
+        changes = [_change_for_host(change, host, host_of) for change in fields["changes"]]
+        return {**fields, "changes": changes}
+    host_fields = _fields_for_host(do, fields, host, host_of)
+    return host_fields if _involves_host(do, fields, host_fields) else None
+
+
+def _fields_for_host(do: str, fields: Mapping[str, Any], host: str, host_of: HostOf) -> dict[str, Any]:
+    """Return the fields of a request of type ``do``, without the entries that concern only other hosts."""
+    host_fields = dict(fields)
     # A reachability scan (``sweep``) keeps all its nodes.
     if fields.get("nodes") is not None and do != "sweep":
         host_fields["nodes"] = _nodes_on_host(fields["nodes"], host, host_of)
-        involves_host = bool(host_fields["nodes"])
-    # ``gets`` are one-off queries. ``fetch`` lists polled queries; even a host without any must sample.
-    for field in ("gets", "fetch"):
-        if field in fields:
-            host_fields[field] = [query for query in fields[field] if host_of(query["node"]) == host]
-            involves_host = field == "fetch" or bool(host_fields[field])
-    # All hosts get a workload (``load``), because a host that sends nothing may still read back. A read-back
-    # request (``seek``) that lists streams goes only to their hosts.
+
+    # In these lists, each entry names its node: queries, and the parts of a workload or its read-back.
+    per_node_lists = ["gets", "fetch"]
     if do in ("load", "seek"):
-        for field in ("streams", "walks", "reads", "finds"):
-            if field in fields:
-                host_fields[field] = [item for item in fields[field] if host_of(item["node"]) == host]
-        involves_host = do == "load" or not fields.get("streams") or bool(host_fields["streams"])
+        per_node_lists += ["streams", "walks", "reads", "finds"]
+    for field in per_node_lists:
+        if field in fields:
+            host_fields[field] = [item for item in fields[field] if host_of(item["node"]) == host]
+
     if "files" in fields:
         host_fields["files"] = {node: path for node, path in fields["files"].items() if host_of(node) == host}
-    if do in BY_QUERY_KEY:
-        # ``of`` has one value for each query's key.
-        host_fields["of"] = {key: height for key, height in fields["of"].items() if host_of(key) == host}
-        involves_host = bool(host_fields["of"])
+    if do in BY_QUERY_KEY:  # ``of`` has one value for each query's key
+        host_fields["of"] = {key: value for key, value in fields["of"].items() if host_of(key) == host}
+
     # For heartbeats (``watch``) and reachability scans (``sweep``), keep the pairs with an end on this host.
     if do in ("watch", "sweep"):
         for field in fields.keys() & {"ports", "routes"}:
@@ -68,14 +66,34 @@ def request_for_host(do: str, fields: Mapping[str, Any], host: str, host_of: Hos
                 pair for pair in fields[field] if host in (host_of(pair[0]), host_of(pair[1]))
             ]
     if "pairs" in fields:
-        # Keep the pairs with either node on this host. For a link measurement (``measure``), only the second
-        # node counts, and a host without such a pair gets no request.
+        # Keep the pairs with either node on this host. For a link measurement, only the second node counts.
         ends = (1,) if do == "measure" else (0, 1)
         host_fields["pairs"] = [
             pair for pair in fields["pairs"] if any(host_of(pair[end]) == host for end in ends)
         ]
-        involves_host = do != "measure" or bool(host_fields["pairs"])
-    return host_fields if involves_host else None
+    return host_fields
+
+
+def _involves_host(do: str, fields: Mapping[str, Any], host_fields: Mapping[str, Any]) -> bool:
+    """Decide whether a host gets a request of type ``do``. The first rule that applies decides.
+
+    ``fields`` are those of the whole request, and ``host_fields`` the host's part of them.
+    """
+    if "pairs" in fields:  # only a link measurement skips the hosts without a pair
+        return do != "measure" or bool(host_fields["pairs"])
+    if do in BY_QUERY_KEY:
+        return bool(host_fields["of"])
+    if do == "load":  # a workload: a host that sends nothing may still read back
+        return True
+    if do == "seek":  # a read-back: if it lists streams, it goes only to their hosts
+        return not fields.get("streams") or bool(host_fields["streams"])
+    if "fetch" in fields:  # polled queries: even a host without any must sample
+        return True
+    if "gets" in fields:  # one-off queries
+        return bool(host_fields["gets"])
+    if fields.get("nodes") is not None and do != "sweep":  # a reachability scan goes to all hosts
+        return bool(host_fields["nodes"])
+    return True
 
 
 def _nodes_on_host(nodes: Collection[Any], host: str, host_of: HostOf) -> dict[str, Any] | list[Any]:
@@ -158,6 +176,8 @@ def merge(do: str, replies: Mapping[str, Any], order: Sequence[str], host_of: Ho
         return results[0]
     if do == "sockets":  # connection tables
         return merge_graphs(results, order)
+    # Of the hosts' timestamps, keep the earliest, except for a link measurement (``measure``).
+    earliest_wins = () if do == "measure" else ("at", "until")
     merged: dict[str, Any] = {}
     for reply in results:
         for key, value in reply.items():
@@ -166,8 +186,7 @@ def merge(do: str, replies: Mapping[str, Any], order: Sequence[str], host_of: Ho
                 merged[key] = {**(previous or {}), **value}
             elif isinstance(value, list):
                 merged[key] = [*(previous or []), *value]
-            # Of the hosts' timestamps, keep the earliest, except for a link measurement (``measure``).
-            elif previous is not None and key in ("at", "until") and do != "measure":
+            elif previous is not None and key in earliest_wins:
                 merged[key] = min(previous, value)
             else:
                 merged[key] = value
@@ -185,7 +204,6 @@ def merge_graphs(parts: Sequence[Reply], order: Sequence[str]) -> dict[str, Any]
     ports, ms since the last ACK, bytes acknowledged]``. An endpoint forms a connection with the matching one
     from the remote node's host; without a match, the connection is half-open. ``order`` lists all nodes.
     """
-    position = {node: i for i, node in enumerate(order)}
     # Match by port numbers alone: behind NAT, the two hosts see different addresses of the same node. So
     # remove each ".N" in ``ports``, which identifies one of a node's addresses.
     remote_streams = {
@@ -195,12 +213,33 @@ def merge_graphs(parts: Sequence[Reply], order: Sequence[str]) -> dict[str, Any]
     }
     listening = {node: ports for table in parts for node, ports in table.get("listening", {}).items()}
     remote_streams = _with_inner_ports(remote_streams, listening)
-    # Node pair, in network order → (ms since the last ACK, bytes acknowledged) over all its connections.
+    edges, half_open_pairs = _match_endpoints(remote_streams, order)
+    return {
+        "at": min(table["at"] for table in parts),
+        "edges": [*(local_edge for table in parts for local_edge in table.get("edges", ())), *edges],
+        "half": [
+            *(local_pair for table in parts for local_pair in table.get("half", ())),
+            *half_open_pairs,
+        ],
+        "listening": listening,
+    }
+
+
+def _match_endpoints(
+    endpoints: Mapping[tuple[str, str, str], Any], order: Sequence[str]
+) -> tuple[list[list[Any]], list[list[str]]]:
+    """Match the two ends of each connection between hosts; return the edges and the half-open node pairs.
+
+    ``endpoints`` maps (local node, remote node, "PORT>REMOTE_PORT") to (ms since the last ACK, bytes
+    acknowledged). An edge is a node pair followed by those two values, over all the pair's connections.
+    ``order`` lists all nodes, and determines which node of a pair comes first.
+    """
+    position = {node: i for i, node in enumerate(order)}
     connections: dict[tuple[str, str], tuple[int, int]] = {}
     half_open: dict[tuple[str, str], None] = {}  # an ordered set
-    for (local, remote, ports), (ack_ms, acked) in remote_streams.items():
+    for (local, remote, ports), (ack_ms, acked) in endpoints.items():
         local_port, _, remote_port = ports.partition(">")
-        peer_end = remote_streams.get((remote, local, f"{remote_port}>{local_port}"))
+        peer_end = endpoints.get((remote, local, f"{remote_port}>{local_port}"))
         pair = (local, remote) if position.get(local, -1) < position.get(remote, -1) else (remote, local)
         if peer_end is None:
             half_open[pair] = None
@@ -212,15 +251,7 @@ def merge_graphs(parts: Sequence[Reply], order: Sequence[str]) -> dict[str, Any]
             connections[pair] = (min(pair_ack_ms, connection_ack_ms), pair_acked + acked + peer_acked)
     edges = [[*pair, *edge] for pair, edge in connections.items()]
     half_open_pairs = [list(pair) for pair in half_open if pair not in connections]
-    return {
-        "at": min(table["at"] for table in parts),
-        "edges": [*(local_edge for table in parts for local_edge in table.get("edges", ())), *edges],
-        "half": [
-            *(local_pair for table in parts for local_pair in table.get("half", ())),
-            *half_open_pairs,
-        ],
-        "listening": listening,
-    }
+    return edges, half_open_pairs
 
 
 def _with_inner_ports(
@@ -322,6 +353,21 @@ def _with_changes(dropped: Mapping[str, Any], sample: Mapping[str, Any]) -> Mapp
     return combined
 
 
+def _merge_per_node_fields(samples: Iterable[Mapping[str, Any]]) -> dict[str, Any]:
+    """Return a sample that unites the hosts' per-node fields, which are those whose values are mappings.
+
+    ``sockets`` and ``reach`` are mappings too, but not by node. They are None in the result.
+    """
+    merged: dict[str, Any] = {"event": "sample", "sockets": None, "reach": None}
+    for sample in samples:
+        for key, value in sample.items():
+            if isinstance(value, Mapping) and key not in merged:
+                merged[key] = {}
+            if isinstance(merged.get(key), dict):  # false for the keys that were preset above
+                merged[key] |= value
+    return merged
+
+
 class SampleMerger:
     """Merges the hosts' samples into one sample per round.
 
@@ -362,14 +408,7 @@ class SampleMerger:
         samples, self._waiting = self._waiting, {}
         if len(self._hosts) == 1:
             return dict(samples[self._hosts[0]])
-        # Presetting ``sockets`` and ``reach`` to None excludes them from the loop below.
-        merged: dict[str, Any] = {"event": "sample", "sockets": None, "reach": None}
-        for sample in samples.values():  # merge the per-node fields
-            for key, value in sample.items():
-                if isinstance(value, Mapping) and key not in merged:
-                    merged[key] = {}
-                if isinstance(merged.get(key), dict):
-                    merged[key] |= value
+        merged = _merge_per_node_fields(samples.values())
         merged["at"] = max(host_sample["at"] for host_sample in samples.values())
         # ``swept`` is the time up to which reachability is known from heartbeats.
         merged["swept"] = merged["at"] - KNOWN_AFTER_S

@@ -242,18 +242,17 @@ class ExitRecorder:
         """
         service_name = service_of(labels)
         service = self._services.get(service_name, {})
-        kind: ContainerKind = "one_shot"
+        kind: ContainerKind
         if HOOK in labels:
             kind = "init"
+        elif (
+            service.get("network_mode", "").startswith("service:") and restart_policy(service) != "on-failure"
+        ):
+            kind = "sidecar"  # it is in another service's network namespace, and is not a retried task
         elif restart_policy(service) in _ALWAYS:
             kind = "service"
-        # A container in another service's network namespace is a sidecar, unless it is a retried task.
-        if (
-            kind != "init"
-            and service.get("network_mode", "").startswith("service:")
-            and restart_policy(service) != "on-failure"
-        ):
-            kind = "sidecar"
+        else:
+            kind = "one_shot"
         return ledger.Container(service_name, kind, container)
 
 
@@ -262,7 +261,8 @@ class ProjectEvents:
 
     def __init__(self, engine: DockerEngine, project: str, read: Callable[[bytes], None]) -> None:
         filters = ("type=container", f"label={PROJECT}={project}", "event=start", "event=die")
-        # The project is new, so its whole history is replayed. That covers the time to connect.
+        # ``--since 1`` (a Unix time) replays the project's whole history, which is short because the project
+        # is new. So no event is missed while the client connects.
         options = [
             "--since",
             "1",

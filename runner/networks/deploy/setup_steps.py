@@ -23,6 +23,7 @@ class DeployedSetup(SetupRunner):
     def __init__(
         self, backend: Backend, nodes: Callable[[], Sequence[NodeInfo]], *, run: Path, link: Fleet
     ) -> None:
+        """Prepare the set-up steps. ``nodes`` returns the current nodes, and ``run`` is the run's folder."""
         pool = Pool(nodes=tuple(nodes()), rng=random.Random(0), quorum=backend.network.quorum)
         super().__init__(
             backend.network,

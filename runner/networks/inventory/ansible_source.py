@@ -48,6 +48,14 @@ def load(path: Path) -> LoadedInventory:
         if resolved := _resolve_with_ansible(path):
             return resolved
         raise InventoryError(f"a directory needs Ansible, and only static files in it: {_USE_LISTING}")
+    return _load_file(path)
+
+
+def _load_file(path: Path) -> LoadedInventory:
+    """Load one inventory file with Ansible, or with the built-in parser if Ansible is missing or fails.
+
+    The built-in parser always runs first, to reject unsafe files.
+    """
     text, files = read_text(path), VariableFiles(path.parent)
     try:
         parsed = LoadedInventory(*ansible.parse(text, files))
@@ -56,7 +64,9 @@ def load(path: Path) -> LoadedInventory:
         if not isinstance(error, UnsafeInventory) and (resolved := _resolve_with_ansible(path)):
             return resolved
         raise
-    if '"_meta"' in text or "\n_meta:" in f"\n{text}":  # Ansible has resolved it already
+    # The output of ``ansible-inventory --list``, as JSON or YAML, has the key ``_meta``.
+    is_already_resolved = '"_meta"' in text or "\n_meta:" in f"\n{text}"
+    if is_already_resolved:
         return parsed
     if resolved := _resolve_with_ansible(path):
         # Nodes are assigned to hosts in order, which must not depend on whether Ansible is installed.

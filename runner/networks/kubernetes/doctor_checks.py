@@ -56,10 +56,7 @@ def examine(place: Mapping[str, Any]) -> Iterator[Capability]:
     yield Capability(
         "cluster", ok=True, needed=True, detail=f"context '{cluster.context}' responds, Kubernetes {version}"
     )
-    flags = "--deploy" if deploys else f"--namespace {namespace or 'NAME'}"
-    if mechanism:
-        flags += f" --mechanism {mechanism}"
-    remedy = "ask the cluster administrator to run: " + GRANT_COMMAND.format(flags)
+    remedy = _grant_remedy(namespace, mechanism, deploys=deploys)
     yield Capability(
         "rights",
         ok=not denied,
@@ -72,3 +69,11 @@ def examine(place: Mapping[str, Any]) -> Iterator[Capability]:
         yield Capability(
             "Helm permissions", ok=not denied_for_helm, needed=False, detail=detail, remedy=remedy
         )
+
+
+def _grant_remedy(namespace: str, mechanism: str | None, *, deploys: bool) -> str:
+    """Return the advice for missing permissions: the command with which an administrator grants them."""
+    flags = "--deploy" if deploys else f"--namespace {namespace or 'NAME'}"
+    if mechanism:
+        flags += f" --mechanism {mechanism}"
+    return "ask the cluster administrator to run: " + GRANT_COMMAND.format(flags)

@@ -46,16 +46,17 @@ class HostProbes:
         if host not in self._attempted_hosts:
             self._attempted_hosts.add(host)
             return ""
-        probe, started_at = self._probes.get(host, (None, 0.0))
+        if host not in self._probes:
+            return self._start_probe(host)
+        probe, started_at = self._probes[host]
         reason = ""
-        if probe is not None:
-            is_fresh = time.monotonic() - started_at < MAX_AGE_S  # an old probe may be of an earlier outage
-            if is_fresh:
-                has_finished = probe.wait(0)
-                if not has_finished:
-                    return ""
-                reason = dial_failure(str((probe.status or {}).get("message", "")))
-            self._close_probe(host)
+        is_fresh = time.monotonic() - started_at < MAX_AGE_S  # an old probe may be of an earlier outage
+        if is_fresh:
+            has_finished = probe.wait(0)
+            if not has_finished:
+                return ""
+            reason = dial_failure(str((probe.status or {}).get("message", "")))
+        self._close_probe(host)
         return reason or self._start_probe(host)
 
     def end(self) -> None:

@@ -72,22 +72,28 @@ class Track:
             for number_or_text in row[1::2]
         )
         scale = MILLI if self.kind == "number" and has_fractions else 1
-        rows = []
-        for changes in distinct_rows:
-            row, previous_at, previous_number = [], 0, 0
-            for at, value in zip(changes[::2], changes[1::2], strict=True):
-                row.append(at - previous_at)
-                previous_at = at
-                if value is None:
-                    row.append(None)
-                    continue
-                number = (
-                    texts.setdefault(str(value), len(texts))
-                    if self.kind == "text"
-                    else round(float(value) * scale)
-                )
-                row.append(number - previous_number)
-                previous_number = number
-            rows.append(row)
+        rows = [self._encode_row(changes, scale, texts) for changes in distinct_rows]
         data = {"key": self.key, "label": self.label, "kind": self.kind, "unit": self.unit}
         return {**data, "per": scale, "texts": list(texts), "rows": rows, "of": row_indexes}
+
+    def _encode_row(self, changes: Sequence[Any], scale: int, texts: dict[str, int]) -> list[int | None]:
+        """Delta-encode ``changes``, which alternates sample indexes and values. Unknown values stay None.
+
+        A number is first multiplied by ``scale``. A text is replaced by its index in ``texts``, to which new
+        texts are added.
+        """
+        row: list[int | None] = []
+        previous_at = previous_number = 0
+        for at, value in zip(changes[::2], changes[1::2], strict=True):
+            row.append(at - previous_at)
+            previous_at = at
+            if value is None:
+                row.append(None)
+                continue
+            if self.kind == "text":
+                number = texts.setdefault(str(value), len(texts))
+            else:
+                number = round(float(value) * scale)
+            row.append(number - previous_number)
+            previous_number = number
+        return row

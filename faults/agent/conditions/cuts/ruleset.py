@@ -65,8 +65,20 @@ def ruleset(spare: tuple[str, int] | None) -> list[bytes]:
 
     ``spare`` is a (client address, server port) pair that is never blocked.
     """
-    register = nft.REG32_00
-    commands = [alive_set(TABLE)]
+    return [
+        alive_set(TABLE),
+        *_address_sets(),
+        nft.chain(TABLE, _CHAIN, nft.HOOK_PREROUTING, _PRIORITY, family=FAMILY),
+        *(nft.rule(TABLE, _CHAIN, *expressions, family=FAMILY) for expressions in _rules(spare)),
+    ]
+
+
+def _address_sets() -> list[bytes]:
+    """Build the commands that create the sets of blocked traffic, for IPv4 and for IPv6.
+
+    The key of ``any`` is a source address. The keys of ``to`` and ``from`` are two addresses and a port.
+    """
+    commands: list[bytes] = []
     for version, address_type, address_size in (("4", nft.TYPE_IPV4, 4), ("6", nft.TYPE_IPV6, 16)):
         # A key is (type, size in bytes). A concatenated type has 6 bits for each component.
         address_pair_and_port = (address_type << 12 | address_type << 6 | nft.TYPE_PORT, 2 * address_size + 4)
@@ -75,24 +87,26 @@ def ruleset(spare: tuple[str, int] | None) -> list[bytes]:
             "to": address_pair_and_port,
             "from": address_pair_and_port,
         }
-        commands += [
-            nft.new_set(
-                TABLE, set_kind + version, SETS[set_kind + version], key_types[set_kind], family=FAMILY
-            )
-            for set_kind in _KINDS
-        ]
-    commands.append(nft.chain(TABLE, _CHAIN, nft.HOOK_PREROUTING, _PRIORITY, family=FAMILY))
+        for kind in _KINDS:
+            name = kind + version
+            commands.append(nft.new_set(TABLE, name, SETS[name], key_types[kind], family=FAMILY))
+    return commands
+
+
+def _rules(spare: tuple[str, int] | None) -> list[list[bytes]]:
+    """Return the expressions of each rule, in order. ``spare`` is a (client, port) that is never blocked."""
+    register = nft.REG32_00
     accept, drop = nft.verdict(nft.ACCEPT), nft.verdict(nft.DROP)
-    # In order: accept everything once the lease has expired, accept the spared connection, drop by port,
-    # accept loopback and neighbor discovery, drop by source address.
-    rules = [unless_alive()]
+    rules = [unless_alive()]  # accept everything once the lease has expired
     if spare:
         rules.append([*_match_client(*spare), accept])
+    # Drop by port, for IPv4 and IPv6.
     rules += [[*_match_set(kind, version), drop] for version in "46" for kind in ("to", "from")]
+    # Accept loopback traffic and neighbor discovery, and only then drop by source address.
     rules.append([nft.load_meta(nft.META_IIF, register), nft.same(register, _LOOPBACK), accept])
     rules.append([*_match_neighbor_discovery(), accept])
     rules += [[*_match_set("any", version), drop] for version in "46"]
-    return [*commands, *(nft.rule(TABLE, _CHAIN, *expressions, family=FAMILY) for expressions in rules)]
+    return rules
 
 
 def _match_neighbor_discovery() -> list[bytes]:

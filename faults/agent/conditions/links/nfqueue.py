@@ -83,6 +83,7 @@ class Queue:
             # Bytes 4 and 5 are the netlink message type: the message, then the subsystem.
             if buffer[5] == _SUBSYSTEM >> 8 and buffer[4] == _PACKET:
                 break  # other messages are errors for verdicts on packets that no longer exist
+        # Walk the attributes. Each has a 4-byte header (its size and type), followed by its value.
         mark = original_size = 0
         data = b""
         offset = _FIRST_ATTRIBUTE_OFFSET
@@ -90,7 +91,7 @@ class Queue:
             attribute_size, attribute_type = unpack("=HH", buffer, offset)
             if attribute_type == _NFQA_MARK:
                 (mark,) = unpack(">I", buffer, offset + 4)
-            elif attribute_type == _NFQA_CAP_LEN:
+            elif attribute_type == _NFQA_CAP_LEN:  # present only if the payload was truncated
                 (original_size,) = unpack(">I", buffer, offset + 4)
             elif attribute_type == _NFQA_PAYLOAD:
                 data = bytes(buffer[offset + 4 : offset + attribute_size])
@@ -152,6 +153,7 @@ class Sender:
 
     def send(self, packet: bytes) -> None:
         """Send a packet to the destination in its IP header, dropping it on error."""
+        # The version is in the first four bits. The slices below are the header's destination address.
         version = packet[0] >> 4
         try:
             if version == 4:
@@ -159,7 +161,7 @@ class Sender:
             else:
                 destination = socket.inet_ntop(socket.AF_INET6, packet[24:40])
                 self._sockets[6].sendto(packet, (destination, 0))
-        except (OSError, KeyError):
+        except (OSError, KeyError):  # KeyError: the kernel has no IPv6
             return
 
     def close(self) -> None:

@@ -35,6 +35,7 @@ class Caller:
     def __init__(
         self, entry: Mapping[str, Any], schema: Schema | None, connect: Callable[[], Tunnel]
     ) -> None:
+        """Prepare the query that ``entry`` describes. ``connect`` opens a tunnel to the query's node."""
         self._entry, self._schema, self._connect = entry, schema, connect
         self._metadata = tuple((name.lower(), value) for name, value in entry.get("headers", {}).items())
         self._lock = threading.Lock()
@@ -65,7 +66,8 @@ class Caller:
                 if code == "UNAVAILABLE" or tunnel.why:  # ``why`` is set once the tunnel has closed
                     self.close()
                 # Retry only if a reused channel has just been closed: the node may have restarted.
-                if not reused or self._connection is not None:
+                was_closed = self._connection is None
+                if not (reused and was_closed):
                     return outcome
 
     def _open_channel(self) -> tuple[Tunnel, grpc.Channel]:
