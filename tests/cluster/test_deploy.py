@@ -102,7 +102,7 @@ def test_gate_launches_after_running_six_trials_three_at_a_time(project: Project
     assert len(list(project.folder.rglob("verdict.json"))) == 6
 
 
-def test_gate_refuses_a_faulty_image(project: Project) -> None:
+def test_gate_fails_if_the_deployed_image_is_faulty(project: Project) -> None:
     assert "headless" in project.call(*project.gate(FAULTY, 1), code=1)
 
 

@@ -134,7 +134,7 @@ def test_agent_keeps_polling_grpc_nodes_while_the_runner_is_not_reading_events(s
 
 
 @on("local")
-def test_legacy_grpc_relay_forwards_calls_and_reports_when_its_own_delay_caused_a_timeout(
+def test_legacy_grpc_relay_forwards_calls_and_reports_a_timeout_that_the_relay_itself_caused(
     sessions, tmp_path, monkeypatch
 ):
     node, delay_s = Node(sessions(lease_s=120), make_certificates(tmp_path)), 0.0

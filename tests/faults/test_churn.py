@@ -109,7 +109,7 @@ def test_churn_never_removes_a_node_whose_stake_is_needed_for_the_quorum(seed):
 
 
 @given(st.integers(0, 50))
-def test_joins_reuse_departed_nodes_and_then_start_waiting_nodes(seed):
+def test_joins_restart_departed_nodes_and_then_start_nodes_that_have_never_run(seed):
     wait = frozenset({"n9", "n10"})
     chosen = fault("churn", {"leave": 2, "join": 4}).choose(pool(10, seed, absent=wait, lasting_s=8.0))
     moves = history(chosen)

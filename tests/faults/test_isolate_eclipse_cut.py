@@ -57,7 +57,7 @@ def test_eclipse_that_hides_no_node_is_rejected():
         fault("eclipse", {"of": "n1"})
 
 
-def test_cut_with_from_and_to_is_one_way():
+def test_cut_from_one_node_set_to_another_is_one_way():
     one = fault("cut", {"from": "n1", "to": {"zone": "us"}})
     chosen = one.choose(pool(6))
     assert chosen.sides == {"from": ("n1",), "to": ("n2", "n5")}
@@ -68,7 +68,7 @@ def test_cut_with_from_and_to_is_one_way():
     assert one.side_names() == {"from", "to"}
 
 
-def test_cut_with_between_is_bidirectional_and_lists_each_link_once():
+def test_cut_between_two_node_sets_is_bidirectional_and_lists_each_link_once():
     one = fault("cut", {"between": [["n1", "n2"], "nodes"]})
     chosen = one.choose(pool(4))
     assert one.units(chosen) == (("n1", "n2"), ("n1", "n3"), ("n1", "n4"), ("n2", "n3"), ("n2", "n4"))

@@ -80,7 +80,7 @@ def test_majorities_ring_gives_each_node_a_different_majority(size, seed):
     assert len(model.components()) == 1
 
 
-def test_ring_partition_applied_to_one_node_cuts_its_link_in_both_directions():
+def test_ring_partition_applied_to_one_node_cuts_that_node_from_the_opposite_node_in_both_directions():
     one = fault("partition", "majorities_ring")
     chosen = one.choose(pool(6))
     model = one.effect(NetworkModel(chosen.targets), Hit(chosen, 0, frozenset({"n1"})))
@@ -113,7 +113,7 @@ def test_untargeted_nodes_are_assigned_to_sides_according_to_the_others_setting(
     assert {k: len(v) for k, v in found.items()} == expected
 
 
-def test_untargeted_nodes_are_bridges_in_a_ring():
+def test_nodes_outside_a_ring_partition_are_assigned_to_the_bridge_side():
     one = fault("partition", {"shape": "majorities_ring", "of": "miners"})
     chosen = one.choose(pool(nodes(8, groups={"miners": 5, "full": 3})))
     assert set(chosen.targets) == {f"n{i}" for i in range(1, 6)}

@@ -55,7 +55,9 @@ def test_stored_run_keeps_its_released_verdict(stored, release, name, capsys, mo
     assert answers(now) == answers(before) | expected.expectations
 
 
-def test_the_released_first_scenario_has_blind_spots_for_crashes_halts_and_lost_writes(stored, capsys):
+def test_stored_run_of_the_introductory_scenario_has_blind_spots_for_crashes_halts_and_lost_writes(
+    stored, capsys
+):
     assert called("judge", str(stored / "7b6cc70a/runs/devnet-first"), "--json") == 0
     spots = json.loads(capsys.readouterr().out)["blind_spots"]
     assert {spot["defect"] for spot in spots} == {"crash", "halt", "lost_write"}
@@ -78,7 +80,7 @@ def test_current_schema_accepts_everything_that_a_released_schema_did(release):
     assert Widening(before, schema()).narrowed() == []
 
 
-def test_schema_comparison_detects_removed_required_and_retyped_fields():
+def test_schema_comparison_detects_a_removed_field_a_newly_required_field_and_a_changed_type():
     before = schema()
     narrower = copy.deepcopy(before)
     del narrower["properties"]["seed"]

@@ -30,7 +30,7 @@ def silenced(alerts, live):
     return found[0]
 
 
-def test_an_alert_is_silenced_during_the_fault_and_notifies_after_it(trial, scenario, tmp_path):
+def test_alert_is_silenced_during_the_fault_and_delivered_after_the_heal(trial, scenario, tmp_path):
     with alertmanager(tmp_path) as alerts:
         target = f"alertmanager:{alerts.url}?recover=1s,testnet=alpha"
         live = trial(scenario(SPLIT % "3s"), "--json", "--export", target)

@@ -133,7 +133,9 @@ HANGS = (
 )
 
 
-def test_known_bug_fails_the_experiment_even_with_the_during_method_only_hypothesis_strategy(chaos, scenario):
+def test_violated_expectation_fails_the_experiment_even_if_the_hypothesis_strategy_is_during_method_only(
+    chaos, scenario
+):
     """Chaos Toolkit does not wait for expectations that are not yet due, and would report success."""
     live = chaos(scenario(HANGS, network=BUG), "--hypothesis-strategy", "during-method-only")
     ended = live.end()

@@ -54,7 +54,7 @@ def test_externally_flushed_rules_are_reported_with_the_time_range(trial, scenar
     assert fault(verdict, "split")["healed"] is True
 
 
-def test_lapse_is_reported_even_if_the_rules_are_restored(trial, scenario):
+def test_interruption_of_a_partition_is_reported_even_if_its_nftables_rules_are_restored(trial, scenario):
     """The nftables set element that keeps the cuts active is removed; the next lease renewal restores it."""
     live = trial(
         scenario(

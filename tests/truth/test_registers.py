@@ -90,5 +90,7 @@ def verdict_of(defect, seed, monkeypatch):
         ("needless rejection", "unknown"),
     ],
 )
-def test_linearizability_verdicts_agree_with_the_simulated_registers_defect(defect, verdict, monkeypatch):
+def test_linearizability_check_holds_for_a_correct_register_and_is_violated_by_each_simulated_defect(
+    defect, verdict, monkeypatch
+):
     assert [verdict_of(defect, seed, monkeypatch) for seed in range(2)] == [verdict] * 2

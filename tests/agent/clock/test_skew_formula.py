@@ -29,7 +29,9 @@ def described(c: ClockCondition) -> dict:
 
 
 @given(offset=offsets, drift=drifts, strobe=strobes, frozen=st.none() | seconds, later=seconds)
-def test_compiled_skew_matches_the_model(offset, drift, strobe, frozen, later) -> None:
+def test_compiled_clock_skew_gives_the_same_offset_as_the_clock_condition(
+    offset, drift, strobe, frozen, later
+) -> None:
     condition = ClockCondition(offset, drift, strobe, frozen)
     line = compile_skew(described(condition), AHEAD_NS)
     start = max([frozen or 0, *(s for s, _ in drift), *(s for s, _, _ in strobe)])
@@ -60,6 +62,6 @@ def test_frozen_clock_does_not_advance() -> None:
         assert skewed_time(line, t * NS + AHEAD_NS) == 105 * NS + AHEAD_NS
 
 
-def test_two_simultaneous_strobes_are_rejected() -> None:
+def test_clock_skew_with_two_simultaneous_patterns_of_periodic_jumps_is_rejected() -> None:
     with pytest.raises(ValueError, match="one strobe at a time"):
         compile_skew({"strobes": [[0, 1, 1], [0, 2, 3]]}, AHEAD_NS)

@@ -246,7 +246,9 @@ def test_faults_survive_a_timely_reconnect_and_heal_when_the_lease_expires(
     assert again.event("lease")["left"] == []
 
 
-def test_idle_daemon_finishes_a_slow_lease_heal_before_it_exits(host: Host, victims: Victims) -> None:
+def test_idle_daemon_does_not_exit_until_a_slow_heal_after_lease_expiry_has_finished(
+    host: Host, victims: Victims
+) -> None:
     client = hurt(host, victims)
     clock_tracer = host.processes()["keeper"]
     os.kill(clock_tracer, signal.SIGSTOP)  # the heal waits for it

@@ -49,7 +49,7 @@ def lab(folder: Path) -> Agent:
 
 
 @pytest.mark.parametrize("how", ["bye", "end of input", "the agent is killed"])
-def test_exit_undoes_open_records_and_removes_the_state_folder(
+def test_agent_undoes_recorded_faults_and_removes_its_state_folder_when_it_exits(
     tmp_path: Path, sleeper: int, how: str
 ) -> None:
     recorded(tmp_path / "s", sleeper)

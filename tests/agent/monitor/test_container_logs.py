@@ -136,7 +136,9 @@ class inside:
 
 @pytest.mark.lab
 @lab_needed
-def test_log_excerpts_and_crash_lines_are_available_without_a_declared_pattern(lab, monitor, tmp_path):
+def test_log_excerpts_and_crash_messages_are_collected_even_if_no_log_pattern_is_configured(
+    lab, monitor, tmp_path
+):
     (log := tmp_path / "0.log").write_text(f"{AT}Z stdout F before the run\n")
     monitor.ask("tail", files={"n0": str(log)}, patterns={}, keep=3000, **{"from": "end"})
     with log.open("a") as file:

@@ -306,7 +306,7 @@ def test_over_a_fifth_of_generated_schedules_start_a_step_within_a_second_of_a_h
     assert sum(1 < space.generate(rng)[-1].at_s < 2 for _ in range(100)) > 20
 
 
-def test_schedules_left_over_from_a_trial_are_queued_again():
+def test_rounds_that_a_trial_did_not_run_can_be_queued_for_the_next_trial():
     queue = queued(load(MISSING).scenario, SearchSpace([KILL]), 4)
     (first,) = queue.trials(10, 1)
     queue.put_back(rounds_of(first)[1:])
@@ -369,7 +369,7 @@ def test_different_panics_are_different_symptoms():
     assert crash("n1", "panic: index 3") == crash("n2", "panic: index 17") != crash("n2", "panic: nil map")
 
 
-def test_symptoms_of_released_verdicts_ignore_victims_and_times():
+def test_failure_messages_from_older_releases_have_the_same_symptom_regardless_of_node_and_time():
     nodes = {"alpha", "beta"}
     first = symptom("always: at 3.5 s alpha does not respond", nodes)
     assert first == symptom("always: at 71 s alpha, beta do not respond", nodes)

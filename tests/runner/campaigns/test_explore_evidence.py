@@ -128,7 +128,7 @@ def test_node_data_is_kept_only_for_the_first_failure_of_a_symptom(tmp_path):
     assert {path.parent.name for path in tmp_path.glob("trials/*/data")} == {"b", "d"}
 
 
-def test_search_continues_after_finding_a_failure_caused_by_a_disk_wipe_from_the_default_faults(tmp_path):
+def test_search_continues_if_a_failure_is_caused_by_a_disk_wipe_that_the_user_did_not_request(tmp_path):
     search = modelled(tmp_path, SearchSpace([PAUSE, WIPE], defaults=frozenset({0, 1})), stalls="restart")
     found = search.run(most=12, within_s=None)
     assert (found.hazards, found.confirmation_runs, search.coverage.schedules) == (("disk wipe",), 0, 12)

@@ -50,7 +50,7 @@ expect: [{expect}]
         ({"workload": "{send: etcd, to: n1}"}, None),
     ],
 )
-def test_the_availability_expectation_is_derived_from_the_scenario(change, expected):
+def test_search_derives_its_availability_expectation_from_the_expectations_of_the_scenario(change, expected):
     scenario = store(**change)
     assert availability_of(scenario) == expected
     assert str(with_timeline(scenario, [])["expect"]).count("'available'") == bool(expected)
@@ -76,7 +76,9 @@ def test_long_outage_is_generated_only_as_the_first_step_and_other_steps_overlap
     assert follows[False] > follows[True] > 3
 
 
-def test_trials_use_random_subsets_of_faults_and_most_power_losses_wait_for_the_minimum_network_age(space):
+def test_search_varies_the_faults_per_trial_and_delays_most_power_losses_until_the_network_has_run_a_while(
+    space,
+):
     queue = ScheduleQueue(store(), space, 7, Budget(None, 1e9, lambda: 4e8))
     queue._untried.clear()
     trials = [trial for trial, _ in zip(queue.trials(3, 1), range(30), strict=False)]
@@ -132,7 +134,7 @@ def test_shrinking_stops_at_the_maximum_number_of_trials(tmp_path, monkeypatch):
     assert one.trials == 2
 
 
-def test_the_errors_of_a_crashed_node_are_quoted_first(tmp_path):
+def test_log_errors_of_a_crashed_node_are_listed_before_those_of_other_nodes(tmp_path):
     events = [
         {"t": 0, "event": "run", "schema": 0, "nodes": [{"name": "n1"}, {"name": "n2"}]},
         {"t": 1, "event": "exited", "node": "n2", "expected": False},
@@ -144,7 +146,7 @@ def test_the_errors_of_a_crashed_node_are_quoted_first(tmp_path):
     assert list(error_lines(tmp_path)) == ["n2", "n1"]
 
 
-def test_the_upstream_report_quotes_log_errors_as_plain_text(tmp_path):
+def test_generated_bug_report_quotes_log_errors_as_plain_text(tmp_path):
     events = [
         {"t": 0, "event": "run", "schema": 0, "nodes": [{"name": name} for name in ("n1", "n2", "n3", "n4")]},
         {"t": 1, "event": "programs", "programs": [{"program": "/bin/node", "sha256": "abc"}]},
@@ -180,7 +182,7 @@ def test_progress_is_reported_while_a_trial_runs(tmp_path, monkeypatch):
 
 
 @pytest.mark.parametrize("aged", [False, True])
-def test_generated_scenario_syncs_the_disk_only_if_its_faults_wait_for_the_minimum_network_age(
+def test_generated_scenario_syncs_the_disk_only_if_its_faults_are_delayed_until_the_network_has_run_a_while(
     tmp_path, aged
 ):
     runner = Scripted(load(MISSING).scenario, SearchSpace([KILL], 1), tmp_path, 7)

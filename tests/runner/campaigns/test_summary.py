@@ -147,7 +147,7 @@ def test_runs_of_different_node_releases_are_summarized_in_separate_groups(run, 
     assert "1 of 4 trials did not record" in unrecorded
 
 
-def test_summary_labels_groups_by_their_inputs_too_if_each_parameter_value_ran_on_a_different_release(
+def test_summary_labels_groups_with_an_input_set_number_if_each_parameter_value_ran_a_different_binary(
     run, tmp_path
 ):
     for lasting, sha256 in (("8s", "aaaa"), ("30s", "bbbb")):

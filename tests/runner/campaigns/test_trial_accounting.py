@@ -107,7 +107,7 @@ def test_a_damaged_sweep_is_refused(call, damage):
     assert (code, "sweep.json" in output) == (2, True)
 
 
-def test_a_watch_records_when_the_node_release_changes_between_trials(project):
+def test_watch_command_records_a_change_of_the_node_binary_between_trials(project):
     project.script = script(project, ["fork", "rebuild", "held", "fork"]).__next__
     history = History(project.path / "watch", "testnet")
     options = {"budgets": [ErrorBudget(3600, violated=2)], "trials": lambda: Trials(project)}

@@ -218,7 +218,7 @@ def test_every_shipped_bug_has_a_test_case():
 
 
 @pytest.mark.parametrize("name", SHOWN)
-def test_bug_shows_its_symptom_in_simulation(name):
+def test_each_built_in_bug_causes_its_expected_symptom_in_a_simulated_network(name):
     fault, shows = SHOWN[name]
     assert shows(trial([name], fault))
 
@@ -245,7 +245,7 @@ def config(bugs, path=None) -> Config:
     return Config("v1", "", {}, {"v1": 1.0}, 0.0, 1.0, "", bugs=tuple(bugs), bugs_path=path)
 
 
-def test_bugs_override_methods_of_the_core_class():
+def test_enabling_a_bug_overrides_the_corresponding_method_of_the_node_core():
     assert build(config([])) is Core
     both = build(config(["never-syncs", "forgets-peers"]))
     assert both.catch_up is catalogue()["never-syncs"].core.catch_up
@@ -291,7 +291,7 @@ def test_missing_bug_folder_is_rejected(tmp_path):
 
 
 @pytest.mark.parametrize("seed", [10, 23, 26])
-def test_nodes_with_the_quorum_bug_all_finalize_even_if_some_are_paused_early(seed):
+def test_finalizes_without_quorum_bug_does_not_stop_briefly_paused_nodes_from_finalizing(seed):
     rng = random.Random(seed)
     s = Simulation(9, bugs=["finalizes-without-quorum"], seed=seed)
     s.delay_s = (0.001, 0.1)

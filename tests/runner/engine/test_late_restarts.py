@@ -63,7 +63,7 @@ def test_run_waits_for_a_restarted_node_to_respond_until_the_startup_grace_perio
 @pytest.mark.parametrize(
     ("within", "grace_s"), [({}, 10.0), ({"within": "3s"}, 10.0), ({"within": "8m"}, 480.0)]
 )
-def test_only_an_explicit_readiness_timeout_extends_the_start_up_grace(within, grace_s):
+def test_startup_grace_period_is_extended_only_by_a_longer_explicit_readiness_timeout(within, grace_s):
     nodes = {"count": 2, "run": ["node"], "ready": {"port": 80, **within}}
     document = {
         "seatrial": 1,

@@ -43,7 +43,7 @@ def test_matching_alert_is_silenced_during_the_fault_and_delivered_after_the_hea
     target.close()
 
 
-def test_single_silence_lists_the_active_faults_and_is_renewed(alerts, monkeypatch):
+def test_all_active_faults_share_one_silence_that_lists_them_and_is_renewed(alerts, monkeypatch):
     monkeypatch.setattr("runner.exporters.alertmanager_silences.RENEW_S", 0.1)
     delivery = Delivery("it", lambda: silencing(alerts, "testnet=renewed"))
     for one in [*BEGINS, step("crash", 2.0, 9.0, targets=["v3"]), model(2.1)]:
@@ -82,7 +82,7 @@ def seconds(silence):
     return (datetime.fromisoformat(silence["endsAt"]) - datetime.fromisoformat(silence["updatedAt"])).seconds
 
 
-def test_silence_of_a_killed_trial_stays_in_place_without_renewal(alerts):
+def test_silence_is_neither_deleted_nor_renewed_after_its_trial_is_killed(alerts):
     target = silencing(alerts, "testnet=lost", recover="0s")
     target.send([{**one, "of": "a"} for one in BEGINS])
     again_s = target.send([{"event": "exit", "of": "a", "code": -9, "wall": BEGINS[0]["wall"]}])

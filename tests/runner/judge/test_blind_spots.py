@@ -82,7 +82,7 @@ def test_blind_spots_have_a_defect_a_period_and_a_cause(first):
     ]
 
 
-def test_remedy_for_a_rollback_blind_spot_asks_for_a_rising_height_if_the_height_never_changes():
+def test_constant_height_causes_a_rollback_blind_spot_with_advice_to_make_the_height_rise():
     verdict = analysed(journal(lambda t, node: {"height": 0}).events(), "{always: no_crash}")
     [rollback] = [spot for spot in verdict.blind_spots if spot.defect == "rollback"]
     assert rollback.remedy.startswith("make 'height' rise")
@@ -96,7 +96,7 @@ def test_blind_spot_analysis_leaves_the_rest_of_the_verdict_unchanged(first):
 
 
 @pytest.mark.parametrize("node", NODES)
-def test_defect_listed_as_covered_is_caught_when_planted_at_any_node(first, node):
+def test_every_defect_that_the_verdict_claims_to_cover_is_detected_when_simulated_on_any_node(first, node):
     checked, events = scenario(AFTER_SPLIT, AFTER_CRASH, SAFETY), journal().events()
     for defect in covered(first.would_have_caught):
         for at in (ZERO + 3, ZERO + 14, ZERO + 24):
@@ -133,7 +133,7 @@ def test_node_excluded_from_an_expectation_is_listed_as_a_blind_spot():
     assert spots(verdict, "crash") == {("always", ("n2",))}
 
 
-def test_faulted_nodes_and_bystanders_are_examined_separately():
+def test_blind_spot_is_reported_for_a_faulted_node_if_the_expectation_checks_only_bystanders():
     verdict = analysed(
         journal().events(), "{after: crash, within: 8s, that: {agree: {fact: head, but: crash}}}"
     )
@@ -170,7 +170,7 @@ def test_a_failed_blind_spot_analysis_leaves_the_verdict_unchanged(monkeypatch):
     assert (verdict.verdict, verdict.exit_code, verdict.blind_spot_analysis) == ("held", 0, "failed")
 
 
-def test_a_run_that_did_not_hold_is_not_analysed():
+def test_blind_spots_are_not_analysed_if_the_verdict_is_not_held():
     checked, events = scenario(SAFETY), plant(journal().events(), "fork", "n1", 20).events
     verdict = judge(checked, events)
     assert with_blind_spots(verdict, checked, events) is verdict

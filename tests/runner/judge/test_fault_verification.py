@@ -72,7 +72,7 @@ def test_injection_problems_are_reported_but_do_not_override_measurements():
     assert (seen.effective, seen.reason) == (True, "")
 
 
-def test_packets_passing_close_to_injection_or_heal_are_tolerated():
+def test_packets_that_cross_a_partition_just_after_injection_or_just_before_the_heal_are_tolerated():
     found, _ = fault(commanded(healthy_journal()).beats(PAIRS, (10.12, False), (19.9, True)))
     assert found.effective is True
 
@@ -204,7 +204,7 @@ def test_partition_is_unverified_if_a_unix_socket_can_bypass_it():
 @pytest.mark.parametrize(
     ("checks", "effective"), [([False], None), ([False, True], True), ([False, True, False], None)]
 )
-def test_a_partition_is_unverified_while_a_nat_check_is_pending(checks, effective):
+def test_partition_is_unverified_until_paths_through_nat_have_been_ruled_out(checks, effective):
     journal = commanded(healthy_journal()).beats(PAIRS, (10.04, False), (20.06, True))
     for at, done in enumerate(checks, 11):
         journal.add("nat_check", at, trial="split", done=done)
@@ -223,7 +223,7 @@ def test_lapsed_partition_rules_are_reported_with_the_time_range():
     assert "missing from 8.00 s to 9.00 s (the table is gone)" in found.reason
 
 
-def test_lapse_after_the_heal_does_not_disprove_the_fault():
+def test_firewall_rules_reported_missing_after_the_heal_do_not_disprove_the_partition():
     journal = commanded(healthy_journal()).beats(PAIRS, (10.04, False), (20.06, True))
     journal.add("lapsed", 25.0, what="cuts", node=None, **{"from": 24.0, "to": 25.0})
     assert fault(journal)[0].effective is True
@@ -568,7 +568,7 @@ def test_permanent_fault_is_not_summarized_as_healed():
     assert fault_summary([healed, permanent]) == [*fault_summary([healed]), "1 permanent fault verified"]
 
 
-def test_fault_active_until_the_end_of_the_run_is_reported_as_heal_not_checked():
+def test_heal_is_reported_as_not_checked_if_the_fault_lasts_until_the_end_of_the_run():
     journal = Journal(World(list(N)), until=30).split(10, None, [["n1", "n2"], ["n3", "n4"]])
     verdict = judge(scenario(), journal.events())
     assert (verdict.exit_code, verdict.faults[0].healed) == (0, None)

@@ -68,7 +68,7 @@ def test_fork_depth_check_of_a_node_is_unknown_while_one_of_its_peers_is_unobser
     assert verdict(events, Expectation("forks", "always", Is(bound="fork_depth <= 2", of="n1"))) == "unknown"
 
 
-def test_progress_gain_is_unknown_if_sampling_stopped_early():
+def test_progress_predicate_with_a_minimum_gain_is_unknown_if_sampling_stopped_early():
     events = [e for e in split(lambda t, node: chain(t)) if e["event"] != "sample" or e["t"] < 8]
     assert verdict(events, expect("always", {"progress": {"fact": "height", "gain": 8}})) == "unknown"
 
@@ -126,7 +126,9 @@ def simulated(script, view, *expectations):
 @pytest.mark.parametrize(
     ("forked", "bound", "expected"), [(True, 2, "unknown"), (True, 40, "held"), (False, 0, "held")]
 )
-def test_tight_fork_depth_limit_is_unknown_if_two_branches_use_alternating_slots(forked, bound, expected):
+def test_fork_depth_is_unknown_if_two_branches_never_share_a_slot_and_the_fork_may_exceed_the_limit(
+    forked, bound, expected
+):
     defects = (Episode("alternating_fork", tuple(N), 9, 36),) if forked else ()
     fault = Episode("kill", tuple(N), 9, 12)  # so short that the lists of recent blocks overlap
     script = Script("chain", tuple(N), 7, 35, fault, defects, block_ticks=1, followers=("n2",), startup=1)

@@ -116,7 +116,7 @@ def test_short_host_stall_does_not_excuse_a_node_that_recovers_and_then_fails_pe
     assert result(run, expect("after", "synced", of="split", within="20s", hold="2s")).verdict == "violated"
 
 
-def test_time_lost_to_a_host_stall_postpones_the_opening_of_a_during_window():
+def test_host_stall_extends_the_deadline_of_a_during_expectation():
     stepped_down = expect("during", "synced", of="split", within="6s")
     run = journal(flag(10, 18)).split(10, 30, SIDES)
     assert result(run, stepped_down).verdict == "violated"
@@ -124,7 +124,9 @@ def test_time_lost_to_a_host_stall_postpones_the_opening_of_a_during_window():
 
 
 @pytest.mark.parametrize("phase", [{"phase": "always"}, {"phase": "after", "of": "split", "within": "15s"}])
-def test_safety_violation_stands_even_if_a_host_stall_excuses_a_sibling_condition(phase):
+def test_safety_violation_is_reported_even_if_a_host_stall_excuses_another_condition_of_the_expectation(
+    phase,
+):
     def facts(t, node):
         return {**chain(t, "x" if node == "n3" else "b", since=22), "synced": not 20 <= t < 26}
 
@@ -198,7 +200,7 @@ def test_io_pressure_from_an_injected_resource_limit_does_not_excuse_a_halt():
     assert result(run, expect("always", PROGRESS)).verdict == "violated"
 
 
-def test_live_judge_delays_a_violation_until_a_host_stall_could_have_been_reported():
+def test_live_judge_treats_a_recent_failure_as_unknown_while_a_host_stall_report_may_still_arrive():
     fresh, older = (journal(flag(start, NEVER), until=30) for start in (29, 20))
     verdicts = [result(run, expect("always", "synced"), unreported_s=2.0).verdict for run in (fresh, older)]
     assert verdicts == ["unknown", "violated"]

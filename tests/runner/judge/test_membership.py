@@ -55,7 +55,7 @@ def available_without_n4(*changes, is_down=True):
         *("lost", "late", "lost, then restored", "concurrent", "a quorum either way"),
     ],
 )
-def test_outage_is_a_violation_only_if_a_quorum_exists_whichever_membership_changes_took_effect(
+def test_outage_is_a_violation_only_if_every_possible_outcome_of_the_membership_changes_leaves_a_quorum(
     changes, verdict
 ):
     assert available_without_n4(*changes) == verdict

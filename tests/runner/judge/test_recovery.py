@@ -60,7 +60,7 @@ def test_a_relapse_before_the_deadline_restarts_the_recovery_time():
     assert found.nodes["n1"].recovery_s == pytest.approx(0.5, abs=0.1)
 
 
-def test_relapse_before_all_conditions_are_first_met_adds_no_caveat():
+def test_condition_that_fails_again_before_the_network_first_recovers_adds_no_caveat():
     def facts(t, node):
         return {**unsynced((2.5, 7))(t, node), "ready": t >= HEAL + 7}
 

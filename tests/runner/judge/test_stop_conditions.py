@@ -43,7 +43,7 @@ def test_stop_condition_that_is_never_evaluable_makes_the_run_inconclusive(what)
 
 
 @pytest.mark.parametrize("what", ["abort", "ends"])
-def test_stop_condition_that_is_evaluable_most_of_the_time_is_accepted(what):
+def test_briefly_unevaluable_stop_condition_does_not_prevent_a_held_verdict(what):
     def facts(t, node):
         return {**chain(t), "synced": None if 10 < t < 12 else True}
 

@@ -84,7 +84,9 @@ def test_exit_while_the_agent_is_unreachable_is_not_a_definite_crash():
 
 
 @pytest.mark.parametrize(("later", "crashes"), [("down", []), ("awaited", [(137, False)])])
-def test_an_unreported_kill_is_excused_only_while_a_fault_keeps_the_node_down(later, crashes):
+def test_sigkill_exit_that_the_agent_missed_is_a_possible_crash_unless_a_fault_keeps_the_node_down(
+    later, crashes
+):
     run = Audited()
     run.audit.forward({**EXITED, "expected": True})
     run.audit.check("n", ContainerExit(137))
@@ -93,7 +95,7 @@ def test_an_unreported_kill_is_excused_only_while_a_fault_keeps_the_node_down(la
     assert run.crashes() == crashes
 
 
-def test_an_agents_late_report_of_an_expected_exit_does_not_excuse_the_next_exit():
+def test_crash_is_recorded_even_if_the_agent_reported_the_previous_expected_exit_late():
     run = Audited(reachable=False)
     run.audit.check("n", ContainerExit(137))
     run.reachable = True

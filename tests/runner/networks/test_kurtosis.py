@@ -67,7 +67,7 @@ def test_a_service_is_found_by_its_exact_name():
 
 
 @pytest.mark.parametrize("count", [4, 12])
-def test_validator_clients_belong_to_the_participant_in_their_name(count):
+def test_each_node_is_assigned_to_the_participant_whose_number_is_in_the_service_name(count):
     """The package counts only validator clients in their ``node-index``, and Teku has none."""
     found = nodes_of(loaded(participants("one", (BEACONS * 3)[:count])))
     assert [node.participant for node in found] == [str(int(node.name.split("-")[1])) for node in found]

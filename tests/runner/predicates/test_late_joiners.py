@@ -27,7 +27,9 @@ def judged(journal, expectation, *, joins_at):
 @pytest.mark.parametrize(
     ("joins_at", "serves_from", "verdict"), [(14.0, 14.5, "held"), (None, 99, "held"), (14.0, 99, "unknown")]
 )
-def test_late_joiner_must_serve_reads_only_after_it_has_started(joins_at, serves_from, verdict):
+def test_no_stale_read_predicate_checks_a_late_joiner_only_after_that_node_has_started(
+    joins_at, serves_from, verdict
+):
     journal = recorded(reads=lambda writer, reader, due: reader != "n2" or due > serves_from)
     (found,) = judged(journal, expect("always", "no_stale_read"), joins_at=joins_at).expectations
     assert found.verdict == verdict

@@ -77,7 +77,7 @@ def test_evenly_split_graph_violates_connected_for_both_halves():
     assert failing(result(forked(), "connected", 4, lambda t: [("n1", "n2"), ("n3", "n4")])) == names(4)
 
 
-def test_only_the_lagging_half_violates_agree():
+def test_agree_predicate_blames_only_the_lagging_nodes_if_half_of_the_nodes_lag():
     finding = result(lambda t, n: chain(min(t, 9) if n < "n3" else t), {"agree": "head"}, count=4)
     assert failing(finding) == ["n1", "n2"]
 
@@ -102,7 +102,7 @@ def test_agree_predicate_holds_for_a_majority_with_equal_heights_even_if_one_nod
 @pytest.mark.parametrize(
     ("spelling", "expected"), [("0x{:016X}", HELD), ("{:016x}", HELD), ("0x1{:015x}", VIOLATED)]
 )
-def test_hexadecimal_hashes_ignore_case_and_prefix(check, spelling, expected):
+def test_hexadecimal_hashes_are_compared_regardless_of_case_and_0x_prefix(check, spelling, expected):
     def facts(t, node):
         digest = (spelling if node == "n1" else "0x{:016x}").format(0xAB00 + int(t))
         return {"head": [int(t), digest], "root": digest}

@@ -107,7 +107,7 @@ def test_post_body_keeps_its_types_and_round_trips():
         ("[devnet, devnt]", "did you mean 'devnet'?"),
     ],
 )
-def test_invalid_observe_gives_exactly_one_error(observe, why):
+def test_invalid_observe_section_gives_exactly_one_error(observe, why):
     (problem,) = load(NETWORK + observe + "\n").problems
     assert why in problem.message
     assert problem.line == 5
@@ -155,7 +155,7 @@ def test_documented_examples_load_without_errors(fragment):
 @pytest.mark.parametrize(
     ("observe", "valid"), [(["beacon", {"use": "geth"}], False), (["geth", "etcd"], True)]
 )
-def test_two_presets_cannot_report_different_chains_of_one_node(observe, valid):
+def test_two_presets_that_observe_different_chains_on_the_same_node_are_rejected(observe, valid):
     network = {"driver": "local", "nodes": {"run": ["x"]}, "observe": observe}
     assert (load({"seatrial": 1, "network": network}).scenario is not None) is valid
 
@@ -165,7 +165,7 @@ def test_a_stored_run_with_two_chain_presets_still_opens():
     assert load({"seatrial": 1, "network": network, "resolved": {"file": "old.yaml"}}).problems == []
 
 
-def test_an_interval_in_seconds_replaces_a_presets_interval_in_protocol_units(preset, tmp_path):
+def test_polling_interval_in_seconds_overrides_a_preset_interval_given_in_slots(preset, tmp_path):
     (tmp_path / "unheard.yaml").write_text(PRESET.replace("every: 2s", "every: 1 slot"))
     changed = asks("{use: unheard, every: 3s}\n  units: {slot: 6s}")
     assert [query.every.seconds() for query in changed] == [3, 3]

@@ -38,7 +38,7 @@ def test_during_window_of_a_permanent_fault_has_no_closing_time():
     assert window_times(expectation("during"), {}, 10.0, None).closes is None
 
 
-def test_hold_period_defaults_to_the_learned_value_unless_the_expectation_sets_one():
+def test_hold_period_uses_the_supplied_default_unless_the_expectation_sets_its_own():
     assert within_and_hold(expectation("before"), {}, 7.5) == (BEFORE_WITHIN_S, 7.5)
     assert within_and_hold(expectation("before", hold="2s"), {}, 7.5) == (BEFORE_WITHIN_S, 2.0)
 

@@ -191,7 +191,7 @@ def test_expected_read_back_value_is_parsed_into_a_json_path_and_text(written, p
     ("path", "value"),
     [("/$key", "data.value"), ("/$key", "a != $word"), ("/$key", "$word.$name"), ("/$height", "$word")],
 )
-def test_invalid_find_value_gives_one_error_at_its_position(path, value):
+def test_invalid_expected_value_of_a_read_back_gives_one_error_with_its_line_and_column(path, value):
     text, places = marked(scenario(more=f"workload: {with_value(path, '«' + value)}\n"))
     (problem,) = load(text).problems
     assert ("'value'" in problem.message, places) == (True, [(problem.line, problem.column)])

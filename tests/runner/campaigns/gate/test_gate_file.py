@@ -148,7 +148,7 @@ def test_tilde_is_expanded_in_paths(read, tmp_path, monkeypatch):
     assert found.reset.run == (str(tmp_path / "fresh.sh"), str(tmp_path / "data"))
 
 
-def test_baseline_named_last_is_read_as_a_keyword_unless_a_folder_has_that_name(read, tmp_path):
+def test_baseline_value_last_is_a_keyword_unless_a_folder_named_last_exists(read, tmp_path):
     assert read(gate(more="baseline: last")).gate.baseline == "last"
     (tmp_path / "last").mkdir()
     assert read(gate(more="baseline: last")).gate.baseline == str(tmp_path / "last")

@@ -31,7 +31,7 @@ def test_injected_step_starts_immediately_and_is_confirmed_when_active(run):
     assert len([m for m in run.events("model") if m["state"]]) == 2, "what was to come came"
 
 
-def test_injected_step_starts_after_an_imminent_planned_change(run):
+def test_injected_step_does_not_start_before_a_scheduled_change_that_is_about_to_happen(run):
     run.ask(30.04, "inject", step=CUT)
     run.end()
     assert run.when("steady") == [0.1]

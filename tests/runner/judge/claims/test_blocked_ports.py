@@ -55,20 +55,20 @@ def test_ports_that_stay_blocked_are_reported_as_not_healed():
     assert "still blocked" in found.reason
 
 
-def test_port_block_is_unverified_if_no_traffic_passes_at_all():
+def test_port_block_is_unverified_if_the_nodes_cannot_reach_each_other_on_any_port():
     found, _ = fault(probed(closed((10.05, False), (20.06, True)), (10.05, False), (20.06, True)), "quiet")
     assert (found.effective, found.healed) == (None, True)
     assert found.reason == UNSEEN
     assert "no traffic passes between the nodes: n1→n2 at p2p (tcp to)" in found.evidence[0].seen
 
 
-def test_port_block_is_verified_outside_an_overlapping_full_partition():
+def test_port_block_is_verified_even_if_a_full_partition_overlaps_part_of_it():
     journal = closed((13.04, False), (17.04, True), whole=(13.0, 17.0))
     found, _ = fault(probed(journal, (10.05, False), (20.06, True)), "quiet")
     assert (found.effective, found.healed, found.reason) == (True, True, "")
 
 
-def test_port_heal_is_verified_when_a_longer_full_partition_ends():
+def test_heal_of_a_port_block_is_verified_once_an_overlapping_full_partition_ends():
     journal = closed((15.04, False), (24.04, True), whole=(15.0, 24.0))
     found, _ = fault(probed(journal, (10.05, False), (24.05, True)), "quiet")
     assert (found.effective, found.healed) == (True, True)
@@ -94,7 +94,7 @@ def test_port_heal_is_unverified_if_one_pair_stays_unreachable_even_though_anoth
     )
 
 
-def test_probe_type_that_never_passes_is_excluded_and_reported():
+def test_probe_type_that_never_reaches_the_port_is_reported_but_does_not_prevent_verification():
     """A stateful firewall may drop packets that belong to no connection."""
     journal = probed(closed(), (10.05, False), (20.06, True), probe_kinds=PROBE_KINDS[2:])
     found, _ = fault(silent(journal, PROBE_KINDS[:2]), "quiet")

@@ -39,7 +39,7 @@ def halves(condition=SLOW):
     return NetworkModel(NAMES).with_link(LEFT, RIGHT, condition)
 
 
-def test_two_node_pairs_are_measured_per_direction_between_node_sets():
+def test_two_node_pairs_are_measured_in_each_direction_of_a_link_between_two_node_sets():
     own = halves().with_link(RIGHT, LEFT, LinkCondition(loss=0.1))
     pairs = chosen_pairs(own, own, 1, everywhere)
     assert sum(a in LEFT and b in RIGHT for a, b in pairs) == 2
@@ -126,7 +126,7 @@ def test_unimpaired_links_need_no_probe_tolerance():
     assert link_tolerances([NetworkModel(NAMES), NetworkModel(NAMES).with_cut(LEFT, RIGHT)], NAMES) is None
 
 
-def test_probe_tolerance_of_each_link_direction_allows_for_its_worst_planned_delay_and_loss():
+def test_probe_timeout_and_loss_tolerance_follow_the_worst_planned_delay_and_loss_in_each_link_direction():
     lossy = NetworkModel(NAMES).with_link(["n1"], RIGHT, LinkCondition(loss=0.3, delay_s=0.02, jitter_s=0.01))
     found = link_tolerances([NetworkModel(NAMES), halves(), lossy], NAMES)
     assert allowed(found, "n1", "n11") == (0.1, 12)
@@ -136,7 +136,9 @@ def test_probe_tolerance_of_each_link_direction_allows_for_its_worst_planned_del
 
 
 @pytest.mark.parametrize(("loss", "corrupt"), [(0.02, 0.0), (0.3, 0.0), (0.0, 0.2), (0.5, 0.5), (0.9, 0.0)])
-def test_probe_tolerance_is_the_fewest_consecutive_losses_that_meet_the_false_alarm_limit(loss, corrupt):
+def test_lost_probe_threshold_is_the_smallest_that_keeps_the_false_alarm_probability_within_the_limit(
+    loss, corrupt
+):
     found = link_tolerances([halves(LinkCondition(loss=loss, corrupt=corrupt))], NAMES)
     _, row = allowed(found, "n1", "n11")
     lost = 1 - (1 - loss) * (1 - corrupt)

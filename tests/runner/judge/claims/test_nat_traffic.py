@@ -85,7 +85,7 @@ def test_byte_counts_distinguish_a_tcp_bypass_from_external_peers(client, server
     assert not is_bypassed(replies)
 
 
-def test_tcp_flow_counts_as_a_partition_bypass_if_no_known_address_is_in_use_or_the_client_ports_match():
+def test_tcp_flow_bypasses_a_partition_if_client_ports_match_or_no_connection_uses_a_known_node_address():
     other = [(600, 1100), (950, 2300), (1400, 3050)]
     assert is_bypassed(tcp(BUSY, other, {}, (50000, 60000)))
     assert is_bypassed(tcp(BUSY, other, OTHER_TCP, (50000, 50000)))

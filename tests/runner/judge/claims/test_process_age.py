@@ -97,7 +97,7 @@ def test_fault_that_never_reached_the_agent_is_unverified_rather_than_unhealed(k
     assert verdict.exit_code == 3
 
 
-def test_supervisor_restart_is_tolerated_if_the_process_is_promptly_killed():
+def test_kill_is_still_verified_if_a_process_restarted_by_a_supervisor_is_promptly_killed_again():
     def crashed(until: float, *again: float):
         ran = lambda t, n: "none" if n == "n1" and 10 < t < 20 and not 13.9 < t < until else "running"  # noqa: E731
         journal = Journal(World(names(4), process_state=ran), until=30.0).kill(10.0, 20.0, ["n1"])

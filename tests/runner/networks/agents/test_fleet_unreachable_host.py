@@ -74,7 +74,7 @@ def test_block_height_to_query_is_sent_only_to_the_host_that_runs_the_query(flee
     assert [h.asked["of"] for h in hosts] == [{"n1 hash": 7}, {"n2 hash": 9}]
 
 
-def test_change_begins_once_all_reachable_hosts_confirm_it(fleet, hosts, emitted):
+def test_fault_is_reported_as_started_once_all_reachable_hosts_confirm_it(fleet, hosts, emitted):
     fleet.request("reconcile", generation=1, changes=[])
     hosts[0].began("cut")
     assert not [e for e in emitted if e["event"] == "began"]
