@@ -51,7 +51,7 @@ def test_opening_a_driver_does_not_change_the_network(bench, sessions):
     assert bench.footprint() == before
 
 
-def test_every_node_has_processes(session, bench):
+def test_driver_lists_at_least_one_process_for_every_node(session, bench):
     members = session.driver.link.request("members", nodes=list(bench.names))
     assert set(members) == set(bench.names)
     assert all(members.values())

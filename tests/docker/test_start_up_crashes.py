@@ -19,7 +19,7 @@ NODE = (
 @pytest.mark.parametrize(
     ("fails_at", "verdicts"), [(2, {"violated", "inconclusive"}), (0, {"held"})], ids=["crash", "good"]
 )
-def test_a_crash_at_the_first_start_after_a_restart_prevents_a_held_verdict(
+def test_run_does_not_hold_if_a_restarted_container_crashes_once_while_starting(
     docker,  # noqa: F811
     trial,  # noqa: F811
     tmp_path,

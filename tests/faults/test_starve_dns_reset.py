@@ -23,7 +23,7 @@ def test_starve_sets_the_requested_cpu_memory_and_disk_limits():
     assert one.claims() == {"starved"}
 
 
-def test_full_disk_sets_no_throughput_limit():
+def test_disk_full_setting_fills_the_disk_without_limiting_its_throughput():
     one = fault("starve", {"of": "n2", "disk": "full"})
     assert effect(one, one.choose(pool(4)), NAMES).on_nodes(ResourceLimits) == {
         "n2": ResourceLimits(disk_full=True)

@@ -17,7 +17,9 @@ expect: [{always: no_crash}]
 """
 
 
-def test_requests_reach_only_their_targets_and_a_failure_is_inconclusive(trial, scenario):
+def test_admin_requests_reach_only_their_targets_and_a_failed_request_makes_the_run_inconclusive(
+    trial, scenario
+):
     live = trial(scenario(STEPS, network=mock_node.nodes()), "--json", "--allow-exec")
     ended = live.end()
     results = {event["trial"]: event for event in live.events("activity")}

@@ -39,7 +39,9 @@ def test_gate_with_parallel_trials_and_a_fixed_subnet_passes_and_uploads_no_secr
     assert [seatrial("verify", str(copy)).code for copy in uploaded_gates(tmp_path)] == [0, 0]
 
 
-def test_heal_removes_the_deployment_of_one_dead_run(docker, trial, tmp_path):
+def test_heal_command_removes_the_deployment_of_the_given_killed_run_and_keeps_that_of_another(
+    docker, trial, tmp_path
+):
     file = paused(tmp_path, {"services": {"one": SERVICE}}, "20m")
     first, second = runs = [trial(file, "--lease", "10m") for _ in range(2)]
     for run in runs:

@@ -48,7 +48,7 @@ def test_storage_fault_is_verified_only_if_the_node_triggers_it(trial, scenario)
     assert "0 fsync calls matched 'absent'" in str(ended.verdict)
 
 
-def test_nothing_remains_after_sigkill_of_the_runner(trial, scenario, tmp_path):
+def test_no_processes_or_loop_devices_remain_after_the_runner_is_killed(trial, scenario, tmp_path):
     live = trial(scenario(FAULTS.replace("LENGTH", "100s"), network=NODES))
     for number in range(1, 10):
         live.wait_event("storage", node=f"n{number}")

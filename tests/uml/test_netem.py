@@ -103,7 +103,7 @@ def test_delay_and_bandwidth_limit_apply_together(conditions: dict[str, Any]) ->
     assert seen["max"] < 0.03 + 0.25 + 0.1  # what would queue longer is lost
 
 
-def test_each_direction_has_its_own_condition(conditions: dict[str, Any]) -> None:
+def test_two_directions_of_a_link_can_have_different_loss_and_delay(conditions: dict[str, Any]) -> None:
     seen = conditions["two_links"]
     assert within_binomial_bounds(seen["lost"], 0.5, seen["sent"])
     assert seen["median"] < 0.01

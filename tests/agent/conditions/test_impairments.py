@@ -105,7 +105,9 @@ def test_every_link_maps_to_the_traffic_class_of_its_impairment(rules: list, by_
 
 @settings(max_examples=100, deadline=None)
 @given(rules=st.lists(st.tuples(subsets, subsets, conditions), max_size=4), sending=st.booleans())
-def test_per_node_layout_maps_each_link_to_its_impairment(rules: list, sending: bool) -> None:
+def test_traffic_classes_built_for_one_node_give_each_of_its_links_the_planned_impairment(
+    rules: list, sending: bool
+) -> None:
     model = model_of(rules)
     links = read_links(model.describe().get("links"))
     numbers = Numbers()

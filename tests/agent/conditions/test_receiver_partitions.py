@@ -188,7 +188,9 @@ def test_only_declared_ports_are_cut_in_a_shared_namespace(mixed: ExternalNetwor
     assert differences(before, mixed.snapshot()) == []
 
 
-def test_one_way_cut_drops_the_responses_of_the_cut_peer(mixed: ExternalNetwork, agent: FoundAgent) -> None:
+def test_one_way_cut_makes_a_request_in_the_opposite_direction_time_out(
+    mixed: ExternalNetwork, agent: FoundAgent
+) -> None:
     """With a cut from n3 to n1, the packets of n1 reach n3, but the responses are dropped."""
     agent.attach(mixed)
 

@@ -248,7 +248,9 @@ def test_undo_record_restarts_the_node_after_the_agent_is_killed(
     assert wait_for(lambda: len(network.snapshot()["processes"]["n1"]) == 1, 2)
 
 
-def test_undo_record_restarts_a_node_in_a_shared_namespace(agent: FoundAgent) -> None:
+def test_node_in_a_shared_namespace_is_restarted_from_the_undo_record_after_the_agent_is_killed(
+    agent: FoundAgent,
+) -> None:
     with ExternalNetwork(3, shared=2) as network:
         agent.attach(network, "n1", run=run_of(network, "n1"))
         agent.attach(network, "n2", "n3")
@@ -307,7 +309,9 @@ def test_process_already_stopped_before_a_pause_stays_stopped_after_heal(
         assert not stopped(network.pids["n2"])
 
 
-def test_replacement_process_is_paused_promptly(network: ExternalNetwork, agent: FoundAgent) -> None:
+def test_process_that_replaces_a_paused_node_is_also_paused_within_two_seconds(
+    network: ExternalNetwork, agent: FoundAgent
+) -> None:
     agent.attach(network)
     agent.change(1, paused("n1"))
     agent.event("paused", node="n1")
@@ -420,7 +424,9 @@ def test_new_address_of_a_partitioned_node_is_blocked_at_its_peers(
     assert space in network.snapshot()["namespaces"]
 
 
-def test_agent_releases_a_deleted_namespace(network: ExternalNetwork, agent: FoundAgent) -> None:
+def test_agent_keeps_no_reference_to_a_deleted_network_namespace(
+    network: ExternalNetwork, agent: FoundAgent
+) -> None:
     """The agent keeps no reference to the namespace, so its links are destroyed with it."""
     agent.attach(network, by="netns")
     agent.ask("watch", eye=True, pairs=[["n1", "n2"], ["n2", "n1"]])

@@ -104,7 +104,7 @@ def test_state_change_of_a_cached_process_is_detected(start):
     assert summarize_processes([seen], home())["n1"].state == "stopped"
 
 
-def test_reused_pid_of_a_cached_process_gets_a_new_start_time(start):
+def test_new_process_that_reuses_a_cached_pid_is_reported_with_its_own_start_time(start):
     first = start()
     seen = node(first)
     with open(f"/proc/{first.pid}/ns/net") as place:

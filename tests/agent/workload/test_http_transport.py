@@ -244,7 +244,7 @@ def test_invalid_or_duplicate_workloads_are_rejected(monitor, wrong):
     assert monitor.refused("load", **{**fields, "streams": [], "walks": []})["kind"] == "refused"
 
 
-def test_requests_for_an_unknown_workload_fail_as_missing(monitor):
+def test_workload_commands_fail_with_a_missing_error_if_the_workload_name_is_unknown(monitor):
     for do in ("unload", "seek"):
         assert monitor.refused(do, load="it", of={})["kind"] == "missing"
     begin(monitor)

@@ -56,7 +56,9 @@ def test_engine_refuses_external_programs_by_default_even_if_it_is_called_direct
     assert not (folder / "runs").exists()
 
 
-def test_external_programs_of_all_files_are_reported_together(call, engine, folder):
+def test_run_without_allow_exec_lists_the_external_programs_of_all_scenario_files_at_once(
+    call, engine, folder
+):
     (folder / "other.yaml").write_text(WITH_ACTIVITY)
     done = call("run", "good.yaml", "beside.yaml", "other.yaml")
     assert (done.exit_code, len(done.stderr.splitlines()), engine.asked) == (2, 4, [])

@@ -31,7 +31,7 @@ def test_output_file_extension_selects_yaml(call, folder):
     assert yaml.safe_load(written) == json.loads(call("export", "good.yaml").stdout)
 
 
-def test_omissions_are_reported_on_stderr(call, folder):
+def test_import_reports_the_unsupported_parts_of_an_experiment_on_stderr(call, folder):
     (folder / "poke.json").write_text(json.dumps(EXPERIMENT))
     done = call("import", "poke.json")
     assert done.exit_code == 0

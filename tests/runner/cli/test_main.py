@@ -237,7 +237,7 @@ def test_colour_output_depends_on_the_environment_the_terminal_type_and_the_colo
     assert console.paint(Terminal(), wanted=requested).on is coloured
 
 
-def test_text_that_cannot_be_encoded_raises_no_error_on_a_broken_pipe(monkeypatch):
+def test_printing_unencodable_text_to_a_broken_pipe_raises_no_error(monkeypatch):
     reader, writer = os.pipe()
     os.close(reader)
     with open(writer, "w", encoding="ascii") as stream:

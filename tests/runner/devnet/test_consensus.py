@@ -239,7 +239,7 @@ class TestMemory:
         bench.acks(block, THREE, blank)
         return block
 
-    def test_node_without_history_votes_immediately_if_all_nodes_are_new(self):
+    def test_node_without_a_stored_voting_history_votes_immediately_if_its_peers_have_none_either(self):
         bench = Bench(memory=False)
         block = self.show(bench, other_layer(3), blank=THREE)
         assert bench.voted == [block.hash]
@@ -269,7 +269,7 @@ class TestMemory:
         assert bench.voted == []
         assert bench.core.blank
 
-    def test_wiped_node_does_not_vote_from_an_older_checkpoint_than_its_peers_used(self):
+    def test_wiped_node_does_not_vote_if_its_source_checkpoint_is_older_than_that_of_its_peers(self):
         bench = Bench(memory=False)
         layer = other_layer(8)
         bench.tick(layer + 0.1)

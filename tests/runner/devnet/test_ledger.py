@@ -38,7 +38,7 @@ def test_proposers_of_a_layer_are_distinct_valid_nodes(layer, nodes):
     assert all(0 <= place < nodes for place in chosen)
 
 
-def test_every_node_is_first_proposer_in_some_layer():
+def test_every_node_is_the_top_ranked_proposer_in_at_least_one_layer():
     assert {proposers(layer, NODES)[0] for layer in range(1, 200)} == set(range(NODES))
 
 

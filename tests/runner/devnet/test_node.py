@@ -160,7 +160,7 @@ def test_peer_that_sends_garbage_after_the_handshake_is_disconnected(four):
     wait_for(lambda: four.finals("v1")[0] > final + 1)
 
 
-def test_node_with_an_unknown_bug_exits_with_a_one_line_error(tmp_path):
+def test_node_exits_with_a_one_line_error_if_it_is_configured_with_an_unknown_bug_name(tmp_path):
     with Nodes(tmp_path, 2, bugs=["no-such"]) as nodes:
         nodes.start("v1")
         assert nodes.running["v1"].wait(20) == 1
@@ -187,7 +187,7 @@ def test_node_exits_with_an_error_if_its_data_folder_is_unusable(tmp_path):
         assert nodes.log("v1").startswith("v1 cannot run: ")
 
 
-def test_configured_bug_takes_effect_in_real_processes(tmp_path):
+def test_node_processes_configured_with_the_forgets_peers_bug_do_not_reconnect(tmp_path):
     with Nodes(tmp_path, 4, bugs=["forgets-peers"]) as nodes:
         nodes.start()
         wait_for(nodes.together)

@@ -29,7 +29,7 @@ def approximately(*periods):
 
 
 @pytest.mark.parametrize("fault", [{"partition": "halves"}, {"pause": "n1"}])
-def test_heartbeat_rate_is_reduced_only_far_from_faults_and_from_the_end_of_the_run(
+def test_heartbeats_slow_down_only_while_no_fault_is_near_and_the_run_is_not_about_to_end(
     monkeypatch, tmp_path, fault
 ):
     timeline = [{"at": "30s", "for": "20s", **fault}]
@@ -39,7 +39,7 @@ def test_heartbeat_rate_is_reduced_only_far_from_faults_and_from_the_end_of_the_
         assert run.when("model")[:2] == [run.when("steady")[0] + at for at in (30, 50)]
 
 
-def test_a_triggered_fault_ends_the_quiet_period_before_it_is_sent(monkeypatch, tmp_path):
+def test_normal_heartbeat_rate_is_restored_before_a_triggered_fault_is_injected(monkeypatch, tmp_path):
     timeline = [{"when": "height >= 20", "within": "60s", "for": "5s", "partition": "halves"}]
     with simulated_run(monkeypatch, tmp_path, timeline=timeline, expect=[RECOVERS]) as run:
         run.end()

@@ -100,7 +100,7 @@ def test_summary_names_the_failed_container(may_fail):
         ((replace(JOB, kind="init"), 1), True, "launch"),
     ],
 )
-def test_container_failure_blocks_a_launch_whatever_the_inconclusive_limit_of_the_gate(
+def test_container_failure_blocks_the_launch_even_if_the_gate_allows_inconclusive_trials(
     tmp_path, has_verdict, step, is_interrupted, answer
 ):
     (tmp_path / "journal.jsonl").write_text("".join(json.dumps(e) + "\n" for e in journal(step)))

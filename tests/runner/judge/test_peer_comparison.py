@@ -41,7 +41,7 @@ def test_peer_lists_are_not_compared_if_the_overlay_was_not_observed():
     assert "not compared" in summary(verdict, directory="r")
 
 
-def test_a_peer_that_leaves_a_peer_list_within_one_sample_counts_as_a_detected_loss():
+def test_peer_loss_counts_as_detected_if_the_peer_list_drops_the_killed_node_by_the_next_sample():
     def facts(t, node):
         if 8 <= t < 14:
             return "refused" if node == "n2" else {"graph:mesh": ""}

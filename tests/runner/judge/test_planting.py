@@ -54,7 +54,7 @@ def test_events_before_the_planted_defect_are_unchanged(defect):
 
 
 @pytest.mark.parametrize("defect", ["silence", "halt", "stuck_node", "fork", "rollback", "lost_write"])
-def test_planting_a_defect_returns_unobserved_if_the_run_has_no_queries_or_workloads(defect):
+def test_planted_defect_is_reported_as_unobserved_if_the_run_has_no_queries_or_workloads(defect):
     events = Journal(World(NODES, lambda t, node: None), 20).events()
     assert plant(events, defect, "n2", 10) == UNOBSERVED
 
@@ -64,7 +64,7 @@ def test_planting_a_halt_or_fork_in_a_stopped_chain_has_no_effect():
     assert [plant(events, defect, "n2", 15) for defect in ("halt", "fork")] == [NO_EFFECT] * 2
 
 
-def test_planted_defect_persists_after_a_sample_that_repeats_the_full_state_of_all_nodes():
+def test_planted_defect_is_not_erased_by_a_later_full_state_sample():
     events = run()
     frame = next(e for e in events if e["event"] == "sample" and e["t"] == 30)
     frame |= {"key": True, "nodes": {node: {"answers": True, "facts": chain(30)} for node in NODES}}

@@ -91,7 +91,7 @@ def test_beacon_preset_keeps_a_long_list_of_connected_peers():
         (OUTBOUND | {"n4": None}, Is(bound="degree == 1", of="n1", graph="mesh"), "unknown"),
     ],
 )
-def test_graph_predicates_are_decided_only_by_the_peer_lists_that_are_known(lists, check, expected):
+def test_graph_predicates_are_unknown_if_the_result_depends_on_a_missing_peer_list(lists, check, expected):
     world = World(names(4), lambda t, n: {"graph-id": f"p{n[1]}", "graph:mesh": lists.get(n)})
     result = found(Journal(world, 8), check)
     assert result.answer.value == expected, result.reason

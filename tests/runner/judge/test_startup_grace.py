@@ -131,7 +131,7 @@ def test_node_that_never_comes_back_does_not_affect_checks_of_other_nodes():
     assert result(journal, {"up": {"of": ["n2"]}}).verdict == "held"
 
 
-def test_a_second_fault_does_not_hide_a_node_that_never_came_back():
+def test_up_predicate_is_unknown_if_a_node_that_never_recovered_is_killed_again():
     journal = restart(responds=NEVER, ready=NEVER, until=60).kill(50, 59.5, ["n1"], "again")
     assert result(journal, "up").verdict == "unknown"
 

@@ -121,7 +121,7 @@ def test_secret_is_redacted_everywhere_except_inside_an_image_name():
     assert errors.masked("postgres:17: bad password postgres") == "postgres:17: bad password ***"
 
 
-def test_a_release_in_a_foreign_namespace_is_not_uninstalled():
+def test_release_is_not_uninstalled_from_a_namespace_that_seatrial_did_not_create():
     cluster = SimpleNamespace(
         find=lambda *_: {"metadata": {}}, list=lambda *_: pytest.fail("it was searched")
     )

@@ -106,7 +106,7 @@ def test_kustomize_overlay_is_rendered_and_its_base_folder_counts_as_a_trial_inp
     assert [one.path for one in references(scenario)] == [str(tmp_path / "base"), str(tmp_path / "test")]
 
 
-def test_fixed_node_ports_are_dropped():
+def test_fixed_node_port_numbers_are_removed_from_service_manifests():
     service = {**one("Service"), "spec": {"ports": [{"port": 80, "nodePort": 30080}]}}
     objects.free_node_ports(service)
     assert service["spec"]["ports"] == [{"port": 80}]

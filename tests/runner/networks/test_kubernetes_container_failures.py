@@ -365,7 +365,7 @@ def watched(cluster, *, is_abandoned=False):
 
 
 @pytest.mark.parametrize(("early", "late", "causes"), WATCHES.values(), ids=WATCHES)
-def test_broken_watch_either_loses_no_event_or_is_recorded_as_a_gap(early, late, causes):
+def test_interrupted_kubernetes_watch_either_delivers_every_event_or_records_a_gap(early, late, causes):
     assert [one.cause for one in watched(ScriptedCluster(early, late))] == causes
 
 

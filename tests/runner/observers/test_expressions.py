@@ -65,7 +65,7 @@ def test_sets_ignore_order_and_duplicates():
 
 
 @pytest.mark.parametrize("response", [{}, {"m": 3}, {"m": [None]}, {"m": ["x" * 500_000]}])
-def test_an_unreadable_set_is_unknown(response):
+def test_set_expression_has_no_value_if_the_response_cannot_be_read_as_a_set(response):
     assert fact({"set": "m"}, response) is None
 
 
@@ -98,7 +98,7 @@ def test_bounds_and_derived_facts_can_use_the_members_of_a_set(items, met):
         ("x + 1", "'x' is not a fact"),
     ],
 )
-def test_a_fact_that_can_never_have_a_value_is_reported(expression, reason):
+def test_validation_warns_about_a_fact_expression_that_can_never_have_a_value(expression, reason):
     (warning,) = warnings([QUERY, {"facts": {"x": expression}}])
     assert "'x' can never have a value" in warning
     assert reason in warning

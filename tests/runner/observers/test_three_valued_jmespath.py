@@ -61,7 +61,7 @@ def test_error_response_with_status_200_yields_no_default_values(error):
     assert rpc("m", [], 1, facts).reading(json.dumps({"result": error})).facts == {}
 
 
-def test_other_fields_of_an_error_response_are_still_read():
+def test_facts_are_still_read_from_the_fields_that_an_error_response_contains():
     observer = http("/", 1, {"ok": "error == null", "synced": "synced"})
     assert observer.reading('{"error": "behind", "synced": false}').facts == {"ok": False, "synced": False}
 

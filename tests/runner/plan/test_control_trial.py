@@ -41,6 +41,6 @@ def test_control_trial_keeps_targets_and_schedule_but_injects_nothing():
 
 
 @pytest.mark.parametrize("kind", [k for k, f in faults.fault.catalogue().items() if not f.beside])
-def test_no_op_faults_of_control_trials_do_not_replace_the_real_faults_in_the_catalogue(kind):
+def test_fault_catalogue_lists_the_real_faults_and_not_their_no_op_versions_for_control_trials(kind):
     """No-op faults are not registered, so scenarios cannot use them."""
     assert faults.fault.catalogue()[kind].__module__ == f"faults.{kind}"

@@ -16,7 +16,7 @@ NETWORK = Network("local", (Group("nodes", MEMBERS), Group("db", ("db1",), helpe
 NODES = describe_nodes(NETWORK)
 
 
-def test_helpers_are_selected_only_by_name():
+def test_helper_nodes_are_targeted_only_if_the_selector_names_them_or_their_group():
     for of, expected in ((None, MEMBERS), ("nodes", MEMBERS), ("db", ("db1",)), ("db1", ("db1",))):
         targets = Targets.model_validate({"of": of} if of else {})
         assert select(targets, Pool(NODES, Random(0))) == Roster(NODES).select(targets) == expected

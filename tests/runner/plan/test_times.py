@@ -197,7 +197,7 @@ def test_network_model_reflects_exactly_the_active_faults(drawn):
         assert change.model == model_at(one, change.at_s)
 
 
-def test_standby_nodes_enter_the_model_when_started():
+def test_standby_nodes_join_the_network_model_only_when_a_step_starts_them():
     one = plan(
         step("go", "start", "joiners", "20s"),
         step("split", "partition", "halves", "10s", "20s"),

@@ -55,7 +55,7 @@ def test_the_quorum_is_derived_from_the_fault_model(state, healthy, connected):
     assert quorum(state) == (healthy, connected)
 
 
-def test_baseline_link_conditions_do_not_count_as_impairments():
+def test_link_that_is_only_as_slow_as_its_baseline_does_not_exclude_nodes_from_the_healthy_quorum():
     assert quorum({**slow(50), "status": {"n1": DOWN}}, baseline=slow(50))[0] == "2345"
     assert quorum(slow(250), baseline=slow(50))[0] == ""
 
@@ -178,11 +178,11 @@ def test_lagging_node_that_is_catching_up_does_not_count_as_chain_progress():
 @pytest.mark.parametrize(
     ("why", "verdict"), [(("unknown", "timeout"), "unknown"), (("refused", "no"), "violated")]
 )
-def test_cpu_pressure_excuses_timeouts_but_not_refused_requests(why, verdict):
+def test_refused_requests_violate_availability_under_cpu_pressure_but_timeouts_do_not(why, verdict):
     assert result(served(lambda node, t: 15 < t < 40, why=why, busy=lambda t: 0.95)).verdict == verdict
 
 
-def test_outage_during_a_host_stall_is_unknown():
+def test_available_predicate_is_unknown_if_an_outage_coincides_with_a_host_stall():
     journal = served(lambda node, t: 15 < t < 27)
     journal.add("host_stall", 22.0, lost_s=4.0, cause="suspended", **{"from": 18.0, "to": 22.0})
     assert result(journal).verdict == "unknown"

@@ -66,7 +66,7 @@ def test_result_is_known_again_once_the_fact_is_reported_again(expression, fact)
     assert found(network(facts_of), expression).answer is HELD
 
 
-def test_fact_absent_from_a_full_sample_becomes_unknown():
+def test_predicate_is_unknown_if_its_fact_is_absent_from_a_full_state_sample():
     journal = without_facts("nothing").events()
     last = [e for e in journal if e["event"] == "sample"][-1]
     last["key"] = True
@@ -103,7 +103,7 @@ def test_result_is_unknown_if_a_node_stops_responding_unless_a_fault_killed_the_
     assert found(killed, expression).answer is HELD
 
 
-def test_finality_age_is_not_reset_by_a_reporting_gap():
+def test_finality_age_keeps_growing_while_a_node_briefly_reports_no_facts():
     def facts_of(t, n):
         return {} if n == "n2" and 9 <= t < 11 else chain(min(t, 7))
 

@@ -25,7 +25,7 @@ def add_replies(journal, start, end, met=True, every=1.0, takes=0.1, **more):
     return journal
 
 
-def test_probe_key_depends_on_content_not_on_field_order():
+def test_probe_identifier_depends_on_the_probe_settings_but_not_on_their_order():
     one = Probe.model_validate(API)
     assert one.key == Probe.model_validate(dict(reversed(API.items()))).key
     assert one.key != Probe.model_validate({**API, "tolerance": 204}).key
@@ -58,7 +58,7 @@ def test_stale_response_makes_the_result_unknown():
     assert "did not respond for 2.4 s" in old.reason
 
 
-def test_slow_response_extends_the_staleness_limit():
+def test_slow_probe_response_stays_valid_for_longer_before_it_counts_as_stale():
     journal = network().probe(API, 8.0, 5.0, True)
     assert found(journal, PROBE, at=15.0).answer is HELD
     assert found(journal, PROBE, at=15.5).answer is UNKNOWN

@@ -38,7 +38,7 @@ def test_sample_changes_include_all_facts_if_no_filter_is_given():
     assert [report[1] for report in SampleChanges(REPORTS, None).numbers()] == [5, 3, 4, 5]
 
 
-def test_fact_of_an_arbitrary_type_does_not_break_grouping():
+def test_nodes_are_grouped_by_block_even_if_another_fact_has_an_unsupported_type():
     assert [a.nodes for a in SampleChanges([("n1", {"head": A, "x": object()}, {})], None).points()] == [
         ["n1"]
     ]

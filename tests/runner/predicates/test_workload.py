@@ -37,7 +37,7 @@ def test_nothing_lost_predicate_holds_if_all_acknowledged_writes_are_stored():
     )
 
 
-def test_lost_write_is_reported_by_key_in_every_window():
+def test_lost_write_violates_always_during_and_after_expectations_and_the_reason_names_its_key():
     load = sent(stored=lambda reader, node, number, due: reader != "n3" or (node, number) != ("n2", 100))
     by = run(
         load,
@@ -144,7 +144,7 @@ def test_write_missing_from_an_advancing_chain_is_lost():
     )
 
 
-def test_lost_write_is_still_a_violation_if_older_writes_are_read_back_again():
+def test_lost_write_stays_a_violation_after_later_read_backs_that_cover_only_older_writes():
     gone = ("n2", 300)
     load = chain(stored=lambda reader, node, number, due: None if (node, number) == gone else due + 2.0)
     journal = load.write(Journal(World(list(N)), until=40.0).split(15, 25, SIDES))
@@ -234,7 +234,7 @@ def during(load, **more):
     return found.verdict, found.reason
 
 
-def test_high_latency_is_unknown_if_the_load_generator_was_late():
+def test_serves_predicate_is_unknown_if_latency_is_high_while_the_load_generator_is_late():
     assert during(sent(answer=slow))[0] == "violated"
     for late_s in (0.3, 1.0):
         answer, reason = during(sent(answer=slow, late_s=lambda t, by=late_s: by if 16 < t < 26 else 0.0))
@@ -244,7 +244,7 @@ def test_high_latency_is_unknown_if_the_load_generator_was_late():
 
 
 @pytest.mark.parametrize(("busy", "answer"), [(0.5, "violated"), (0.95, "unknown")])
-def test_high_latency_is_unknown_under_high_cpu_pressure(busy, answer):
+def test_serves_predicate_is_unknown_if_latency_is_high_under_high_cpu_pressure(busy, answer):
     found, reason = during(sent(answer=slow, busy=lambda t: busy))
     assert (found, "CPU pressure 95%" in reason) == (answer, busy > 0.9)
 
@@ -350,7 +350,7 @@ def test_serves_predicate_holds_if_the_number_of_fast_nodes_stays_the_same(answe
     assert found.verdict == "held", found.reason
 
 
-def test_serves_predicate_waits_for_a_request_to_every_node_if_only_some_accept_writes():
+def test_serves_predicate_holds_at_a_low_request_rate_if_a_fault_changes_which_nodes_accept_writes():
     nodes = names(20)
 
     def answer(node, due):
@@ -466,7 +466,7 @@ def test_no_stale_read_predicate_is_unknown_without_reads():
     assert found.verdict == "held"
 
 
-def test_writes_that_never_reach_the_chain_violate_included():
+def test_included_predicate_is_violated_if_writes_never_reach_the_chain():
     load = chain(stored=lambda reader, node, number, due: None if node == "n2" else due + 0.5)
     answer, reason = always(load, {"included": {"latency": "3s"}})
     assert (answer, "% of 1" in reason and "99% wanted" in reason) == ("violated", True), reason

@@ -48,7 +48,7 @@ def test_journal_index_groups_events_into_lists_by_type():
     assert (index.clocks, index.wipes) == (events[::2], events[1:2])
 
 
-def test_the_documentation_explains_only_declared_events():
+def test_every_event_type_in_the_journal_documentation_is_declared_in_the_code():
     page = (ROOT / "docs/contributing/journal.md").read_text()
     table = "".join(re.findall(r"^\| event \|.*\n((?:\|.*\n)+)", page, re.M))
     explained = {kind for row in table.splitlines() for kind in re.findall(r"`(\w+)`", row.split("|")[1])}

@@ -63,7 +63,9 @@ def test_untrusted_text_is_escaped_and_illegal_xml_characters_are_removed(violat
 
 
 @pytest.mark.parametrize(("verdict", "code"), [("inconclusive", 3), ("held", 4), ("held", 5)])
-def test_a_run_that_did_not_hold_never_passes(held, verdict, code):
+def test_junit_report_has_an_error_if_the_run_did_not_hold_although_all_its_expectations_did(
+    held, verdict, code
+):
     held.update(verdict=verdict, exit_code=code, reasons=["aborted by hand"])
     root = parsed(held)
     check_shape(root)
@@ -85,7 +87,7 @@ def test_each_run_is_a_separate_test_suite(held, violated):
 
 
 @pytest.mark.parametrize(("effective", "errors"), [(True, []), (None, ["it failed: no such worker"])])
-def test_activity_is_a_separate_test_case(held, effective, errors):
+def test_chaos_toolkit_activity_is_reported_as_its_own_junit_test_case(held, effective, errors):
     reason = errors[0] if errors else ""
     held["faults"][0].update(name="drain", kind="activity", targets=[], effective=effective, reason=reason)
     (case,) = [c for c in parsed(held).iter("testcase") if "drain" in c.get("name")]

@@ -42,14 +42,16 @@ def ranked(data):
     return [data["lines"][kind[0]][4] for kind in data["kinds"]]
 
 
-def test_lines_are_timed_by_file_growth_regardless_of_the_node_clocks(tmp_path):
+def test_log_lines_are_ordered_by_when_they_were_written_even_if_node_clocks_are_skewed(tmp_path):
     write_logs(tmp_path, [(1, "n2", "00:03:00 ahead"), (2, "n1", "23:59:52.02 exact"), (3, "n2", "undated")])
     assert timed(merged(tmp_path)) == [(1, "ahead"), (2.02, "exact"), (3, "undated")]
     assert not merged(tmp_path)["estimated"]
 
 
 @pytest.mark.parametrize(("skew_s", "shown"), [(120, "00:02:05"), (-60, "23:59:05"), (86400, "00:00:05")])
-def test_older_runs_use_log_timestamps_corrected_for_clock_skew_and_time_zone(tmp_path, skew_s, shown):
+def test_log_timestamps_are_corrected_for_skew_and_time_zone_if_write_times_were_not_recorded(
+    tmp_path, skew_s, shown
+):
     (tmp_path / "times.json").write_text('{"n1": [[1, NaN, 2]]}')
     (tmp_path / "n1.log").write_text("05:30:06 in India\n")
     (tmp_path / "n2.log").write_text(f"23:59:55 before\n{shown} skewed\n00:00:15 after\npanic: boom\n")
@@ -89,7 +91,7 @@ def test_log_templates_are_ranked_by_novelty_then_severity_then_failing_node(tmp
     ]
 
 
-def test_a_long_log_is_bounded_and_keeps_the_error_after_the_heal(tmp_path, monkeypatch):
+def test_long_log_is_truncated_but_keeps_an_error_that_was_logged_after_the_heal(tmp_path, monkeypatch):
     monkeypatch.setattr(merged_logs, "READ_BYTES", 20_000)
     monkeypatch.setattr(merged_logs, "MAX_LINES", 50)
     noise = "\n".join(["INFO tick"] * 100)

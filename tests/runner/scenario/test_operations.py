@@ -112,7 +112,7 @@ def test_default_search_includes_command_operations_only_with_allow_exec(allow_e
     assert needing_exec(loaded) == ["remove"]
 
 
-def test_schedule_has_at_most_one_membership_change_and_can_be_shrunk_to_that_change():
+def test_generated_schedule_has_at_most_one_membership_change_and_can_be_shrunk_to_that_change():
     loaded = load(text("{at: 1s, restart: n1}")).scenario
     space = load_space(None, 3, loaded, allow_exec=True)
     queue = ScheduleQueue(loaded, space, 1, Budget(60, None, lambda: 0.0))

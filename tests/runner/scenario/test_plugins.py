@@ -57,7 +57,7 @@ def results(scenario):
     return [e.verdict for e in judge(scenario, Journal(World(names(3)), 12).events()).expectations]
 
 
-def test_built_in_names_need_no_package_metadata():
+def test_scenario_that_uses_only_built_in_names_loads_without_scanning_plugin_entry_points():
     valid(
         DEVNET + "define: {ok: [up, synced]}\ntimeline: [{at: 1s, for: 1s, kill: n1}]\nexpect: [{always: ok}]"
     )
@@ -95,7 +95,7 @@ def test_two_packages_cannot_declare_one_name(tmp_path):
     assert "more than once" in load(DEVNET + "expect: [{always: below}]").problems[0].message
 
 
-def test_a_predicate_file_is_executed_only_with_permission(tmp_path):
+def test_a_predicate_file_is_executed_only_with_allow_exec(tmp_path):
     (tmp_path / "checks.py").write_text(PREDICATES + "open('executed', 'w').close()")
     checked = valid(WITH_FILE)
     assert results(checked) == results(valid(checked.resolved)) == ["unknown", "unknown"]
@@ -131,7 +131,7 @@ def test_invalid_predicate_file_is_rejected_with_a_specific_error(tmp_path, old,
 
 
 @pytest.mark.parametrize("use", ["kv.yaml", "kv"])
-def test_a_preset_is_stored_with_the_run(tmp_path, restart, use):
+def test_stored_scenario_still_loads_after_its_preset_file_is_deleted(tmp_path, restart, use):
     (tmp_path / "kv.yaml").write_text(PRESET)
     install(tmp_path / "site", "extra", "PATH = 'kv.yaml'", presets={"kv": "PATH"})
     ran = valid(WITH_PRESET.replace("USE", use))
@@ -143,7 +143,7 @@ def test_a_preset_is_stored_with_the_run(tmp_path, restart, use):
     assert (stored.network, stored.workload, stored.plugins) == (ran.network, ran.workload, ran.plugins)
 
 
-def test_commands_in_a_preset_file_need_permission(tmp_path):
+def test_commands_in_a_preset_file_require_allow_exec(tmp_path):
     (tmp_path / "kv.yaml").write_text(
         "observe: {command: [a], facts: {tip: h}}\nsend: {command: [b, $key]}\nfind: {program: [c]}"
     )

@@ -262,7 +262,7 @@ def _change(value, rng):
 
 @given(st.integers(0, len(SAMPLES) - 1), st.integers(0, 2**32))
 @settings(max_examples=300, deadline=None)
-def test_mutated_value_types_yield_either_errors_or_a_scenario(which, seed):
+def test_loader_returns_either_errors_or_a_scenario_if_value_types_are_randomly_changed(which, seed):
     rng = random.Random(seed)
     data = read(SAMPLES[which], "x").data
     for _ in range(rng.randint(1, 3)):

@@ -84,9 +84,7 @@ def test_an_unreadable_journal_blocks_the_launch_even_if_inconclusive_trials_are
     ("journal", "answer"),
     [("", "launch"), ('{"t"', "launch"), ('RUN{"t": 1, "ev', "launch"), ("RUN\0\nRUN", "cannot tell")],
 )
-def test_journal_of_a_killed_runner_blocks_the_launch_only_if_corrupt_before_its_last_line(
-    tmp_path, journal, answer
-):
+def test_corrupt_journal_line_blocks_the_launch_unless_it_is_the_last_line(tmp_path, journal, answer):
     (tmp_path / "journal.jsonl").write_text(journal.replace("RUN", json.dumps({"t": 0, **RUN}) + "\n"))
     assert answer_with(tmp_path) == answer
 
@@ -100,7 +98,7 @@ def test_journal_of_a_killed_runner_blocks_the_launch_only_if_corrupt_before_its
         ([{**FAILED, "cause": ""}], "1", "launch"),
     ],
 )
-def test_a_crash_at_start_up_blocks_the_launch_unless_a_violation_would_be_tolerated(
+def test_crash_at_start_up_blocks_the_launch_unless_the_gate_tolerates_a_violated_trial(
     tmp_path, events, held, answer
 ):
     store(tmp_path, [RUN, *events])

@@ -197,13 +197,13 @@ def test_old_journals_are_deleted_even_if_compression_fails(run, tmp_path, monke
     assert any("old trials could not be compressed or deleted: No space left on device" in n for n in notes)
 
 
-def test_leftover_fault_stops_watch(run):
+def test_watch_starts_no_further_trial_after_a_trial_leaves_a_fault_unhealed(run):
     scheduler, testnet, _ = run(["stays", "held"])
     assert scheduler.left_fault
     assert len(testnet.began) == 1
 
 
-def test_history_folder_belongs_to_one_network_and_one_watch_process(run, tmp_path):
+def test_history_folder_cannot_be_used_for_another_network_or_by_a_second_watch_process(run, tmp_path):
     run(["held"])
     with pytest.raises(HistoryError, match="another network"):
         History(tmp_path / "watch", "production")

@@ -42,7 +42,7 @@ def test_named_port_of_a_query_resolves_to_the_port_that_the_group_declares():
     assert queries_for(a=", ports: {rpc: 9000}")["a1"][0].observer.port == 9000
 
 
-def test_only_devnet_nodes_are_queried_without_an_observe_section():
+def test_without_an_observe_section_only_devnet_nodes_get_a_default_query():
     found = queries_for(observe=False)
     assert found["a1"] == ()
     assert found["c"][0].observer.name == "devnet"

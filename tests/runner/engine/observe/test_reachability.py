@@ -14,7 +14,7 @@ def halves():
     return healthy.with_cut(NAMES[:10], NAMES[10:]).with_cut(NAMES[10:], NAMES[:10])
 
 
-def test_two_node_pairs_are_watched_per_direction_between_and_within_partition_sides():
+def test_heartbeats_cover_at_least_two_pairs_within_each_partition_side_and_in_each_direction():
     pairs = watched_pairs([halves()], NAMES, seed=1)
     left = set(NAMES[:10])
     for sources in (left, set(NAMES) - left):
@@ -33,7 +33,7 @@ def test_the_same_seed_watches_the_same_pairs():
 
 
 @given(st.lists(st.tuples(st.sets(st.sampled_from(NAMES)), st.sets(st.sampled_from(NAMES))), max_size=6))
-def test_watched_pairs_have_distinct_nodes_and_stay_within_the_limit(rules):
+def test_heartbeat_pairs_never_pair_a_node_with_itself_and_their_number_is_limited(rules):
     model = NetworkModel(NAMES)
     for a, b in rules:
         model = model.with_cut(a, b)
@@ -57,7 +57,7 @@ def test_reachability_is_unknown_without_heartbeats():
     assert infer_reachability(NetworkModel(NAMES), {}) is None
 
 
-def test_one_silent_pair_prevents_reporting_full_connectivity():
+def test_reachability_is_unknown_if_one_pair_loses_its_heartbeats_in_an_unpartitioned_network():
     healthy = NetworkModel(NAMES)
     beats = dict.fromkeys(watched_pairs([halves()], NAMES, seed=1), True)
     assert infer_reachability(healthy, beats) == {"blocks": [list(NAMES)], "cut": []}

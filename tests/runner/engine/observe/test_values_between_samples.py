@@ -78,7 +78,7 @@ def test_dropped_log_lines_make_the_result_unknown():
     assert run.result({"never_back": "signed"}) == "unknown"
 
 
-def test_a_height_is_not_paired_with_the_hash_of_an_earlier_line():
+def test_logged_height_is_not_combined_with_a_hash_that_was_logged_for_the_previous_height():
     pattern = r"height (?P<sealed>\d+)|hash (?P<hash>\S+)"
     run = Run([{"log": pattern}, LOGGED[1]]).log("height 1", "hash a", pattern=pattern).sample()
     assert run.log("height 2", "hash b", pattern=pattern).sample().result({"never_back": "signed"}) == "held"
@@ -155,7 +155,7 @@ def test_agree_predicate_stays_violated_if_a_block_replay_repeats_the_hash_misma
     assert compared([*range(8), 2, 8], state(lambda h, now: h == 4)) == "violated"
 
 
-def test_agree_predicate_holds_if_a_block_replay_repairs_the_hash_mismatch():
+def test_agree_predicate_holds_if_a_node_replays_its_blocks_and_then_reports_the_matching_hash():
     assert compared([*range(8), 2, 8], state(lambda h, now: h == 4 and now < 8)) == "held"
 
 

@@ -135,7 +135,9 @@ def test_full_disk_is_verified_only_by_a_write_failing_with_enospc():
         ({"disk_full": True}, disk(False, "No space left on device"), disk(True)),
     ],
 )
-def test_heal_of_a_limit_does_not_depend_on_the_heal_of_a_later_limit(limits, limited, free, first_healed):
+def test_heals_of_two_consecutive_resource_limits_are_verified_independently(
+    limits, limited, free, first_healed
+):
     after_first, after_second = (free, limited) if first_healed else (limited, free)
     journal = starved((17.0, limited), (20.5, after_first), (26.0, limited), (27.5, after_second), **limits)
     journal.step("later", "starve", 24.0, 27.0, claims=("starved",), targets=["n1"])
@@ -164,7 +166,7 @@ LIMIT_SAMPLES = {
         pytest.param({20: None, 22: 4, 24: None}, {23: 4, 25: None}, None, id="gap-not-sampled"),
     ],
 )
-def test_heal_of_a_resource_limit_is_checked_when_the_planned_limit_is_first_relaxed(
+def test_resource_limit_heal_is_checked_at_the_first_time_that_the_plan_relaxes_the_limit(
     kind, modeled, measured, healed
 ):
     """A limit of 4 ends at 20 s. Both tables give the node's later limits by time."""
@@ -281,7 +283,7 @@ def test_overlapping_resource_faults_on_a_node_are_verified_separately():
     assert fault(journal, "more")[0].effective is False
 
 
-def test_lapsed_resource_limit_disproves_the_fault():
+def test_resource_fault_is_disproved_if_its_limit_disappears_during_the_fault():
     journal = starved((17.0, disk(False, "No space left on device")), disk_full=True)
     journal.add(
         "lapsed", 16.0, **{"what": "limits", "node": "n1", "from": 15.0, "to": None, "detail": "grown"}

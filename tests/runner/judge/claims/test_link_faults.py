@@ -138,7 +138,7 @@ def test_probe_buffer_overflow_is_not_counted_as_packet_loss():
     ("parts", "received", "effective"),
     [({"loss": 0.3}, 280, True), ({"loss": 0.3}, 400, False), ({"delay_s": 0.1}, 400, None)],
 )
-def test_packets_read_late_are_evidence_for_a_loss_fault_but_not_for_a_delay_fault(
+def test_packets_that_a_busy_monitor_read_late_can_verify_a_loss_fault_but_not_a_delay_fault(
     parts, received, effective
 ):
     late = figures(received=received, median=0.1004, doubt="too busy", counts_valid=True)
@@ -307,7 +307,7 @@ def test_occurrence_is_not_verified_by_the_measurement_of_a_different_occurrence
     assert fault(journal)[0].effective is None
 
 
-def test_lapsed_qdisc_disproves_the_fault():
+def test_link_fault_is_disproved_if_its_qdisc_disappears_during_the_fault():
     journal = shaped(figures(received=281), figures(), loss=0.3)
     journal.add("lapsed", 16.0, **{"what": "links", "from": 15.0, "to": 16.0, "detail": "no qdisc at n1"})
     found, _ = fault(journal)
@@ -315,7 +315,7 @@ def test_lapsed_qdisc_disproves_the_fault():
     assert found.reason == "links in the kernel: missing from 10.00 s to 11.00 s (no qdisc at n1)"
 
 
-def test_long_injection_lag_on_a_replaced_node_disproves_the_fault():
+def test_link_fault_is_disproved_if_it_is_reapplied_too_late_to_a_replaced_node():
     journal = shaped(figures(received=281), figures(), loss=0.3)
     journal.add("place", 15.0, node="n3", addresses=[], pids=[5], netns=1, why="replaced", leaked_s=0.4)
     found, _ = fault(journal)

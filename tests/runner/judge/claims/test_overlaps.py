@@ -64,7 +64,7 @@ def test_upgrade_is_verified_if_no_wipe_removed_the_nodes_data_before_the_new_ve
     assert (found.effective, verdict) == (True, "held")
 
 
-def test_a_wipe_that_began_before_the_upgrade_is_not_an_overlap():
+def test_upgrade_is_verified_if_the_node_went_down_before_the_upgrade_began():
     journal = Journal(World(list(N)), until=30.0)
     journal.step(
         "up", "upgrade", 10.0, 10.0, targets=["n1"], claims=("version",), spans=[[10.0, None, ["n1"]]]

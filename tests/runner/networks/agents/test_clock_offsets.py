@@ -48,7 +48,7 @@ def test_error_bound_is_infinite_before_the_first_exchange():
     assert ClockOffset().error_s(0.0) == float("inf")
 
 
-def test_host_wall_time_is_derived_from_the_hosts_own_wall_clock():
+def test_wall_time_of_a_host_is_extrapolated_from_its_last_reported_wall_clock_reading():
     offset = ClockOffset()
     offset.exchange(10.0, 10.0, {"now": 100.0, "wall_ns": 1_000_000_000_000})
     assert offset.wall(12.5) == pytest.approx(1002.5)
@@ -72,7 +72,7 @@ def test_every_timestamp_in_a_sample_is_converted():
     }
 
 
-def test_null_timestamps_stay_null():
+def test_timestamp_conversion_leaves_null_timestamps_unchanged():
     assert convert_timestamps({"from": 1.0, "to": None}, lambda t: t + 1) == {"from": 2.0, "to": None}
 
 

@@ -67,7 +67,7 @@ def test_deployment_variable_in_a_stored_scenario_resolves_to_the_name_of_the_ne
 
 
 @pytest.mark.parametrize("file", ["v1.yaml", ".env", "node.toml"])
-def test_an_edited_compose_input_changes_the_trial_identity(read, tmp_path, file):
+def test_trial_identity_changes_if_a_file_that_compose_uses_is_edited(read, tmp_path, file):
     (tmp_path / "v1.yaml").write_text("services: {n: {volumes: [./node.toml:/node.toml]}}")
     (tmp_path / file).write_text("a")
     before = of_scenario(read(**COMPOSE).scenario)

@@ -285,7 +285,7 @@ def test_expectation_windows_open_and_close_at_the_planned_times():
     assert found("always", "", CONNECTED) == [("", 0, None)]
 
 
-def test_phases_report_components_and_stake_weighted_quorum():
+def test_each_plan_phase_lists_its_connected_components_and_those_that_have_a_quorum_of_stake():
     one = plan(
         step("split", "partition", {"sides": {"x": ["n1", "n2"], "y": "rest"}}, "10s", "10s"),
         step("k", "kill", "n1", "15s", "10s"),

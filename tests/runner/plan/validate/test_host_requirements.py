@@ -74,7 +74,7 @@ def test_every_capability_is_required_by_some_fault():
     assert set(REQUIREMENT_BY_CLAIM.values()) <= set(REQUIREMENT_NAMES)
 
 
-def test_capability_is_attributed_to_the_first_step_that_requires_it():
+def test_required_capability_names_the_first_step_that_needs_it():
     one = step("one", "cut", {"from": "n1", "to": "n2"}, "10s", "5s", line=3)
     two = step("two", "partition", "halves", "30s", "5s", line=4)
     assert required_capabilities(plan(one, two)) == {"cut": RequiredBy("one", 3)}
