@@ -131,7 +131,7 @@ class Churn(Fault, Targets, kind="churn", short="leave", timed=True):
         """
         # Include the absent nodes (waiting or departed), because they can join.
         selected = select(self, replace(pool, absent=frozenset()))
-        # Schedule one node per participant. Its other clients get the same times at the end.
+        # Schedule only the first node of each participant, and map it to all the participant's nodes.
         clients = {names[0]: names for names in pool.participants.split(selected)}
         members = list(clients)
         # A node is waiting for its first start, present, or departed in an earlier step.
@@ -146,7 +146,8 @@ class Churn(Fault, Targets, kind="churn", short="leave", timed=True):
             leaves, joins, present=len(present), free=len(departed) + len(waiting), pool=pool
         )
         builder = _ScheduleBuilder(pool, present, departed, waiting)
-        builder.run(self._waves(leaves, joins, pool), self._rates(leaves, joins, pool))
+        builder.run(waves=self._waves(leaves, joins, pool), rates=self._rates(leaves, joins, pool))
+        # All nodes of a participant leave and join together.
         draws = {
             event: {client: at_s for name, at_s in times.items() for client in clients[name]}
             for event, times in builder.draws.items()
@@ -211,15 +212,14 @@ class Churn(Fault, Targets, kind="churn", short="leave", timed=True):
         A wave is an amount without a time unit (``per``): its nodes all leave or join at once. The join wave
         comes at the end of the step if nodes also leave, and otherwise at its start.
         """
-        if self.join is None or self.join.per:
-            joins = 0
-        if joins and self.leave is not None and pool.lasting_s is None:
+        join_wave_size = 0 if self.join is None or self.join.per else joins
+        if join_wave_size and self.leave is not None and pool.lasting_s is None:
             raise ChoiceError(
                 f"'join: {self.join}' comes at the end of the step: the step needs a finite duration in 'for'"
             )
         join_at_s = (pool.lasting_s or 0.0) if self.leave is not None else 0.0
         leave_wave_size = 0 if self.leave is None or self.leave.per else leaves
-        return leave_wave_size, joins, join_at_s
+        return leave_wave_size, join_wave_size, join_at_s
 
     def moments(self, chosen: Chosen) -> Sequence[tuple[Unit, float, float | None]]:
         """Return the schedule as (node, from, to), in seconds from the step's start.
@@ -272,9 +272,9 @@ class _ScheduleBuilder:
     def __post_init__(self) -> None:
         """Compute the total and the running stake. Departed nodes still count towards the total."""
         self._stake = {n.name: Fraction(str(n.stake)) for n in self.pool.nodes}
-        left = self.pool.left or frozenset()
+        left = self.pool.left or frozenset()  # the nodes that left in earlier steps
         participants = self.pool.participants
-        departed = frozenset(participants.whole(left))
+        departed = frozenset(participants.whole(left))  # with the other nodes of their participants
         # Count each participant once, and omit those that are still waiting for their first start.
         counted = participants.representatives(
             n for n in self._stake if n not in self.pool.absent or n in departed
@@ -295,13 +295,16 @@ class _ScheduleBuilder:
         numbers of leaves and joins to spread over the step.
         """
         leave_wave_size, join_wave_size, join_at_s = waves
+        spread_leaves, spread_joins = rates
         for _ in range(leave_wave_size):
-            self._leave(0.0, self._pick_safe_leaver() or self.pool.rng.choice(self.present))
+            # Prefer a node whose departure keeps the quorum.
+            leaver = self._pick_safe_leaver() or self.pool.rng.choice(self.present)
+            self._leave(0.0, leaver)
         # Schedule in time order, because each event changes which nodes can leave or join next.
         if not join_at_s:
             for _ in range(join_wave_size):
                 self._join(0.0)
-        self._spread(*rates)
+        self._spread(spread_leaves, spread_joins)
         if join_at_s:
             for _ in range(join_wave_size):
                 self._join(join_at_s)

@@ -48,8 +48,7 @@ def exec_(
             {"do": "exec", "node": node, "argv": command, "cwd": os.getcwd(), "env": {}, **paths},
         )
         relay.relay()
-        code = int(
-            control_client.send_request(folder, {"do": "wait", "pid": reply["pid"]}, within_s=None)["code"]
-        )
+        exit_reply = control_client.send_request(folder, {"do": "wait", "pid": reply["pid"]}, within_s=None)
+        code = int(exit_reply["code"])  # minus the signal's number if a signal ended the command
         relay.finish()
     raise typer.Exit(128 - code if code < 0 else code)  # like a shell: 128 + the signal's number

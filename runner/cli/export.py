@@ -56,10 +56,11 @@ def export(
         _export_history(inputs.run_folder(file), output, json=json)
         return
 
-    from runner.chaostoolkit.translation.exporter import export as exported
+    from runner.chaostoolkit.translation.exporter import export as to_experiment
     from runner.scenario.steps import TIMELINE_ONLY
 
-    sets = [*sets, *([] if seed is None else [f"seed={seed}"])]
+    if seed is not None:
+        sets = [*sets, f"seed={seed}"]
     scenarios, problems = inputs.read([file], network=network, params=param, sets=sets)
     for problem in problems:
         console.note(clean(str(problem)))
@@ -69,19 +70,23 @@ def export(
     for step in scenarios[file].timeline:
         if step.kind in TIMELINE_ONLY:
             console.fail(f"{file}:{step.line}: '{step.kind}' has no Chaos Toolkit action: use 'seatrial run'")
-    translation = exported(scenarios[file])
-    if output is not None and output.suffix in (".yaml", ".yml"):
-        import yaml
-
-        text = yaml.safe_dump(translation.experiment, sort_keys=False, allow_unicode=True, width=110)
-    else:
-        text = jsonlib.dumps(translation.experiment, indent=2, ensure_ascii=False) + "\n"
+    translation = to_experiment(scenarios[file])
+    text = _serialize(translation.experiment, output)
     if output is not None:
         write_output(output, text, mode="w")
     hint = f"{output} written: 'chaos run {output}' runs it"
     print_conversion(
         {"experiment": translation.experiment}, text, translation.left_out, output, hint, json=json
     )
+
+
+def _serialize(experiment: object, output: Path | None) -> str:
+    """Return an experiment as YAML if the name of the ``output`` file asks for it, and otherwise as JSON."""
+    if output is not None and output.suffix in (".yaml", ".yml"):
+        import yaml
+
+        return yaml.safe_dump(experiment, sort_keys=False, allow_unicode=True, width=110)
+    return jsonlib.dumps(experiment, indent=2, ensure_ascii=False) + "\n"
 
 
 def _export_history(run: Path, output: Path | None, *, json: bool) -> None:

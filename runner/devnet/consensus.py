@@ -62,6 +62,7 @@ class Consensus(Transactions):
         super().__init__(config)
         stake_list = ",".join(f"{name}={config.stakes[name]}" for name in config.names)
         self.network = f"{config.genesis:.3f}/{config.layer_s}/{stake_list}"[:120]
+        """The network's identity: its genesis time, layer length and stakes, truncated."""
         self.ledger = self.ledger_type(self.network, len(config.names))
         self.tallies: dict[int, Tally] = {}
         self.pending: dict[str, Vote] = {}
@@ -161,7 +162,10 @@ class Consensus(Transactions):
         return True
 
     def log_accepted(self, block: Block, sender: str, now: Now, *, synced: bool) -> None:
-        """Log an accepted block, unless it came from sync, for which the core logs a summary."""
+        """Log an accepted block, unless it came from sync, for which the core logs a summary.
+
+        ``now`` is only for subclasses that override this method.
+        """
         if not synced:
             self.out.append(
                 Log(f"block {block.height} {block.hash[:8]} of layer {block.layer} from {sender}")
@@ -224,12 +228,13 @@ class Consensus(Transactions):
             if target.hash == source.hash or not self.ledger.descends(target, source):
                 continue
             self.voted, self.voted_source = target.layer, source.layer
+            # Write a vote ("v") record to disk, then add this node to the bitmap of the link's voters.
             self.out.append(Store(["v", target.layer, target.hash, source.layer, source.hash]))
             key = (target.hash, source.layer, source.hash)
             votes = self.tally(target.layer).votes
             votes[key] = votes.get(key, 0) | self.own_bit
             self.version += 1
-            self.certify(Vote(target.layer, *key, votes[key]))
+            self.certify(Vote(target.layer, target.hash, source.layer, source.hash, bits=votes[key]))
 
     def remembers(self, target: Block) -> bool:
         """Return whether the node knows enough of its vote history to vote, recovering it if possible.
@@ -284,7 +289,7 @@ class Consensus(Transactions):
         """
         if self.is_future(vote.layer, now):
             return
-        received = vote.bits & self.all_bits
+        received = vote.bits & self.all_bits  # ignore the bits that belong to no node
         if vote.layer < self.layer - KEEP_LAYERS:
             if self.has_quorum(received):
                 self.certify(vote._replace(bits=received))
@@ -294,7 +299,7 @@ class Consensus(Transactions):
         if key not in votes and len(votes) >= SETS_A_LAYER:
             return
         previous = votes.get(key, 0)
-        has_new_voters = previous | received != previous
+        has_new_voters = (previous | received) != previous
         if has_new_voters:
             votes[key] = previous | received
             self.version += 1
@@ -303,10 +308,10 @@ class Consensus(Transactions):
             if self.recall_after is not None and vote.layer > self.recall_after:
                 self.recalled |= votes[key] & ~self.own_bit
                 self.recalled_source = max(self.recalled_source, vote.source_layer)
-            self.certify(Vote(vote.layer, *key, votes[key]))
+            self.certify(Vote(vote.layer, vote.target, vote.source_layer, vote.source, bits=votes[key]))
         # Remember what the peer knows, so that it is not gossiped back.
         gossip_key = ("v", vote.layer, *key)  # "v" stands for votes
-        peer_bits, _ = link.known.get(gossip_key, (0, 0))
+        peer_bits, _ = link.known.get(gossip_key, (0, 0))  # only acks use the second bitmap
         link.known[gossip_key] = (peer_bits | received, 0)
 
     def certify(self, link: Vote, *, store: bool = True) -> None:
@@ -383,16 +388,18 @@ class Consensus(Transactions):
                 )
             )
         self.layer = layer
-        for old_layer in [
-            tally_layer
-            for tally_layer in self.tallies
-            if not layer - KEEP_LAYERS <= tally_layer <= layer + KEEP_LAYERS
-        ]:
-            del self.tallies[old_layer]
+        self._prune(layer)
+
+    def _prune(self, layer: int) -> None:
+        """Drop the tallies and recent blocks that are more than ``KEEP_LAYERS`` layers from ``layer``."""
+        first_kept, last_kept = layer - KEEP_LAYERS, layer + KEEP_LAYERS
+        for tally_layer in list(self.tallies):
+            if not first_kept <= tally_layer <= last_kept:
+                del self.tallies[tally_layer]
         self.recent = {
             block_hash: block
             for block_hash, block in self.recent.items()
-            if layer - KEEP_LAYERS <= block.layer <= layer + KEEP_LAYERS
+            if first_kept <= block.layer <= last_kept
         }
         # Prune the records of which tallies (``known``) and blocks (``has``) each peer already has.
         for link in self.links.values():

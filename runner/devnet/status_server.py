@@ -72,19 +72,25 @@ def _parse_head(head: bytes) -> _Head:
         name, colon, value = line.partition(":")
         if not colon or not name or name != name.strip():
             raise _Rejected(400)
-        name, value = name.lower(), value.strip().lower()
-        if name == "connection":
-            # Keep-alive is the default in HTTP/1.1, and must be requested in HTTP/1.0.
-            parsed.keep = value != "close" and (parsed.keep or value == "keep-alive")
-        elif name == "content-length" and value.isdecimal() and value.isascii():
-            # A very long number is not parsed, but counts as too large.
-            parsed.length = int(value) if len(value) < 10 else MAX_BODY + 1
-        elif name in ("transfer-encoding", "content-length"):
-            # Chunked bodies are not supported, and a length that gets here is not a number.
-            raise _Rejected(413 if name == "transfer-encoding" else 400)
-    if parsed.length > (MAX_BODY if method == "POST" else 0):
+        _apply_header(parsed, name.lower(), value.strip().lower())
+    max_length = MAX_BODY if method == "POST" else 0
+    if parsed.length > max_length:
         raise _Rejected(413)
     return parsed
+
+
+def _apply_header(head: _Head, name: str, value: str) -> None:
+    """Update a request's keep-alive flag or body length from a lower-case header. Raises ``_Rejected``."""
+    if name == "connection":
+        # Keep-alive is the default in HTTP/1.1, and must be requested in HTTP/1.0.
+        head.keep = value != "close" and (head.keep or value == "keep-alive")
+    elif name == "content-length":
+        if not (value.isdecimal() and value.isascii()):
+            raise _Rejected(400)
+        # A very long number is not parsed, but counts as too large.
+        head.length = int(value) if len(value) < 10 else MAX_BODY + 1
+    elif name == "transfer-encoding":  # chunked bodies are not supported
+        raise _Rejected(413)
 
 
 class StatusServer:
@@ -152,16 +158,17 @@ class StatusServer:
         """
         while not client.closing and len(client.unsent) < MAX_UNSENT:
             head_end = client.got.find(b"\r\n\r\n")
-            if head_end < 0 and len(client.got) <= MAX_REQUEST:
-                return
+            is_head_incomplete = head_end < 0
+            if is_head_incomplete and len(client.got) <= MAX_REQUEST:
+                return  # wait for the rest of the headers
             try:
-                if head_end < 0 or head_end > MAX_REQUEST:
+                if is_head_incomplete or head_end > MAX_REQUEST:
                     raise _Rejected(431)  # the headers are too large
                 head = _parse_head(bytes(client.got[:head_end]))
                 body_start = head_end + 4  # after the blank line
                 body_end = body_start + head.length
                 if len(client.got) < body_end:
-                    return
+                    return  # wait for the rest of the body
                 posted = bytes(client.got[body_start:body_end]) if head.method == "POST" else None
                 del client.got[:body_end]
                 status, value = self._handler(head.path, posted)

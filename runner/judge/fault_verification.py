@@ -7,8 +7,9 @@ missing. A fault whose claims are confirmed must also have had an effect (``faul
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
-from typing import Literal
+from typing import Any, Literal
 
 from runner.judge.claims.claim import claims, instantaneous_claims
 from runner.judge.claims.disk_wipes import unverified_wipe, wipe_evidence
@@ -120,14 +121,8 @@ def _prove(index: JournalIndex, occurrence: Occurrence) -> Proof:
     ended_by = _ended_by(index, occurrence)
     intervals = [_clip(index, interval) for interval in occurrence.intervals if interval.start < index.closed]
     if not intervals:
-        return Proof(
-            occurrence,
-            intervals=(),
-            effective=None,
-            healed=None,
-            reason="the run ended before the fault began",
-            ended_by=ended_by,
-        )
+        reason = "the run ended before the fault began"
+        return Proof(occurrence, intervals=(), effective=None, healed=None, reason=reason, ended_by=ended_by)
     # Leave out the targets that could no longer be observed, for example because their host was lost.
     reachable_part = _reachable_part(index, occurrence)
     if occurrence.targets and not reachable_part.targets:
@@ -146,12 +141,12 @@ def _prove(index: JournalIndex, occurrence: Occurrence) -> Proof:
         # The agents' errors are the likely cause, so they come first.
         reason = "; ".join([*_injection_errors(index, intervals), *filter(None, [reason])])
     healed, heal_problem = _healed(index, occurrence, verified)
-    # A confirmed fault becomes unverified if a target was unreachable, a wipe is unverified, or the fault did
-    # not touch the nodes.
-    if effective and (unverified_reason := _unreachable_reason(index, occurrence, intervals[0].start)):
-        effective, reason = None, unverified_reason
-    if effective and (unverified_reason := unverified_wipe(occurrence, wipes)):
-        effective, reason = None, unverified_reason
+    # A confirmed fault becomes unverified if a target was unreachable at its start or a wipe is unverified.
+    if effective:
+        unreachable_reason = _unreachable_reason(index, occurrence, intervals[0].start)
+        if unverified_reason := unreachable_reason or unverified_wipe(occurrence, wipes):
+            effective, reason = None, unverified_reason
+    # So does a confirmed fault that did not touch the nodes.
     remedy = ""
     if effective and (no_effect := missing_effect(index, occurrence, intervals)):
         missing_evidence, remedy = no_effect
@@ -242,26 +237,36 @@ def _verify_interval(index: JournalIndex, occurrence: Occurrence, interval: Inte
     measured = tuple((claim.name, claim.prove(index, occurrence, interval)) for claim in known_claims)
     # The change of the network state that applied the fault; ``change.done`` is when the agents finished it.
     change = index.model_timeline.near(interval.start)
+    # The fault took effect when the last of its claims did, provided that all did. Likewise for the heal.
     effect_times = [result.effective_at for _, result in measured if result.effective_at is not None]
     heal_times = [result.healed_at for _, result in measured if result.healed_at is not None]
     all_effective = measured and all(result.effective is True for _, result in measured)
     all_healed = all(result.healed is True for _, result in measured)
     effective_at = max(effect_times) if all_effective and effect_times else None
     healed_at = max(heal_times) if all_healed and heal_times else None
-    # Collect the injection lags: each period in which a node evaded the fault until the agent found it again,
-    # and the delay until the fault took effect.
-    leak_durations_s = [until - since for _, since, until in escaped(index, occurrence, interval)]
-    if effective_at is not None:
-        leak_durations_s.append(max(0.0, effective_at - interval.start))
     return VerifiedInterval(
         start=interval.start,
         commanded=change.done if change else None,
         effective=effective_at,
         end=interval.end,
         healed=healed_at,
-        leaked_s=max(leak_durations_s, default=None),
+        leaked_s=_longest_injection_lag_s(index, occurrence, interval, effective_at),
         measured=measured,
     )
+
+
+def _longest_injection_lag_s(
+    index: JournalIndex, occurrence: Occurrence, interval: Interval, effective_at: float | None
+) -> float | None:
+    """Return the longest period of an interval in which the fault was not active; None if none is known.
+
+    Such a period is the delay until the fault took effect (``effective_at``), or the time for which a node
+    evaded the fault until the agent found it again.
+    """
+    lags_s = [until - since for _, since, until in escaped(index, occurrence, interval)]
+    if effective_at is not None:
+        lags_s.append(max(0.0, effective_at - interval.start))
+    return max(lags_s, default=None)
 
 
 def _injection_errors(index: JournalIndex, intervals: list[Interval]) -> dict[str, None]:
@@ -300,12 +305,21 @@ def _overall(
         if result.effective is False
         for item in result.evidence
     ]
-    # Prefer a lapse as the reason: it has a time range and explains the other failures.
+    # Prefer a lapse (a period in which the fault was not in place) as the reason: it has a time range and
+    # explains the other failures.
     disproof = next((item for item in [*lapses, *refuted_evidence] if item.agrees is False), None)
     if disproof:
         return False, f"{disproof.what}: {disproof.seen}"
     if not occurrence.claims:
         return None, "the fault declares no measurable effect"
+    return _check_claims(occurrence, verified)
+
+
+def _check_claims(occurrence: Occurrence, verified: tuple[VerifiedInterval, ...]) -> tuple[bool | None, str]:
+    """Return True if every claim is confirmed in every interval, and otherwise the first other result.
+
+    That result is False if the claim is disproved and None if it is unverified, and comes with its reason.
+    """
     for verified_interval in verified:
         for claim in _claims(occurrence, verified_interval):
             claim_result = dict(verified_interval.measured).get(claim)
@@ -352,24 +366,33 @@ def _lapses(
             continue
         start = float(event.get("from") or event["t"])
         end = index.closed if (reported_end := event.get("to")) is None else float(reported_end)
-        for interval in intervals:
-            overlap_end = min(end, interval.end if interval.end is not None else end)
-            overlap_s = overlap_end - max(start, interval.start)
-            if overlap_s <= 0:
-                continue
-            until_text = "to the end" if event.get("to") is None else f"to {end - index.start:.2f} s"
-            node_text = f" at {node}" if node else ""
-            detail = f" ({event['detail']})" if event.get("detail") else ""
-            finding = f"missing{node_text} from {start - index.start:.2f} s {until_text}{detail}"
+        if any(_overlap_s(interval, start, end) > 0 for interval in intervals):
             # The report of a lapse's end replaces the report of its start.
-            evidence[str(event.get("what")), str(node), start] = records.Evidence(
-                what=f"{event['what']} in the kernel",
-                expected="present throughout the fault",
-                seen=finding,
-                at_s=start,
-                agrees=False,
-            )
+            evidence[str(event.get("what")), str(node), start] = _lapse_evidence(index, event, start, end)
     return tuple(evidence.values())
+
+
+def _overlap_s(interval: Interval, start: float, end: float) -> float:
+    """Return for how long an interval overlaps the time from ``start`` to ``end``; at most 0 if never."""
+    overlap_end = end if interval.end is None else min(end, interval.end)
+    return overlap_end - max(start, interval.start)
+
+
+def _lapse_evidence(
+    index: JournalIndex, event: Mapping[str, Any], start: float, end: float
+) -> records.Evidence:
+    """Describe a ``lapsed`` event: a kernel mechanism was missing from ``start`` to ``end``."""
+    node = event.get("node")
+    until_text = "to the end" if event.get("to") is None else f"to {end - index.start:.2f} s"
+    node_text = f" at {node}" if node else ""
+    detail = f" ({event['detail']})" if event.get("detail") else ""
+    return records.Evidence(
+        what=f"{event['what']} in the kernel",
+        expected="present throughout the fault",
+        seen=f"missing{node_text} from {start - index.start:.2f} s {until_text}{detail}",
+        at_s=start,
+        agrees=False,
+    )
 
 
 def _ended_by(index: JournalIndex, occurrence: Occurrence) -> EndedBy:

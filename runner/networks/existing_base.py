@@ -124,32 +124,40 @@ class FoundDriver(abc.ABC):
             self.nodes = tuple(replace(node, host=self._host_of(node)) for node in self.nodes)
             self.link.place({node.name: node.host for node in self.nodes})
             specs = [self._described(node) for node in self.nodes]
-            # Connect to all hosts' agents in parallel. ``result`` raises any connection error.
-            with ThreadPoolExecutor(MAX_CONCURRENT_REQUESTS, thread_name_prefix="join") as pool:
-                futures = [
-                    pool.submit(self._join, host, transport, lease_s)
-                    for host, transport in transports.items()
-                ]
-            for future in futures:
-                future.result()
+            self._join_hosts(transports, lease_s)
         except (LinkError, OSError) as error:
             raise self._unreached(error) from None
         except command_variables.UnknownVariable as error:
             raise NetworkError(str(error)) from None
         locations = self._attach(specs)
+        self._share_node_addresses(locations)
+        self._emit_node_locations(locations, track_log_and_forward)
+        fingerprints.emit_programs([*self._programs(locations), *self.later_programs], on_event)
+
+    def _join_hosts(self, transports: Mapping[str, AgentWay], lease_s: float) -> None:
+        """Connect to all hosts' agents in parallel. When all attempts have ended, raise the first error."""
+        with ThreadPoolExecutor(MAX_CONCURRENT_REQUESTS, thread_name_prefix="join") as pool:
+            futures = [
+                pool.submit(self._join, host, transport, lease_s) for host, transport in transports.items()
+            ]
+        for future in futures:
+            future.result()
+
+    def _share_node_addresses(self, locations: Mapping[str, Any]) -> None:
+        """Store each node's address from its reported location, and send the addresses to the agents."""
         self.nodes = tuple(
             replace(node, address=_first_address(locations[node.name]["addresses"])) for node in self.nodes
         )
         ports = {node.name: group_of(self.network, node.name).ports for node in self.nodes}
-        # Give every agent the addresses and ports of all nodes.
         self.link.introduce({name: location["addresses"] for name, location in locations.items()}, ports)
-        # Report each running node's location with a ``place`` event.
+
+    def _emit_node_locations(self, locations: Mapping[str, Any], on_event: OnEvent) -> None:
+        """Report each running node's location with a ``place`` event."""
         for node in self.nodes:
             if group_of(self.network, node.name).waits:  # it stays stopped until a ``start`` step
                 continue
             location = {"event": "place", "node": node.name, **locations[node.name]}
-            track_log_and_forward({**location, "why": "found", "at": time.monotonic(), "host": node.host})
-        fingerprints.emit_programs([*self._programs(locations), *self.later_programs], on_event)
+            on_event({**location, "why": "found", "at": time.monotonic(), "host": node.host})
 
     def start(self, report: Report, meanwhile: Meanwhile = nothing) -> None:
         """Report healed leftovers of earlier runs, and wait until the nodes are ready. None are started."""
@@ -259,6 +267,7 @@ class FoundDriver(abc.ABC):
 
     def _put(self, text: str, name: str) -> str:
         """Expand the variables of the node ``name`` in ``text``. Raises UnknownVariable."""
+        # The text may also refer to other nodes, so collect the variables of all nodes.
         all_nodes = {
             node.name: command_variables.node_variables(
                 node,

@@ -63,22 +63,36 @@ def stop_agent(agent: LocalAgent) -> bool:
             except ProcessLookupError:
                 return True
             try:
-                stat = _stat(agent.pid)
-                # stat[1] is the start time: if it differs, the PID was reused.
-                if stat is None or stat[1] != agent.started:
+                # Check after opening the pidfd, so that it is known to refer to the agent.
+                if _has_exited(agent):
                     return True
                 syscalls.pidfd_send_signal(descriptor, signal_number)
             except PermissionError:
                 return False
             finally:
                 os.close(descriptor)
-        deadline = time.monotonic() + within_s
-        while time.monotonic() < deadline:
-            stat = _stat(agent.pid)
-            if stat is None or stat[1] != agent.started:
-                return True
-            time.sleep(0.05)
+        if _await_exit(agent, within_s):
+            return True
     return False
+
+
+def _await_exit(agent: LocalAgent, within_s: float) -> bool:
+    """Wait for an agent to exit; return False if it is still running after ``within_s`` seconds."""
+    deadline = time.monotonic() + within_s
+    while time.monotonic() < deadline:
+        if _has_exited(agent):
+            return True
+        time.sleep(0.05)
+    return False
+
+
+def _has_exited(agent: LocalAgent) -> bool:
+    """Return whether an agent's process is gone, or its PID now belongs to another process."""
+    stat = _stat(agent.pid)
+    if stat is None:
+        return True
+    _parent_pid, start_ticks = stat
+    return start_ticks != agent.started
 
 
 def remove_leftover_groups() -> dict[str, str | None]:

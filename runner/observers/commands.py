@@ -16,12 +16,16 @@ _PAIR = re.compile(r"\s*([^:=]+?)\s*[:=]\s*(.*?)\s*\Z")
 
 
 def command(name: str, facts: Mapping[str, Any], request: Mapping[str, Any]) -> Observer:
-    """Create an observer for ``request["command"]``, run in the node's network namespace."""
+    """Create an observer for ``request["command"]``, run in the node's network namespace.
+
+    ``facts`` defines how each fact is extracted from the command's output. The same parser serves regular
+    queries (``read``) and queries for the block at a height (``read_at``).
+    """
 
     def read(body: str, height: int | None = None) -> Reading:
         return read_document(parse_output(body), name, facts, height)
 
-    points = mapped.points_of(facts)
+    points = mapped.points_of(facts)  # the names of the facts that are blocks
     # A command is not sent to a port or a path.
     return Observer(
         name, port=0, path="", read=read, facts=tuple(facts), points=points, request=request, read_at=read

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from faults.fault import ChoiceError, Undecided
-from runner.plan.model import OccurrenceIndex
+from runner.plan.model import OccurrenceIndex, PlannedOccurrence
 
 
 class StepTargets(Mapping[str, tuple[str, ...]]):
@@ -43,23 +43,8 @@ class StepTargets(Mapping[str, tuple[str, ...]]):
         if the targets have not been chosen yet, and ChoiceError if the occurrence or side does not exist.
         """
         step, *suffixes = word.split(".")
-        occurrences = self._occurrences.by_name(step)
-        if not occurrences:
-            raise Undecided(word)
-        # A repeating step may have a next occurrence whose targets are chosen only at run time. A selector
-        # that could refer to that occurrence is undecided.
-        next_draw = self._occurrences.next_draws.get(step)
-        if suffixes and suffixes[0].isdigit():
-            occurrences = [
-                occurrence for occurrence in occurrences if occurrence.name == f"{step}.{suffixes[0]}"
-            ]
-            suffixes = suffixes[1:]
-            if next_draw and not occurrences:
-                raise Undecided(word)
-        elif next_draw and next_draw.at_s <= self._at_s:
-            raise Undecided(word)
-        if not occurrences:
-            raise ChoiceError(f"'{word}': the step has no such occurrence")
+        number = suffixes.pop(0) if suffixes and suffixes[0].isdigit() else None
+        occurrences = self._candidates(word, step, number)
         started = [occurrence for occurrence in occurrences if occurrence.start_s <= self._at_s]
         chosen = (started[-1] if started else occurrences[0]).chosen
         if not suffixes:
@@ -69,3 +54,25 @@ class StepTargets(Mapping[str, tuple[str, ...]]):
             sides = ", ".join(chosen.sides) or "none"
             raise ChoiceError(f"'{word}': step {step} has no side '{side}' (its sides: {sides})")
         return chosen.sides[side]
+
+    def _candidates(self, selector: str, step: str, number: str | None) -> Sequence[PlannedOccurrence]:
+        """Return the step's occurrence with this ``number``, or all its occurrences if ``number`` is None.
+
+        Raises Undecided if the ``selector`` may mean an occurrence whose targets have not been chosen yet,
+        and ChoiceError if no occurrence has the number.
+        """
+        occurrences = self._occurrences.by_name(step)
+        if not occurrences:
+            raise Undecided(selector)
+        # A repeating step may have a next occurrence whose targets are chosen only at run time.
+        next_draw = self._occurrences.next_draws.get(step)
+        if number is None:
+            if next_draw and next_draw.at_s <= self._at_s:
+                raise Undecided(selector)
+            return occurrences
+        numbered = [occurrence for occurrence in occurrences if occurrence.name == f"{step}.{number}"]
+        if numbered:
+            return numbered
+        if next_draw:
+            raise Undecided(selector)
+        raise ChoiceError(f"'{selector}': the step has no such occurrence")

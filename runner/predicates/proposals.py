@@ -78,6 +78,26 @@ def _chains(view: View, nodes: Sequence[str], *, attributed: bool = False) -> di
     return {node: chains_by_history[history] for node, history in history_by_node.items()}
 
 
+def _allowed_misses(limit: int | str, slots: int) -> int:
+    """Return how many of ``slots`` slots may be missed. ``limit`` is a count or a percentage."""
+    if isinstance(limit, int):
+        return limit
+    percent = float(limit[:-1])
+    return floor(slots * percent / 100 + 1e-9)  # a rounding error must not cost a slot
+
+
+def _periods_to_check(view: View, slot_s: float) -> int:
+    """Return how many sliding periods to check for missed slots, each ending one slot before the next.
+
+    Normally only the latest period counts. But an ``after`` window ignores failures that are shorter than the
+    resolution, although a missed slot is no artefact of sampling. Checking earlier periods too makes such a
+    failure last for the resolution plus two samples.
+    """
+    if view.phase != "after":
+        return 1
+    return ceil((resolution_s(view.sample_s) + 2 * view.sample_s) / slot_s)
+
+
 class MissedSlots(SlotPredicate, name="missed_slots"):
     """Checks block production: at most ``at_most`` slots of the last ``over`` lack a block on each target's
     chain.
@@ -116,32 +136,23 @@ class MissedSlots(SlotPredicate, name="missed_slots"):
         if not (slot_s := view.units.get(SLOT)):
             return Evidence(gaps=(NO_SLOT,))
         slots = max(1, round(self.over.seconds(view.units) / slot_s))
-        limit = self.at_most
-        if isinstance(limit, int):
-            allowed = limit
-        else:
-            percent = float(limit[:-1])
-            allowed = floor(slots * percent / 100 + 1e-9)  # a rounding error must not cost a slot
+        allowed = _allowed_misses(self.at_most, slots)
         now = view.now.t
         # Without a fault, look back over the sliding period and a margin of 3 slots. Otherwise, no slot
         # before the start of the window's current span counts.
         start = now - (slots + 3) * slot_s if view.phase in ("before", "trigger") else view.span_start
         nodes: dict[str, NodeEvidence] = {}
         max_missed = 0
-        # An ``after`` window ignores failures that are shorter than the resolution, but a missed slot is no
-        # artefact of sampling. To make such a failure last long enough, also check the periods that ended in
-        # the last few slots.
-        slots_to_report = (
-            ceil((resolution_s(view.sample_s) + 2 * view.sample_s) / slot_s) if view.phase == "after" else 1
-        )
+        period_count = _periods_to_check(view, slot_s)
         for node, chains in _chains(view, self.judged(view)).items():
             period = chains.period(node, start, now, slot_s, limit=slots)
             if period is None or view.fact(node, PARENT) is None:
                 nodes[node] = view.lacks(node, PARENT)
                 continue
+            # Also check the periods that ended a few slots ago, and report the latest that failed, if any.
             earlier = (
                 chains.period(node, start, now, slot_s, limit=slots, back=slots_back)
-                for slots_back in range(1, slots_to_report)
+                for slots_back in range(1, period_count)
             )
             failed = [
                 candidate for candidate in (period, *earlier) if candidate and candidate.missed > allowed
@@ -201,7 +212,10 @@ class Proposed(SlotPredicate, name="proposed"):
         return Needs((HEAD, PROPOSER), "witness")
 
     def why_undecidable(self, units: Mapping[str, float], window_s: float, proposers: int | None) -> str:
-        """Return a message if ``validators`` lacks one item per participant, or else an empty string."""
+        """Return a message if ``validators`` lacks one item per participant, or else an empty string.
+
+        ``proposers`` is the number of participants, or None if it is not known.
+        """
         if not self.validators or proposers in (None, len(self.validators)):
             return ""
         return f"'validators' has {len(self.validators)} items for {proposers} participants"
@@ -219,6 +233,7 @@ class Proposed(SlotPredicate, name="proposed"):
         start = view.effect(first=True)  # the window's start or, in ``during``, the fault's first effect
         unobserved = observations.unobserved(view, self.needs().facts)
         running_beacons = tuple(filter(view.is_running, beacons))
+        # The window's slots on each beacon node's chain, with the proposer of each block.
         periods = [
             None if node in unobserved else chains.period(node, start, view.now.t, slot_s)
             for node, chains in _chains(view, running_beacons, attributed=True).items()
@@ -233,15 +248,13 @@ class Proposed(SlotPredicate, name="proposed"):
 
     def _ranges(self, view: View, beacons: Sequence[str]) -> Mapping[str, range] | Gap:
         """Return the validator indices of each beacon node's participant, or why they are not known."""
-        # Use each node's first count, because later deposits add validators whose owners are not known.
-        first_reports = (series.first(0.0) for series in view.memory.series(VALIDATORS).values())
-        counts = [int(count) for _, count in filter(None, first_reports) if count]
-        if not counts:
+        total = _initial_validator_count(view)
+        if total is None:
             return NO_COUNT
-        total = median_low(counts)
         owners = _beacons_by_participant(view, beacons)
         stakes = {node.name: node.stake for node in view.roster.nodes}
         weights = [stakes[clients[0]] for clients in owners]
+        # Each participant's number of validators is configured, or else proportional to its stake.
         sizes: Sequence[float] = self.validators or [
             total * weight / (sum(weights) or 1) for weight in weights
         ]
@@ -251,6 +264,7 @@ class Proposed(SlotPredicate, name="proposed"):
             return Gap(
                 f"the {total} validators cannot be divided in proportion to the stakes", MAPPING_REMEDY
             )
+        # The participants own consecutive ranges of indices, from one boundary to the next.
         boundaries = list(accumulate(map(round, sizes), initial=0))
         if boundaries[-1] != total:
             return Gap(f"'validators' adds up to {boundaries[-1]}, but the chain has {total}", MAPPING_REMEDY)
@@ -259,6 +273,16 @@ class Proposed(SlotPredicate, name="proposed"):
             for i, clients in enumerate(owners)
             for node in clients
         }
+
+
+def _initial_validator_count(view: View) -> int | None:
+    """Return the median of the first validator count that each node reported; None if there is none.
+
+    Later counts are ignored, because deposits add validators whose owners are not known.
+    """
+    first_reports = (series.first(0.0) for series in view.memory.series(VALIDATORS).values())
+    counts = [int(count) for _time, count in filter(None, first_reports) if count]
+    return median_low(counts) if counts else None
 
 
 def _beacons_by_participant(view: View, beacons: Sequence[str]) -> list[tuple[str, ...]]:
@@ -276,12 +300,13 @@ def _proposal(view: View, indices: range, periods: Sequence[Period | None], star
     The participant passes if most beacon nodes have a block by one of its validators (``indices``). Only
     blocks that were seen from the time ``start`` on count.
     """
+    # Count the chains that have such a block, that may have one, and that have none but have an empty slot.
     with_block = unknown = with_missed_slot = 0
     for period in periods:
         proposers = [block.proposer for block in period.blocks if block.seen >= start] if period else []
         if any(index is not None and index in indices for index in proposers):
             with_block += 1
-        elif period is None or period.unknown or None in proposers:
+        elif period is None or period.unknown or None in proposers:  # a slot or proposer was not observed
             unknown += 1
         elif period.missed:
             with_missed_slot += 1

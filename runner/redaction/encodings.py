@@ -58,8 +58,10 @@ def _decode_escape(match: re.Match[str]) -> str:
     else:
         character = chr(int(match[kind], 16)) if kind == "unit" else html.unescape(match[kind])
         data = character.encode(errors="surrogatepass")
-    # Latin-1 gives one character per byte.
-    return " " if data.isspace() or data == b"+" else data.decode("latin-1").replace("\\", "")
+    if data.isspace() or data == b"+":  # a URL may encode a space as ``+``
+        return " "
+    # The canonical form has one character per byte, as Latin-1 does, and no backslashes.
+    return data.decode("latin-1").replace("\\", "")
 
 
 def binary_forms(secret: str) -> Iterator[str]:

@@ -50,13 +50,14 @@ class Redactor:
         """Add a secret, or all values in nested mappings and lists."""
         for secret in set(_secret_strings(secrets)) - self._added - {""}:
             self._added.add(secret)
-            self._index(secret, word=True)
+            self._index(secret, word=True)  # with ``word``, a short secret matches only as a whole word
             # A secret that contains something like an escape decodes differently once it is escaped itself.
             round_tripped, _offsets = decoded(quote(secret, errors="surrogatepass"))
             self._index(round_tripped, word=True)
             # Also index the hex and base64 encodings, unless the secret is very short.
-            for form in binary_forms(secret) if len(secret) >= _STRIDE else ():
-                self._index(form, word=False)
+            if len(secret) >= _STRIDE:
+                for form in binary_forms(secret):
+                    self._index(form, word=False)
 
     def _index(self, text: str, *, word: bool) -> None:
         """Index one encoding of a secret for searching: as a whole, and by its substrings.
@@ -138,22 +139,25 @@ class Redactor:
     def _matches(self, text: str) -> Iterator[Span]:
         """Yield the ranges of literal matches: fragments of long secrets, then whole short secrets.
 
-        Only every ``_STRIDE``-th position is tested for an anchor, and fragments are sought around the hits.
+        A fragment is any ``FRAGMENT`` consecutive characters of a secret. Wherever it lies in the text, it
+        covers a shorter substring (an anchor) at a multiple of ``_STRIDE``, so only those offsets are tested.
         """
         anchors = self._anchors
         anchor_hits = [i for i in range(0, len(text), _STRIDE) if text[i : i + _ANCHOR] in anchors]
+        # A fragment starts less than one stride before its anchor.
         starts = (i for hit in anchor_hits for i in range(max(0, hit - _STRIDE + 1), hit + 1))
         fragments = ((i, i + FRAGMENT) for i in starts if text[i : i + FRAGMENT] in self._fragments)
         for start, end in _merged(fragments):
             # A whole secret always matches, but a fragment not if it is an ordinary word or number.
             if text[start:end] in self._whole or not _is_ordinary(text[start:end]):
                 yield start, end
-        for form, is_whole_word in self._short.items():
+        # Secrets that are shorter than a fragment are searched for one by one.
+        for form, only_as_word in self._short.items():
             start = text.find(form)
             while start >= 0:
                 end = start + len(form)
                 is_inside_word = text[start - 1 : start].isalnum() or text[end : end + 1].isalnum()
-                if not is_whole_word or not is_inside_word:
+                if not (only_as_word and is_inside_word):
                     yield start, end
                 start = text.find(form, start + 1)
 

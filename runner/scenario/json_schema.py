@@ -241,17 +241,23 @@ def _with_parameters(node: Any) -> Any:
         return [_with_parameters(item) for item in node]
     if not isinstance(node, dict):
         return node
-    # The keys under "properties" and "$defs" are names, not schema keywords, so only the values change.
-    result = {
-        key: {name: _with_parameters(child) for name, child in value.items()}
-        if key in ("properties", "$defs") and isinstance(value, dict)
-        else _with_parameters(value)
-        for key, value in node.items()
-    }
-    is_non_string_scalar = result.get("type") in ("integer", "number", "boolean")
-    is_constrained = is_non_string_scalar or result.keys() & {"pattern", "enum", "const"}
-    # The constant 1 is the format version (``seatrial: 1``), which cannot be a parameter.
-    if is_constrained and result != _PARAMETER and "anyOf" not in result and result.get("const") != 1:
-        annotations = {key: result.pop(key) for key in ("description", "default") if key in result}
-        return {**annotations, "anyOf": [result, _PARAMETER]}
-    return result
+    result: Schema = {}
+    for key, value in node.items():
+        if key in ("properties", "$defs") and isinstance(value, dict):
+            # The keys of this mapping are names, not schema keywords, so only its values are schemas.
+            result[key] = {name: _with_parameters(child) for name, child in value.items()}
+        else:
+            result[key] = _with_parameters(value)
+    if not _needs_parameter_alternative(result):
+        return result
+    # The description and the default apply to both alternatives.
+    annotations = {key: result.pop(key) for key in ("description", "default") if key in result}
+    return {**annotations, "anyOf": [result, _PARAMETER]}
+
+
+def _needs_parameter_alternative(schema: Schema) -> bool:
+    """Return whether a schema is that of a constrained scalar, which would reject the text ``$name``."""
+    is_non_string_scalar = schema.get("type") in ("integer", "number", "boolean")
+    is_constrained = is_non_string_scalar or bool(schema.keys() & {"pattern", "enum", "const"})
+    is_format_version = schema.get("const") == 1  # ``seatrial: 1`` cannot be a parameter
+    return is_constrained and schema != _PARAMETER and "anyOf" not in schema and not is_format_version

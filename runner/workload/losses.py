@@ -32,30 +32,42 @@ def _classify_missing(load: WorkloadHistory) -> MissingWrites:
     pending: dict[str, dict[int, Bitset]] = {}
     wrong_values: dict[str, dict[int, Bitset]] = {}
     unread: dict[str, str] = {}
-    empty = Bitset()
     for reader in load.running_readers:
         completed_or_reason = (load.read_back or {}).get(reader, "its host did not report")
         if completed_or_reason is not True:
             unread[reader] = str(completed_or_reason or "not all writes could be read")
         read_back = load.node_read_backs.get(reader, NodeReadBack())
         for stream in load.streams.values():
-            absent = stream.acknowledged - read_back.found.get(stream.number, empty)
-            still_pending = empty
-            wrong_value = absent & read_back.wrong.get(stream.number, empty)
-            # After an incomplete read-back, only keys that the node explicitly reported missing count. After
-            # a block scan, a missing write may still be waiting for inclusion.
-            if reader in unread:
-                absent &= read_back.absent.get(stream.number, empty)
-            elif load.scans_blocks and absent:
-                still_pending = _pending_writes(load, read_back, stream, absent - wrong_value)
-            for category, numbers in (
-                (lost, absent - still_pending),
-                (pending, still_pending),
-                (wrong_values, absent & wrong_value),
-            ):
-                if numbers:
-                    category.setdefault(reader, {})[stream.number] = numbers
+            lost_writes, pending_writes, wrong_writes = _classify_stream(
+                load, read_back, stream, is_complete=reader not in unread
+            )
+            if lost_writes:
+                lost.setdefault(reader, {})[stream.number] = lost_writes
+            if pending_writes:
+                pending.setdefault(reader, {})[stream.number] = pending_writes
+            if wrong_writes:
+                wrong_values.setdefault(reader, {})[stream.number] = wrong_writes
     return MissingWrites(lost, pending, unread, wrong_values)
+
+
+def _classify_stream(
+    load: WorkloadHistory, read_back: NodeReadBack, stream: Stream, *, is_complete: bool
+) -> tuple[Bitset, Bitset, Bitset]:
+    """Return a stream's acknowledged writes that one node lacks, as (lost, pending, with a wrong value).
+
+    The last set is part of the first. ``is_complete`` says whether the node's read-back was complete.
+    """
+    empty = Bitset()
+    absent = stream.acknowledged - read_back.found.get(stream.number, empty)
+    wrong_value = absent & read_back.wrong.get(stream.number, empty)
+    pending = empty
+    if not is_complete:
+        # Only the keys that the node explicitly reported missing count.
+        absent &= read_back.absent.get(stream.number, empty)
+    elif load.scans_blocks and absent:
+        # After a block scan, a missing write may still be waiting for inclusion.
+        pending = _pending_writes(load, read_back, stream, absent - wrong_value)
+    return absent - pending, pending, absent & wrong_value
 
 
 def _pending_writes(
@@ -87,14 +99,17 @@ def _without_overdue(
     audit_start = load.until - load.within
     # When each write's block was first seen, in ms after the workload's start; 0 if never.
     found_ms = load.block_seen_ms.get(stream.number, ())
+    audit_start_ms = 1000 * (audit_start - load.started_at)
+    own_height = read_back.audited_height or 0
     for other in load.node_read_backs.values():
-        if pending and other.heights and other.height(audit_start) > (read_back.audited_height or 0):
+        if pending and other.heights and other.height(audit_start) > own_height:
             found_elsewhere = pending & other.found.get(stream.number, Bitset())
-            pending -= Bitset(
+            overdue = Bitset(
                 (number, number)  # a range of one write
                 for number in found_elsewhere
-                if number < len(found_ms) and 0 < found_ms[number] < 1000 * (audit_start - load.started_at)
+                if number < len(found_ms) and 0 < found_ms[number] < audit_start_ms
             )
+            pending -= overdue
     return pending
 
 

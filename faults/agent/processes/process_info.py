@@ -49,20 +49,22 @@ def listens(pid: int, parent: int) -> bool:
         socket_inodes -= _socket_inodes(parent)
     if not socket_inodes:
         return False
-    for table in ("udp", "udp6", "tcp", "tcp6"):
-        with contextlib.suppress(OSError), open(f"/proc/{pid}/net/{table}") as file:
-            file.readline()  # the header
-            for fields in map(str.split, file):
-                state = fields[3]
-                if table.startswith("tcp") and state != _TCP_LISTEN:
-                    break  # listening sockets come first
-                local_address, inode = fields[1], fields[9]
-                # A UDP server's socket is unconnected and has a fixed port (the last 4 hex digits).
-                is_udp_server = (
-                    state == _UDP_UNCONNECTED and int(local_address[-4:], 16) < _FIRST_EPHEMERAL_PORT
-                )
-                if inode in socket_inodes and (is_udp_server or state == _TCP_LISTEN):
-                    return True
+    return any(_has_server_socket(pid, table, socket_inodes) for table in ("udp", "udp6", "tcp", "tcp6"))
+
+
+def _has_server_socket(pid: int, table: str, socket_inodes: set[str]) -> bool:
+    """Check whether ``/proc/PID/net/TABLE`` lists one of these sockets as a TCP listener or a UDP server."""
+    with contextlib.suppress(OSError), open(f"/proc/{pid}/net/{table}") as file:
+        file.readline()  # the header
+        for fields in map(str.split, file):
+            state = fields[3]
+            if table.startswith("tcp") and state != _TCP_LISTEN:
+                break  # listening sockets come first
+            local_address, inode = fields[1], fields[9]
+            # A UDP server's socket is unconnected and has a fixed port (the last 4 hex digits).
+            is_udp_server = state == _UDP_UNCONNECTED and int(local_address[-4:], 16) < _FIRST_EPHEMERAL_PORT
+            if inode in socket_inodes and (is_udp_server or state == _TCP_LISTEN):
+                return True
     return False
 
 

@@ -101,7 +101,7 @@ class RegisterClient:
         return Call(WRITE, key, value)
 
     def _on_response(self, key: Key, at: float, response: Response) -> None:
-        """Record a finished operation for the history, and report its outcome to the stream."""
+        """Record an operation that finished at the time ``at``, and report its outcome to the stream."""
         _, request_number = key
         call, register_index, started_at = self._pending.pop(key)
         response_kind, _ = response.outcome
@@ -116,18 +116,11 @@ class RegisterClient:
         elif call.expected == NEVER_WRITTEN and outcome in (OK, CONFLICT):
             # The self-test, a compare-and-set that expects a value that was never written, has a result.
             self._needs_self_test = False
-        start_and_end_us = int(started_at * 1e6), ceil(at * 1e6)
-        # A row is: request number, kind, register, start, end, outcome, and the value read or expected.
-        self._finished.append(
-            [
-                request_number,
-                call.kind,
-                register_index,
-                *start_and_end_us,
-                outcome,
-                value or call.expected or None,
-            ]
-        )
+        # Round outwards, so that the recorded interval contains the real one.
+        start_us, end_us = int(started_at * 1e6), ceil(at * 1e6)
+        read_or_expected = value or call.expected or None
+        row = [request_number, call.kind, register_index, start_us, end_us, outcome, read_or_expected]
+        self._finished.append(row)
         # A rejected compare-and-set also counts as served.
         self._done(key, at, outcomes.DONE if outcome in (OK, CONFLICT) else response.outcome)
 

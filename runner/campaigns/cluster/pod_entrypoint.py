@@ -25,7 +25,7 @@ import sys
 import tarfile
 import tempfile
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 
 from faults.agent.kernel import syscalls
@@ -109,7 +109,10 @@ def _command(trial: Mapping[str, object]) -> list[str]:
 
 
 def _run() -> int:
-    """Run the trial, copying its output to the container log, and return its exit code."""
+    """Run the trial, copying its output to the container log, and return its exit code.
+
+    Return only when the result has been downloaded or has expired, because the pod ends with this process.
+    """
     argv = _command(_await_trial())
     child = subprocess.Popen(argv, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
     PID.write_text(str(child.pid))
@@ -122,13 +125,17 @@ def _run() -> int:
             sys.stdout.buffer.write(line)
             sys.stdout.buffer.flush()
     code = child.wait()
-    # After recording the exit code, keep the pod alive until the result is downloaded or has expired.
     _write_exit_code(code)
+    _await_download()
+    return code
+
+
+def _await_download() -> None:
+    """Wait until a client confirms its download of the result, SIGTERM arrives, or ``KEPT_S`` has passed."""
     signal.signal(signal.SIGTERM, lambda signum, frame: DOWNLOADED.touch())
     deadline = time.monotonic() + KEPT_S
     while not DOWNLOADED.exists() and time.monotonic() < deadline:
         time.sleep(POLL_S)
-    return code
 
 
 def _write_exit_code(code: int) -> None:
@@ -143,14 +150,17 @@ def _write_atomically(path: Path, text: str) -> None:
 
 
 def _serve() -> None:
-    """Keep the pod alive for a gate's trials. On SIGTERM, wait for a running trial to heal."""
+    """Keep the pod alive for a gate's trials, until it has been unused for ``KEPT_S`` seconds.
+
+    On SIGTERM, interrupt a running trial and wait for it to heal.
+    """
     signal.signal(signal.SIGTERM, lambda number, frame: sys.exit())
     KEEP_ALIVE.touch()
-    # A running trial, or a touch of the keep-alive file, moves the deadline to ``KEPT_S`` from now.
     last_keep_alive_ns = 0
     deadline = 0.0
 
     def is_in_use() -> bool:
+        """Return whether a trial is running, or the gate has touched the keep-alive file again."""
         return _is_busy() or KEEP_ALIVE.stat().st_mtime_ns != last_keep_alive_ns
 
     try:
@@ -190,12 +200,21 @@ def _run_from_stdin() -> None:
     PID.write_text(str(child.pid))
     if cancelled:  # further input arrived together with the first line
         child.send_signal(signal.SIGTERM)
+    _supervise(child)
+    _write_exit_code(child.wait())
+    _write_archive()
+
+
+def _supervise(child: subprocess.Popen[bytes]) -> None:
+    """Wait for the trial's process to exit, and send it SIGTERM on any input or EOF on stdin."""
     stdin_fd, stdout_fd = 0, 1
     poll, pidfd = select.poll(), syscalls.pidfd_open(child.pid)
     poll.register(pidfd, select.POLLIN)
     poll.register(stdin_fd, select.POLLIN)
-    # The pidfd becomes readable when the trial's process exits.
-    while pidfd not in (ready := dict(poll.poll(HEARTBEAT_S * 1000))):
+    while True:
+        ready = dict(poll.poll(HEARTBEAT_S * 1000))
+        if pidfd in ready:  # the process has exited
+            return
         if stdin_fd in ready:
             is_eof = not os.read(stdin_fd, 4096)
             if is_eof:
@@ -205,8 +224,6 @@ def _run_from_stdin() -> None:
         # Nothing happened within the interval: send a blank line to keep the connection open.
         with contextlib.suppress(OSError):  # a disconnect also causes EOF on stdin
             os.write(stdout_fd, b"\n")
-    _write_exit_code(child.wait())
-    _write_archive()
 
 
 def _read_line() -> tuple[bytes, bool]:
@@ -230,22 +247,27 @@ def _follow(skip_lines: str = "0") -> None:
     while not (journals := list(RUNS.glob("*/journal.jsonl"))) and not CODE.exists():
         time.sleep(POLL_S)
     for path in journals:
-        with open(path, "rb") as journal:
-            line_number, buffered, has_ended = 0, b"", False
-            while True:
-                line = journal.readline()
-                buffered += line
-                if buffered.endswith(b"\n"):
-                    line_number += 1
-                    if line_number > int(skip_lines):
-                        sys.stdout.buffer.write(buffered)
-                    buffered = b""
-                elif has_ended:
-                    break
-                else:
-                    sys.stdout.buffer.flush()
-                    has_ended = CODE.exists()  # read once more to drain the journal
-                    time.sleep(0 if has_ended else POLL_S)
+        for line_number, line in enumerate(_journal_lines(path), start=1):
+            if line_number > int(skip_lines):
+                sys.stdout.buffer.write(line)
+
+
+def _journal_lines(path: Path) -> Iterator[bytes]:
+    """Yield the complete lines of a growing journal until the trial ends. Flush stdout before each wait."""
+    with open(path, "rb") as journal:
+        line = b""
+        has_ended = False
+        while True:
+            line += journal.readline()  # a line may be written in several parts
+            if line.endswith(b"\n"):
+                yield line
+                line = b""
+            elif has_ended:
+                return
+            else:
+                sys.stdout.buffer.flush()
+                has_ended = CODE.exists()  # if the trial has ended, read once more to drain the journal
+                time.sleep(0 if has_ended else POLL_S)
 
 
 def _write_archive() -> None:

@@ -36,15 +36,11 @@ def first_laggard(
     has caught up if, when the next round begins, it has the height that the network had when this round's
     faults ended. Return None if all nodes always caught up.
     """
-    recoveries = [
-        _Recovery(round_index=index, healed_s=earlier.end, next_round_s=later.start)
-        for index, (earlier, later) in enumerate(pairwise(map(fault_span, rounds)))
-        if earlier and later
-    ]
+    recoveries = _recoveries(rounds)  # those that are still to be checked, in order
     # A judge without expectations only turns the journal's events into snapshots of the nodes.
     judge = LiveJudge(replace(scenario, expect=()))
     heights: dict[str, float] = {}
-    height_at_heal = 0.0
+    height_at_heal = 0.0  # the network's highest block when the current round's faults ended
     for event in events:
         judge.feed(event)
         timeline_start, snapshot = judge.history.zero, judge.history.snapshot
@@ -63,6 +59,15 @@ def first_laggard(
         if elapsed_s <= healed_s:
             height_at_heal = max(heights.values(), default=height_at_heal)
     return None
+
+
+def _recoveries(rounds: Sequence[Sequence[FaultVerdict]]) -> list[_Recovery]:
+    """Return the pause between each round of faults and the next, if the time spans of both are known."""
+    return [
+        _Recovery(round_index=index, healed_s=earlier.end, next_round_s=later.start)
+        for index, (earlier, later) in enumerate(pairwise(map(fault_span, rounds)))
+        if earlier and later
+    ]
 
 
 def _heights(snapshot: Snapshot) -> dict[str, float]:

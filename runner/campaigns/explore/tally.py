@@ -40,9 +40,11 @@ def survived_most_faults(verdict: Verdict | None, speculative: Collection[str] =
         return False
     verified = sum(map(is_proved, verdict.faults))
     required = sum(is_proved(fault) or fault.kind not in speculative for fault in verdict.faults)
+    unverified = len(verdict.faults) - verified
+    all_expectations_held = {expectation.verdict for expectation in verdict.expectations} == {"held"}
     return (
-        {e.verdict for e in verdict.expectations} == {"held"}
-        and has_only_fault_gaps(verdict.gaps, verdict.reasons, len(verdict.faults) - verified)
+        all_expectations_held
+        and has_only_fault_gaps(verdict.gaps, verdict.reasons, unverified)
         and not verdict.incidents
         and verified >= max(1, MIN_VERIFIED * required)
     )
@@ -60,12 +62,14 @@ def read_tally(folder: Path, gap: str = "", speculative: Collection[str] = ()) -
         outcome: sum(result.outcome == outcome for result in results)
         for outcome in ("held", "violated", "inconclusive")
     }
+    # A result ``counts`` if the trial held, was violated, or left the network unhealthy.
     inconclusive_results = [result for result in results if not result.counts]
     first_reasons = Counter(result.reasons[0] if result.reasons else "" for result in inconclusive_results)
     # An inconclusive trial that ran to its end counts like a held one if it survived most of its faults.
-    complete = (result for result in inconclusive_results if result.ended in ("plan", "decided"))
     survived = sum(
-        survived_most_faults(stored_verdict(folder / TRIALS / result.run), speculative) for result in complete
+        survived_most_faults(stored_verdict(folder / TRIALS / result.run), speculative)
+        for result in inconclusive_results
+        if result.ended in ("plan", "decided")  # the timeline was finished, or the result was known early
     )
     passed = outcomes["held"] + survived
     inconclusive = outcomes["inconclusive"] - survived

@@ -31,10 +31,7 @@ def become_subreaper() -> None:
 
 
 def set_parent_death_signal(number: int) -> None:
-    """Request this signal when the parent exits (PR_SET_PDEATHSIG).
-
-    SIGCONT resumes a stopped process so that it can clean up its descendants.
-    """
+    """Have the kernel send this process the signal ``number`` when its parent exits (PR_SET_PDEATHSIG)."""
     ctypes.CDLL(None).prctl(_SET_PDEATHSIG, number, 0, 0, 0)
 
 

@@ -21,10 +21,11 @@ def start_check(live: TimelineContext, message: Mapping[str, Any], reply: Reply)
     Journal the request, and reply with a scenario that contains only this expectation. Raises RequestRefused
     if the timeline is not running, the run lacks the data, or the name is taken.
     """
-    if live.has_ended or live.clock.zero is None:
+    if live.has_ended or live.clock.zero is None:  # ``zero`` is None until the steady state is reached
         raise RequestRefused(live.why or "the run is not in progress")
     plan = live.scheduler.plan
     expectation = {**message["expect"], **_phase(plan, live.clock.timeline())}
+    # Copy the running scenario, with the new expectation in place of its expectations and abort rules.
     document = {**edits.with_actual_durations(plan).resolved, "abort": [], "expect": [expectation]}
     scenario = edits.load_document(document, "the expectation")
     _require_observed(scenario, plan.scenario)

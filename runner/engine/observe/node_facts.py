@@ -117,19 +117,27 @@ class QueryState:
         if self.definition.is_by_height:
             self.requested_height = _height_as_int(sample.get("asked", {}).get(key))
             self._absent = outcome == "status 404"  # the node says that it has no block at this height
-        # A failure caused by Seatrial's own limits leaves it unknown whether the node responds.
-        if outcome is not True and (limit_reason := self._observer_limit_reason(outcome)):
+        if outcome is True:
+            self._parse_response(sample, outcome, wall_of)
+        else:
+            self._on_failure(sample, outcome, wall_of)
+        if self._absent and not self.facts:
+            self.facts = previous_facts  # an empty slot leaves the latest block in place
+        # Blocks, and a send time that the journal must state, are news even if the state is the same.
+        is_new = self.predates_sample or bool(self.new_points) or self.requested_height is not None
+        return is_new or previous_state != (self.is_responsive, self.why, self.facts, self.predates_sample)
+
+    def _on_failure(self, sample: Mapping[str, Any], outcome: str, wall_of: WallOf) -> None:
+        """Set the status of a query that failed with an ``outcome`` such as "timeout" or "status 500"."""
+        if limit_reason := self._observer_limit_reason(outcome):
+            # A failure caused by Seatrial's own limits leaves it unknown whether the node responds.
             self._set_status(None, limit_reason)
-        elif outcome is True or (self.definition.observer.tells_errors and outcome.startswith("status")):
+        elif self.definition.observer.tells_errors and outcome.startswith("status"):
             # With ``tells_errors``, the body is worth parsing even after an HTTP error status.
             self._parse_response(sample, outcome, wall_of)
         else:
             self._set_status(False, str(outcome))
             self.response = "error" if outcome.startswith("status") else "none"
-        if self._absent and not self.facts:
-            self.facts = previous_facts  # an empty slot leaves the latest block in place
-        is_new = self.predates_sample or bool(self.new_points) or self.requested_height is not None
-        return is_new or previous_state != (self.is_responsive, self.why, self.facts, self.predates_sample)
 
     @property
     def failed(self) -> bool:
@@ -201,14 +209,7 @@ class QueryState:
         # The clock offset depends on the time of the response, so recompute it even for an unchanged body.
         timestamp = sample.get("stamps", {}).get(key, sample.get("at"))
         facts = facts_at(reading, self.definition.node, timestamp, wall_of)
-        # Ignore jitter in the clock offset, which would otherwise be journalled with every sample.
-        old_offset, new_offset = (values.get("clock_error") for values in (self.facts, facts))
-        if (
-            old_offset is not None
-            and new_offset is not None
-            and abs(new_offset - old_offset) < CLOCK_JITTER_S
-        ):
-            facts["clock_error"] = old_offset
+        self._suppress_clock_jitter(facts)
         # Blocks count as new if they were requested by height, or if the response has changed. An unchanged
         # response reuses the cached reading, so its ``points`` are the same object.
         if reading.points is not old_points or self.requested_height is not None:
@@ -216,9 +217,23 @@ class QueryState:
         # If the response lacks the requested block, that block counts as nonexistent (``_absent``) only after
         # a success or a "no such block" error.
         if self.requested_height is not None:
-            self._absent = bool(_NO_BLOCK.search(reading.error)) if reading.error else outcome is True
+            if reading.error:
+                self._absent = bool(_NO_BLOCK.search(reading.error))
+            else:
+                self._absent = outcome is True
             facts = self._record_history(facts)
         self._set_status(True, reading.why, facts)
+
+    def _suppress_clock_jitter(self, new_facts: dict[str, Any]) -> None:
+        """Put the previous clock offset into ``new_facts`` if it has changed by less than ``CLOCK_JITTER_S``.
+
+        Otherwise the jitter would be journalled with every sample.
+        """
+        old_offset, new_offset = self.facts.get("clock_error"), new_facts.get("clock_error")
+        if old_offset is None or new_offset is None:
+            return
+        if abs(new_offset - old_offset) < CLOCK_JITTER_S:
+            new_facts["clock_error"] = old_offset
 
     def add_log_line(self, line: str, t: float, wall_of: WallOf) -> Mapping[str, Any]:
         """Update the facts from a matching log line of the time ``t``, and return the facts that it states.
@@ -271,9 +286,8 @@ class QueryState:
         cached = self._read
         if cached and cached.body is self._body and cached.requested_height == self.requested_height:
             return cached.reading
-        reading = self.definition.observer.reading(
-            self._body, self.requested_height, cached.reading if cached else None
-        )
+        previous_reading = cached.reading if cached else None  # its facts are reused if they are unchanged
+        reading = self.definition.observer.reading(self._body, self.requested_height, previous_reading)
         self._read = _ParsedResponse(self._body, self.requested_height, reading)
         return reading
 
@@ -376,6 +390,7 @@ def event_times(states: Sequence[QueryState]) -> dict[str, float]:
     declared_times: dict[str, float] = {}  # of every fact that a query declares, whether reported or not
     for state in by_precedence(states):
         if state.definition.spec.is_derived:
+            # The inputs come from earlier queries. The time of a reported fact overrides its declared time.
             input_times = declared_times | times
             for name in state.facts:
                 inputs = inputs_of(state.definition.spec.facts[name], input_times)
@@ -443,13 +458,18 @@ def merge_facts(states: Sequence[QueryState]) -> dict[str, Any]:
             state.facts = _derive_facts(state, merged, states)
         for name, value in state.facts.items():
             merged.setdefault(name, value)
-        # For each peer list (a fact named PREFIX + graph) that the query failed to provide, report its error
-        # as the fact ERROR_PREFIX + graph.
-        if state.why:
-            missing_graph_facts = (
-                fact
-                for fact in state.definition.observer.facts
-                if fact.startswith(PREFIX) and fact not in merged
-            )
-            merged |= {ERROR_PREFIX + fact.removeprefix(PREFIX): state.why for fact in missing_graph_facts}
+        if state.why:  # the query reported an error
+            merged |= _peer_list_errors(state, merged)
     return merged
+
+
+def _peer_list_errors(state: QueryState, facts: Mapping[str, Any]) -> dict[str, str]:
+    """Return a query's error once for each of its peer lists that is missing from ``facts``.
+
+    A peer list is the fact ``PREFIX`` + graph name, and its error is the fact ``ERROR_PREFIX`` + graph name.
+    """
+    return {
+        ERROR_PREFIX + fact.removeprefix(PREFIX): state.why
+        for fact in state.definition.observer.facts
+        if fact.startswith(PREFIX) and fact not in facts
+    }

@@ -64,7 +64,7 @@ class StreamMeasurement(Measurement):
         A cut across hosts also needs a *NAT check*, which looks for paths that bypass it through NAT. Such
         paths exist with or without the cut, so a cut that ends before its check is sampled afterwards.
         """
-        active_keys = set()
+        active_keys: set[tuple[str, str]] = set()
         active_occurrences = () if phase.healed else phase.present
         for occurrence in active_occurrences:
             # ``state`` describes the occurrence's cuts in this phase, if it has any.
@@ -73,11 +73,22 @@ class StreamMeasurement(Measurement):
                 active_keys.add(key)
                 cut = self._cuts.get(key) or self._register(occurrence.name, state, phase)
                 self._cuts[key] = cut
-                # The phase must fit the wait for packets in flight (``drained_s``) and two samples.
-                wait_s = max(SETTLE_S, cut.drained_s - phase.now_s)
-                if phase.length_s > wait_s + SETTLE_S + BEFORE_END_S:
-                    for end_s in _sampling_ends(phase, needs_nat_check=cut.needs_nat_check):
-                        self._plan(cut, phase, end_s)
+                self._plan_active(cut, phase)
+        self._plan_outstanding_nat_checks(phase, active_keys)
+
+    def _plan_active(self, cut: _Cut, phase: Phase) -> None:
+        """Schedule the series of samples of an active cut, unless the phase is too short."""
+        # The phase must fit the wait for packets in flight (``drained_s``) and two samples.
+        wait_s = max(SETTLE_S, cut.drained_s - phase.now_s)
+        if phase.length_s > wait_s + SETTLE_S + BEFORE_END_S:
+            for end_s in _sampling_ends(phase, needs_nat_check=cut.needs_nat_check):
+                self._plan(cut, phase, end_s)
+
+    def _plan_outstanding_nat_checks(self, phase: Phase, active_keys: Collection[tuple[str, str]]) -> None:
+        """Schedule late samples of the cuts that ended before their check for paths through NAT was done.
+
+        ``active_keys`` identifies the cuts that are still active in this phase.
+        """
         for key, cut in self._cuts.items():
             has_just_ended = key not in active_keys and not cut.has_late_samples
             # The end of a run (``healed``) drops all scheduled samples, so they are scheduled again.
@@ -109,7 +120,8 @@ class StreamMeasurement(Measurement):
             # On a slow link, datagrams are still in flight at the first sample. Ignore them there, unless
             # that would leave only one sample with datagrams.
             udp = i > 0 or len(times) == 2
-            self._run.look(at_s, partial(sample, udp=udp, last=at_s == times[-1]))
+            is_last = at_s == times[-1]
+            self._run.look(at_s, partial(sample, udp=udp, last=is_last))  # schedules the call for ``at_s``
 
     def _sample(
         self,

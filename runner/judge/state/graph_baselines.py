@@ -43,7 +43,8 @@ class GraphBaselines:
 
         Use the samples of those ``hold_s`` seconds, or else the latest sample.
         """
-        steady = [snapshot for snapshot in self._recent if snapshot.t >= t - hold_s - 1e-6]
+        oldest = t - hold_s - 1e-6  # with a margin for rounding errors
+        steady = [snapshot for snapshot in self._recent if snapshot.t >= oldest]
         self._measure(t, steady or list(self._recent)[-1:], nodes)
         # From now on, only the few samples before each fault are needed.
         self._recent = deque(self._recent, maxlen=2 * FAULT_SAMPLES)
@@ -56,7 +57,9 @@ class GraphBaselines:
         baselines = self._memory.graph_baselines
         degrees = dict(baselines[-1].degrees) if baselines else {}
         mutual = baselines[-1].mutual if baselines else frozenset[str]()
-        for kind in {*OBSERVED_GRAPHS, *(name for snapshot in samples for name in snapshot.reported)}:
+        # Seatrial observes some graphs itself. Others come from the peer lists that the nodes report.
+        reported_graphs = (name for snapshot in samples for name in snapshot.reported)
+        for kind in {*OBSERVED_GRAPHS, *reported_graphs}:
             sampled_degrees = [
                 by_node for snapshot in samples if (by_node := _degrees(snapshot, kind, nodes)) is not None
             ]
@@ -82,24 +85,30 @@ def _median_degrees(samples: Sequence[dict[str, int]]) -> dict[str, int]:
 
 def _degrees(snapshot: Snapshot, kind: str, nodes: tuple[str, ...]) -> dict[str, int] | None:
     """Return each node's degree in the graph named ``kind``; None if the sample lacks that graph."""
-    # A graph from the nodes' own peer lists. ``unknown`` has the nodes whose list is missing, which leaves
-    # the others' degrees known only if peers always list each other (``is_mutual``).
     if kind not in OBSERVED_GRAPHS:
-        graph = snapshot.reported.get(kind)
-        if graph is None or (graph.unknown and not graph.is_mutual):
-            return None
-        peers = graph_algorithms.neighbours(graph.edges, nodes)
-        return {node: len(peers[node]) for node in nodes if node not in graph.unknown}
-    # A graph of observed connections. Edges to nodes outside ``nodes`` do not count.
-    if kind != "reach":
-        edges = snapshot.overlay if kind == "overlay" else snapshot.sockets
-        if edges is None:
-            return None
-        edge_counts = Counter(chain.from_iterable(edges))
-        if outside_nodes := edge_counts.keys() - nodes:
-            edge_counts = Counter(chain.from_iterable(filter(outside_nodes.isdisjoint, edges)))
-        return {node: edge_counts[node] for node in nodes}
-    return _reach_degrees(snapshot, nodes)
+        return _reported_degrees(snapshot, kind, nodes)
+    if kind == "reach":
+        return _reach_degrees(snapshot, nodes)
+    edges = snapshot.overlay if kind == "overlay" else snapshot.sockets
+    if edges is None:
+        return None
+    edge_counts = Counter(chain.from_iterable(edges))  # node → the number of edges that end at it
+    if outside_nodes := edge_counts.keys() - nodes:
+        # Count again, without the edges to nodes outside ``nodes``.
+        inside_edges = filter(outside_nodes.isdisjoint, edges)
+        edge_counts = Counter(chain.from_iterable(inside_edges))
+    return {node: edge_counts[node] for node in nodes}
+
+
+def _reported_degrees(snapshot: Snapshot, name: str, nodes: tuple[str, ...]) -> dict[str, int] | None:
+    """Return each node's degree in a graph built from the nodes' own peer lists; None if that is unknown."""
+    graph = snapshot.reported.get(name)
+    # ``unknown`` has the nodes whose list is missing. The other nodes' degrees are then known only if peers
+    # always list each other (``is_mutual``).
+    if graph is None or (graph.unknown and not graph.is_mutual):
+        return None
+    peers = graph_algorithms.neighbours(graph.edges, nodes)
+    return {node: len(peers[node]) for node in nodes if node not in graph.unknown}
 
 
 def _reach_degrees(snapshot: Snapshot, nodes: tuple[str, ...]) -> dict[str, int] | None:

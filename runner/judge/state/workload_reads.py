@@ -50,15 +50,15 @@ def read_back(loads: WorkloadHistories, event: ReadEvent) -> None:
     _note_mismatch(load, "read", event)
     results = {"there": event["there"], "missing": event.get("missing"), "wrong": event.get("wrong")}
     for result, ranges in results.items():
+        is_stale, is_wrong = result != "there", result == "wrong"
+        # Record the time of every read, in groups of ``count`` reads that begin with the request ``number``.
         for stream, first, last in _ranges(load, ranges, t):
             times = load.reads.times_by_reader.setdefault(reader, {}).setdefault(stream.node, ReadTimes())
             for sent_at, number, count in _read_times(stream, first, last, t):
                 at = sent_at if load.has_final_audit else t
                 times.add(at, count)
-                if result != "there":
-                    stale = StaleRead(
-                        at, reader, stream.number, number, wrong_value=result == "wrong", count=count
-                    )
+                if is_stale:
+                    stale = StaleRead(at, reader, stream.number, number, wrong_value=is_wrong, count=count)
                     insort(load.reads.stale, stale)
 
 
@@ -114,8 +114,15 @@ def record_found(loads: WorkloadHistories, event: FoundEvent) -> None:
     ):
         for stream, first, last in _ranges(load, ranges, t):
             bitsets.setdefault(stream.number, Bitset()).add(first, last)
-    # Bound the time at which each block appeared. The event gives both bounds as ages, in seconds before
-    # ``t``: when the block was last known not to exist (None if never), and when it was first seen.
+    _note_block_times(load, event, t)
+
+
+def _note_block_times(load: WorkloadHistory, event: FoundEvent, t: float) -> None:
+    """Record the interval in which each block of a ``found`` event appeared, for the writes in that block.
+
+    The event gives both bounds as ages, in seconds before its time ``t``: when the block was last known not
+    to exist (None if never), and when it was first seen.
+    """
     for absent_age, seen_age, keys in event.get("blocks") or ():
         earliest = load.started_at if absent_age is None else t - absent_age
         for stream, first, last in _ranges(load, keys, t):
@@ -186,11 +193,12 @@ def _note_inclusion(
     latest_ms = max(1, round((latest - load.started_at) * 1000))
     earliest_ms = max(1, round((earliest - load.started_at) * 1000))
     writes = slice(numbers.start, numbers.stop)
-    # Overwrite the whole range at once if it is all unseen or all seen later; otherwise go write by write.
+    # Fast path: if none of the writes has been seen, or all were seen later, overwrite the whole range.
     if not any(latest_column[writes]) or min(latest_column[writes]) > latest_ms:
         latest_times = array("I", [latest_ms]) * len(numbers)
         earliest_times = array("I", [earliest_ms]) * len(numbers)
         latest_column[writes], earliest_column[writes] = latest_times, earliest_times
+    # Otherwise, if only some are unseen or were seen later, update those.
     elif not all(latest_column[writes]) or max(latest_column[writes]) > latest_ms:
         for number in numbers:
             was_seen_earlier = 0 < latest_column[number] <= latest_ms
@@ -207,13 +215,7 @@ def record_read_back_end(loads: WorkloadHistories, event: SoughtEvent, line: Mod
     load, t = loads[event["load"]], float(event["t"])
     load.until, load.read_back = t, dict(event["nodes"])
     load.within = float(event.get("within") or 0.0)  # the time that was allowed for missing writes to appear
-    # A node is absent if it has not joined the network yet, or has left it.
-    absent = {node for node, joined in line.joins().items() if joined > t} | line.membership.at(t).away
-    # Note the readers that need not respond now, and those whose disk a fault wiped during the workload.
-    load.stopped_readers = frozenset(
-        reader for reader in load.readers if reader in absent or line.status(t, reader) != "running"
-    )
-    load.wiped = {node: at for node, at in wiped(line, load.started_at, t).items() if node in load.readers}
+    _note_disturbed_readers(load, line, t)
     # A node that scanned blocks but did not complete its read-back may have seen writes before the others.
     if any(
         read_back.heights and load.read_back.get(node) is not True
@@ -222,9 +224,20 @@ def record_read_back_end(loads: WorkloadHistories, event: SoughtEvent, line: Mod
         _allow_for_unaudited_nodes(load)
     # Report the first node's error as the failure of the lookup's self-test, unless that already has one.
     controls = load.controls["find"]
-    controls.failure = controls.failure or next(
-        (result for result in load.read_back.values() if isinstance(result, str)), ""
+    if not controls.failure:
+        errors = (result for result in load.read_back.values() if isinstance(result, str))
+        controls.failure = next(errors, "")
+
+
+def _note_disturbed_readers(load: WorkloadHistory, timeline: ModelTimeline, t: float) -> None:
+    """Record the readers that need not respond at ``t``, and those whose disk a fault has wiped by then."""
+    not_yet_joined = {node for node, joined_at in timeline.joins().items() if joined_at > t}
+    absent = not_yet_joined | timeline.membership.at(t).away  # ``away`` has the nodes that have left
+    load.stopped_readers = frozenset(
+        reader for reader in load.readers if reader in absent or timeline.status(t, reader) != "running"
     )
+    wipe_times = wiped(timeline, load.started_at, t)
+    load.wiped = {node: at for node, at in wipe_times.items() if node in load.readers}
 
 
 def _ranges(

@@ -327,19 +327,11 @@ class Fleet:
         if do == "reconcile":
             self._changes.record_sent(fields["generation"], requests)
         replies, errors = self._send_all(requests)
-        # A best-effort request succeeds if some hosts replied and all others are disconnected (``away``) or
-        # lost. Fault changes then need confirmation only from the hosts that replied.
-        only_unreachable = all(
-            failure.kind == "away" or host in self._given_up for host, failure in errors.items()
-        )
-        if errors and only_unreachable and replies and do in BEST_EFFORT_REQUESTS:
-            if do == "reconcile":
+        if errors:
+            self._raise_unless_tolerated(do, errors, has_replies=bool(replies))
+            if do == "reconcile":  # only the hosts that replied must confirm the changes
                 self._changes.record_sent(fields["generation"], replies)
                 self._emit_began()  # report the changes that those hosts have already confirmed
-        elif errors:
-            name, error = next(iter(errors.items()))
-            text = f"{name}: {error}" if self.several else str(error)
-            raise LinkError(text, error.kind)
         converted = {
             host_name: convert_reply(do, reply, self._hosts[host_name].offset.to_runner)
             for host_name, reply in replies.items()
@@ -350,6 +342,21 @@ class Fleet:
                 "a host was too busy to start the reachability scan together with the other hosts", "late"
             )
         return routing.merge(do, converted, self._node_order(), self.host_of)
+
+    def _raise_unless_tolerated(self, do: str, errors: Mapping[str, LinkError], *, has_replies: bool) -> None:
+        """Raise the first of the hosts' ``errors``, unless a request of type ``do`` can succeed without them.
+
+        A best-effort request succeeds if some hosts replied, and all others are disconnected (``away``) or
+        permanently lost.
+        """
+        only_unreachable = all(
+            failure.kind == "away" or host in self._given_up for host, failure in errors.items()
+        )
+        if only_unreachable and has_replies and do in BEST_EFFORT_REQUESTS:
+            return
+        name, error = next(iter(errors.items()))
+        text = f"{name}: {error}" if self.several else str(error)
+        raise LinkError(text, error.kind)
 
     def _split_request(
         self, do: str, fields: Mapping[str, Any], options: Mapping[str, Any]
@@ -414,18 +421,14 @@ class Fleet:
         converted = convert_timestamps(event, host.offset.to_runner)
         # ``raw`` keeps the unconverted timestamp, which a heartbeat event has in ``since``.
         raw_timestamp = event.get("since" if kind in ("beat", "port_beat") else "at")
-        converted |= {"host": host.name, **({} if raw_timestamp is None else {"raw": raw_timestamp})}
+        converted["host"] = host.name
+        if raw_timestamp is not None:
+            converted["raw"] = raw_timestamp
         if kind == "began":
             self._changes.record_began(host.name, converted)
             self._emit_began()
         elif kind == "sample":
-            converted = converted if self._grpc is None else self._grpc.decode(converted)
-            with self._lock:
-                if self._sample_merger is None:
-                    self._sample_merger = routing.SampleMerger(list(self._hosts), self._node_order())
-                samples = self._sample_merger.take(host.name, converted)
-            for sample in samples:
-                self._on_event(sample)
+            self._handle_sample(host, converted)
         elif kind in ("beat", "port_beat", "sending"):
             self._handle_heartbeat(host, event, converted)
         else:
@@ -434,6 +437,16 @@ class Fleet:
                 self._addresses[event["node"]] = event["addresses"]
                 self._resend_peer_addresses()
             self._on_event(converted)
+
+    def _handle_sample(self, host: Host, event: dict[str, Any]) -> None:
+        """Merge one host's part of a sample with those of the others, and emit the samples that are ready."""
+        decoded = event if self._grpc is None else self._grpc.decode(event)
+        with self._lock:
+            if self._sample_merger is None:
+                self._sample_merger = routing.SampleMerger(list(self._hosts), self._node_order())
+            samples = self._sample_merger.take(host.name, decoded)
+        for sample in samples:
+            self._on_event(sample)
 
     def _handle_heartbeat(self, host: Host, raw_event: Mapping[str, Any], converted: dict[str, Any]) -> None:
         """Process a heartbeat event, and emit the reachability changes that it confirms.

@@ -43,7 +43,7 @@ def is_isolated(network: Network) -> bool:
     """Return whether each trial deploys nodes that no other trial can select."""
     if network.deploy is None:
         return False
-    # A setting or selector that changes on expansion refers to ``$deployment``.
+    # A setting or selector (``find``) that changes on expansion refers to ``$deployment``. Any name will do.
     expanded = with_name(network, "")
     selectors_differ = all(
         expanded_group.find != group.find

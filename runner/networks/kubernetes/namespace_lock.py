@@ -176,9 +176,10 @@ def _raise_if_unexpired(spec: Json, namespace: str, now: datetime) -> None:
     left_s = (_renew_time(spec) - now).total_seconds() + spec["leaseDurationSeconds"]
     if left_s > 0:
         since = spec.get("acquireTime") or spec["renewTime"]
-        run, _, owner = spec["holderIdentity"].partition(" of ")
+        since_text = since[:19]  # YYYY-MM-DDTHH:MM:SS, without the fraction of a second
+        run, _, owner = spec["holderIdentity"].partition(" of ")  # "run NAME of OWNER"
         raise Held(
             f"namespace '{namespace}' is locked by {run}; if that run is dead, run 'seatrial heal "
             f"--network FILE' or wait {left_s:.0f} s (started by {owner or 'an unknown user'} at "
-            f"{since[:19]}Z)"
+            f"{since_text}Z)"
         )

@@ -33,11 +33,8 @@ def obstacle(pod: Json) -> Obstacle | None:
             # Not final: an autoscaler or a finished trial may make room.
             return Obstacle(f"scheduling failed: {condition.get('message', condition.get('reason'))}")
     containers = [*status.get("initContainerStatuses", ()), *status.get("containerStatuses", ())]
-    problem = max(
-        filter(None, map(_container_obstacle, containers)),
-        key=lambda candidate: candidate.final,
-        default=None,
-    )
+    problems = filter(None, map(_container_obstacle, containers))
+    problem = max(problems, key=lambda candidate: candidate.final, default=None)
     if status.get("phase") in TERMINAL_PHASES:
         # The pod has ended. Prefer its own explanation to that of a container.
         reason = status.get("message") or status.get("reason")
@@ -64,14 +61,25 @@ def _container_obstacle(container: Json) -> Obstacle | None:
         return Obstacle(
             f"image pull failed for {container['image']} ({detail})", final=reason in _PULL_FAILED
         )
+    if crash := _crash_obstacle(container, waiting_reason=reason):
+        return crash
+    return None if reason in _STARTING else Obstacle(f"container '{name}' cannot start ({detail})")
+
+
+def _crash_obstacle(container: Json, waiting_reason: str | None) -> Obstacle | None:
+    """Describe the exit of a container that is down, if it failed or has restarted; otherwise return None.
+
+    The result is ``final`` once the container has restarted ``MAX_RESTARTS`` times.
+    """
+    name, state = container["name"], container.get("state", {})
     last_exit = state.get("terminated") or container.get("lastState", {}).get("terminated", {})
     restarts = container.get("restartCount", 0)
     is_down = "running" not in state and not container.get("ready")
-    if is_down and (last_exit.get("exitCode") or restarts):
-        cause = last_exit.get("message") or last_exit.get("reason")
-        text = f"container '{name}' exited with code {last_exit.get('exitCode')} ({cause})"
-        is_loop = restarts or reason == CRASH_LOOP_BACKOFF
-        return Obstacle(
-            f"crash loop: {text}" if is_loop else text, final=restarts >= MAX_RESTARTS, crashed=name
-        )
-    return None if reason in _STARTING else Obstacle(f"container '{name}' cannot start ({detail})")
+    has_crashed = last_exit.get("exitCode") or restarts
+    if not (is_down and has_crashed):
+        return None
+    cause = last_exit.get("message") or last_exit.get("reason")
+    text = f"container '{name}' exited with code {last_exit.get('exitCode')} ({cause})"
+    if restarts or waiting_reason == CRASH_LOOP_BACKOFF:
+        text = f"crash loop: {text}"
+    return Obstacle(text, final=restarts >= MAX_RESTARTS, crashed=name)

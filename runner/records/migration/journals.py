@@ -53,22 +53,29 @@ def _changes(event: _Record, scans: ScanTimes) -> _Record:
     if kind == "sweep":  # a reachability scan
         return {"at": scans.record(event)}
     if kind == "sample":
-        scan_time = scans.record(event)
-        nodes = event.get("nodes") or {}
-        # An entry has ``why``, the reason, if polling the node failed.
-        failed_entries = {node: _entry(entry) for node, entry in nodes.items() if "why" in entry}
-        changes: dict[str, Any] = {}
-        if scan_time != event.get("swept", event["t"]):  # ``swept`` is the time of the reachability scan
-            changes["swept"] = scan_time
-        if failed_entries:
-            changes["nodes"] = {**nodes, **failed_entries}
-        return changes
+        return _sample_changes(event, scans)
     if kind == "load":  # the outcomes of a workload's requests
         return {"nodes": {node: _outcomes(outcomes) for node, outcomes in event["nodes"].items()}}
     if kind == "problem" and "node" in event and "command" not in event:
         # Infer from the message whether a stop or a start command failed.
         return {"command": command} if (command := _first_matching_key(_COMMANDS, event["text"])) else {}
-    return {"cause": end_cause(event)} if kind == "end" and event["why"] == "error" else {}
+    if kind == "end" and event["why"] == "error":
+        return {"cause": end_cause(event)}
+    return {}
+
+
+def _sample_changes(event: _Record, scans: ScanTimes) -> _Record:
+    """Return the fields that upgrade a sample: the time of its reachability scan, and its failed polls."""
+    scan_time = scans.record(event)
+    nodes = event.get("nodes") or {}
+    # An entry has ``why``, the reason, if polling the node failed.
+    failed_entries = {node: _entry(entry) for node, entry in nodes.items() if "why" in entry}
+    changes: dict[str, Any] = {}
+    if scan_time != event.get("swept", event["t"]):  # ``swept`` is the time of the reachability scan
+        changes["swept"] = scan_time
+    if failed_entries:
+        changes["nodes"] = {**nodes, **failed_entries}
+    return changes
 
 
 def end_cause(end: _Record) -> str:
@@ -87,7 +94,7 @@ def _entry(entry: _Record) -> _Record:
     if entry["why"] in OWN_LIMITS:
         return {**entry, "answers": None}
     response = _first_matching_key(_RESPONSES, str(entry["why"]))
-    return {"response": response, **entry} if response else entry
+    return {"response": response, **entry} if response else entry  # an existing ``response`` is kept
 
 
 def _outcomes(outcomes: _Record) -> _Record:

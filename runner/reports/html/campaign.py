@@ -63,21 +63,17 @@ def render_runs_report(
     ``search`` has the findings and coverage, if the runs are the trials of a search.
     """
     answer = "violated" if search and search["findings"] else ""
-    groups = summary["groups"]
+    groups = summary["groups"]  # a group has the runs of one scenario with the same parameter values
     varied_names = [factor.name for factor in varied_factors(group["values"] for group in groups)]
     one_scenario = len({group["scenario"] for group in groups}) == 1
+    # Plot the recovery times of each group and expectation.
     times_by_name = {
         f"{trials_table.label(group, varied_names, alone=one_scenario)}: {name}": _recovery_times(recovery)
         for group in groups
         for name, recovery in group["recoveries"].items()
     }
     rows, ticks = dot_plots(times_by_name)
-    trial_rows = []
-    for trial in summary["trials"]:
-        parameters = ", ".join(f"{name} = {value}" for name, value in trial["values"].items())
-        label = _trial_label(trial["scenario"], parameters, trial)
-        link = Path(os.path.relpath(trial["folder"], folder)).as_posix()
-        trial_rows.append(_trial_row(trial, label, link))
+    trial_rows = [_run_row(trial, folder) for trial in summary["trials"]]
     return render_page(
         "many.html",
         name=" ".join(dict.fromkeys(str(group["scenario"]) for group in groups)) or folder.name,
@@ -97,6 +93,14 @@ def render_runs_report(
         table_heading=quantity_table.HEADING,
         trials=trial_rows,
     )
+
+
+def _run_row(trial: Mapping[str, Any], folder: Path) -> dict[str, Any]:
+    """Return a run's table row, labelled with its parameters and linked relative to ``folder``."""
+    parameters = ", ".join(f"{name} = {value}" for name, value in trial["values"].items())
+    label = _trial_label(trial["scenario"], parameters, trial)
+    link = Path(os.path.relpath(trial["folder"], folder)).as_posix()
+    return _trial_row(trial, label, link)
 
 
 def _plots(summary: Mapping[str, Any]) -> list[str]:

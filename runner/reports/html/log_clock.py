@@ -72,8 +72,10 @@ class LogClock:
         """Date a panic, which has no timestamp, by the exit that follows it. Return None for other lines."""
         # ``crashes`` and ``starts`` have the (log size, time) of each unexpected exit and each start.
         crashed_at = next((t for size, t in self.crashes if offset < size), None)
+        if crashed_at is None:
+            return None
         # If the node restarted between the line and that exit, the line is from an earlier process.
-        if crashed_at is None or any(offset < size and started < crashed_at for size, started in self.starts):
+        if any(offset < size and started < crashed_at for size, started in self.starts):
             return None
         return crashed_at if FATAL.search(line) else None
 
@@ -86,7 +88,8 @@ class LogClock:
         minutes, seconds, decimals = match.groups()
         # Subtracting ``epoch``, the Unix time of the run's start, converts to the run's clock.
         stamp_s = 60 * int(minutes) + float(f"{seconds}.{decimals or 0}") - self.epoch
-        # Try each period of constant clock skew, from the one that contains ``earliest``.
+        # ``skews`` has (start time, skew) for each period of constant clock skew. Try each period, from the
+        # one that contains ``earliest``, with a tolerance of ``SLACK_S``.
         first_period = max(0, bisect_right(self.skews, (earliest - SLACK_S,)) - 1)
         for index in range(first_period, len(self.skews)):
             period_start, skew_s = self.skews[index]

@@ -81,20 +81,24 @@ class Recording:
         self._record_nodes(at, snapshot.nodes, requested)
         self._record_crashes(at, snapshot, history)
         self._record_derived(at, snapshot, history)
-        # Record which fork each node follows. Each layer of clients, such as consensus or execution, has its
-        # own chain. A network without layers counts as one layer.
-        for layer, memory in (history.memory.by_layer or {"": history.memory}).items():
-            members = history.memory.layers.members.get(layer)
-            nodes = (
-                {name: view for name, view in snapshot.nodes.items() if name in members}
-                if members
-                else snapshot.nodes
-            )
-            self.chain.record_all(at, self._chains[layer].assign(nodes, memory))
+        self._record_forks(at, snapshot, history)
         self._record_edges(
             at, {"overlay": snapshot.overlay, "sockets": snapshot.sockets}, history.roster.helpers
         )
         self._record_partitions(at, snapshot)
+
+    def _record_forks(self, bucket: int, snapshot: Snapshot, history: History) -> None:
+        """Record which fork each node follows.
+
+        Each layer of clients, such as consensus or execution, has its own chain. A network without layers
+        counts as one layer.
+        """
+        memory_by_layer = history.memory.by_layer or {"": history.memory}
+        for layer, memory in memory_by_layer.items():
+            nodes = snapshot.nodes
+            if members := history.memory.layers.members.get(layer):
+                nodes = {name: view for name, view in snapshot.nodes.items() if name in members}
+            self.chain.record_all(bucket, self._chains[layer].assign(nodes, memory))
 
     def _record_nodes(
         self, bucket: int, nodes: Mapping[str, NodeView], requested: Mapping[str, Track]
@@ -114,18 +118,21 @@ class Recording:
             for node_name, node_facts in facts
         }
         self.height.record_all(bucket, heights)
-        # Clock skew rarely changes, so it is rounded and recorded only then.
-        if (skews := {name: node_facts.get("clock_error") for name, node_facts in facts}) != self._skews:
-            self._skews = skews
-            rounded = {
-                node_name: round(skew, 2) if isinstance(skew, int | float) else None
-                for node_name, skew in skews.items()
-            }
-            self.clock.record_all(bucket, rounded)
+        skews = {name: node_facts.get("clock_error") for name, node_facts in facts}
+        if skews != self._skews:  # clock skew rarely changes
+            self._record_skews(bucket, skews)
         for fact, track in requested.items():
             track.record_all(
                 bucket, {name: _track_value(node_facts.get(fact), track) for name, node_facts in facts}
             )
+
+    def _record_skews(self, bucket: int, skews: dict[str, Any]) -> None:
+        """Record each node's clock skew in seconds, rounded. Any value but a number counts as missing."""
+        self._skews = skews
+        rounded = {
+            name: round(skew, 2) if isinstance(skew, int | float) else None for name, skew in skews.items()
+        }
+        self.clock.record_all(bucket, rounded)
 
     def _record_crashes(self, bucket: int, snapshot: Snapshot, history: History) -> None:
         """Mark the nodes that have crashed and are not shown as down."""
@@ -139,12 +146,13 @@ class Recording:
         """Record the computed facts, and each node's hash at the height of a conflict."""
         steady_t = history.zero or 0.0
         for fact in self.computed:
+            # Evaluate the fact as an ``always`` expectation would, whose window opens at the steady state.
             view = view_of(history, snapshot, phase="always", since=steady_t, begun=steady_t, units={})
             track = self._fact_tracks[fact]
             for name, node in snapshot.nodes.items():
-                track.record(
-                    bucket, name, _track_value(value_of(view, name, fact), track) if node.answers else None
-                )
+                value = _track_value(value_of(view, name, fact), track) if node.answers else None
+                track.record(bucket, name, value)
+        # A ledger has the block hashes that each node reported for a fact, by height.
         for fact, height in self.conflicts.items():
             if ledger := history.memory.ledgers.get(fact):
                 ledger.flush()
@@ -189,10 +197,9 @@ class Recording:
         cut_block_pairs = {frozenset(pair) for pair in cut}
         cut_off_counts = dict.fromkeys(self.names, 0)
         for i, members in enumerate(blocks):
-            # A group that is cut off from itself counts all its members but the node itself.
-            cut_off_count = sum(
-                len(blocks[j]) - (i == j) for j in range(len(blocks)) if frozenset((i, j)) in cut_block_pairs
-            )
+            cut_off_blocks = (j for j in range(len(blocks)) if frozenset((i, j)) in cut_block_pairs)
+            # If a group is cut off from itself, a node counts all its members but itself.
+            cut_off_count = sum(len(members) - 1 if j == i else len(blocks[j]) for j in cut_off_blocks)
             cut_off_counts.update(dict.fromkeys(members & cut_off_counts.keys(), cut_off_count))
         self.cut.record_all(bucket, cut_off_counts)
 
@@ -223,16 +230,7 @@ def record(
     computed = tuple(fact for fact in facts if fact in violated and fact in COMPUTED_FACTS)
     history = History(index, requested, groups=declarations(scenario.network))
     recording = Recording(names, facts, computed, conflicts or {})
-    samples_per_bucket = max(1, (len(index.samples) + MAX_BUCKETS - 1) // MAX_BUCKETS)  # rounded up
-    sample_count = 0
-    for event in journal:
-        for snapshot in history.feed(event):
-            if sample_count % samples_per_bucket == 0:
-                recording.times.append(0.0)
-            sample_count += 1
-            # A bucket has the time of its last sample.
-            recording.times[-1] = round(snapshot.t - index.start, 2)
-            recording.add_snapshot(len(recording.times) - 1, snapshot, history)
+    _replay(journal, index, history, recording)
     kind = "overlay" if "overlay" in recording.edges else "sockets"
     return {
         "names": names,
@@ -244,6 +242,20 @@ def record(
         "edges": recording.edges.get(kind, []),
         **_membership(history.roster),
     }
+
+
+def _replay(journal: Iterable[Event], index: JournalIndex, history: History, recording: Recording) -> None:
+    """Feed a journal to ``history``, and record its samples in at most ``MAX_BUCKETS`` time buckets."""
+    samples_per_bucket = max(1, (len(index.samples) + MAX_BUCKETS - 1) // MAX_BUCKETS)  # rounded up
+    sample_count = 0
+    for event in journal:
+        for snapshot in history.feed(event):
+            if sample_count % samples_per_bucket == 0:
+                recording.times.append(0.0)
+            sample_count += 1
+            # A bucket has the time of its last sample.
+            recording.times[-1] = round(snapshot.t - index.start, 2)
+            recording.add_snapshot(len(recording.times) - 1, snapshot, history)
 
 
 def _membership(roster: Roster) -> dict[str, Any]:

@@ -50,9 +50,15 @@ def read(state: Mapping[str, Any]) -> DesiredPartitions:
     a sending and a receiving block.
     """
     cuts, port_cuts = (state.get(part) or {} for part in PARTS)
-    port_cut = [(int(i), int(j), read_port_references(ports)) for i, j, ports in port_cuts.get("cut") or ()]
+    port_cut = [
+        (int(from_block), int(to_block), read_port_references(ports))
+        for from_block, to_block, ports in port_cuts.get("cut") or ()
+    ]
     desired = DesiredPartitions(
-        cuts.get("blocks") or (), cuts.get("cut") or (), port_cuts.get("blocks") or (), port_cut
+        blocks=cuts.get("blocks") or (),
+        cut=cuts.get("cut") or (),
+        port_blocks=port_cuts.get("blocks") or (),
+        port_cut=port_cut,
     )
     _require_known_blocks(desired.blocks, desired.cut)
     _require_known_blocks(desired.port_blocks, port_cut)

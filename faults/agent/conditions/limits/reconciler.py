@@ -127,6 +127,15 @@ class LimitsReconciler:
             problems += self._node_limits[name].hold(limits, partial(self._pids, node))
             if previous.get(name, {}).get("disk_full") and not limits.get("disk_full"):
                 problems += self._free(name)
+        self._fill_and_settle(problems, done)
+        if self._desired and self._timer is None:
+            self._timer = self._loop.after(_CHECK_INTERVAL_S, self._maintain)
+
+    def _fill_and_settle(self, problems: list[str], done: Done) -> None:
+        """Start filling the disks that must be full, and retrying the pending cgroup changes.
+
+        These tasks add their errors to ``problems``, which is passed to ``done`` when the last one ends.
+        """
         filling = [name for name, limits in self._desired.items() if limits.get("disk_full")]
         pending = len(filling) + 1  # one task for each disk, and one for _settle
 
@@ -140,8 +149,6 @@ class LimitsReconciler:
         for name in filling:
             self._fill(name, lambda error: task_done([error] if error else []))
         self._settle(now() + _SETTLED_WITHIN_S, task_done)
-        if self._desired and self._timer is None:
-            self._timer = self._loop.after(_CHECK_INTERVAL_S, self._maintain)
 
     def _settle(self, deadline: float, done: Done) -> None:
         """Retry the nodes' pending cgroup changes until ``deadline``, then pass what remains to ``done``."""

@@ -120,8 +120,7 @@ class LinksReconciler:
         The delay engine is started if netem cannot be used. Raises LookupError or ValueError.
         """
         links = read_links(wanted)
-        # ``shaped`` has (sender block, receiver block, impairment) entries. A block is a group of nodes.
-        if not links.shaped:
+        if not links.shaped:  # no link is impaired
             return links
         for name in links.names:
             if name not in self._nodes and name not in self._peers:
@@ -130,6 +129,22 @@ class LinksReconciler:
             raise ValueError(self._support.unsupported_message)
         if not self._uses_netem and self._engine is None:
             self._engine = DelayEngineClient(self._loop)
+        self._check_rate_limit_count(links)
+        if not self._interfaces.central:  # ``central`` means that one namespace routes all nodes' traffic
+            self._require_distinguishable(links)
+        # Some kernels allow no other netem on an interface that has a duplicating one.
+        if self._uses_netem and not self._support.mixes:
+            reject_mixed_duplication(links, by_source=self._interfaces.central)
+        for name in self._shaping_nodes(links):
+            if shaped := self._shaped_namespace(name):
+                # Check that no foreign nftables table or qdisc is in the way on these nodes' interfaces.
+                affected_nodes = links.receivers if self._interfaces.central else [name]
+                self._require_unowned(affected_nodes, shaped)
+        return links
+
+    def _check_rate_limit_count(self, links: Links) -> None:
+        """Raise ValueError if netem would need a bandwidth limit for too many sending nodes."""
+        # ``shaped`` has (sender block, receiver block, impairment) entries. A block is a group of nodes.
         rate_limited_count = sum(
             len(links.blocks[from_block])
             for from_block, _, impairment in links.shaped
@@ -140,22 +155,14 @@ class LinksReconciler:
                 f"at most {_MAX_RATE_LIMITED_NODES} nodes on this host can have their own bandwidth limit, "
                 f"not {rate_limited_count}"
             )
-        # Without a central routing namespace, each node needs its own namespace and addresses.
-        if not self._interfaces.central:
-            locations = {name: self._location_of(name) for name in links.names}
-            reject_indistinguishable(
-                {node: location.inode for node, location in locations.items()},
-                {node: location.addresses for node, location in locations.items()},
-            )
-        # Some kernels allow no other netem on an interface that has a duplicating one.
-        if self._uses_netem and not self._support.mixes:
-            reject_mixed_duplication(links, by_source=self._interfaces.central)
-        for name in self._shaping_nodes(links):
-            if shaped := self._shaped_namespace(name):
-                # Check that no foreign nftables table or qdisc is in the way on these nodes' interfaces.
-                affected_nodes = links.receivers if self._interfaces.central else [name]
-                self._require_unowned(affected_nodes, shaped)
-        return links
+
+    def _require_distinguishable(self, links: Links) -> None:
+        """Raise ValueError unless each node of ``links`` has its own namespace and addresses."""
+        locations = {name: self._location_of(name) for name in links.names}
+        reject_indistinguishable(
+            {node: location.inode for node, location in locations.items()},
+            {node: location.addresses for node, location in locations.items()},
+        )
 
     def _require_unowned(self, names: list[str], shaped: ShapedNamespace) -> None:
         """Raise ValueError if a table or root qdisc that this run did not create is in the way."""
@@ -236,14 +243,12 @@ class LinksReconciler:
             class_number: impairment for (impairment, _), class_number in self._class_numbers.items()
         }
         if self._engine:
-            # Tell the delay engine only about the new classes.
-            self._engine.classes(
-                {
-                    class_number: condition
-                    for class_number, condition in impairments.items()
-                    if class_number not in previous_numbers.values()
-                }
-            )
+            new_classes = {
+                class_number: impairment
+                for class_number, impairment in impairments.items()
+                if class_number not in previous_numbers.values()
+            }
+            self._engine.classes(new_classes)  # the delay engine already has the other classes
         for shaped, layout in layouts:
             is_outdated = rebuild or layout != shaped.layout
             if not is_outdated:
@@ -253,27 +258,32 @@ class LinksReconciler:
             }
             try:
                 if classes:
-                    if error := shaped.rules.conflict():
-                        raise OSError(error)
-                    # Only netem needs classes on the interfaces (qdisc ``trees``). The delay engine does not.
-                    classes_by_interface = (
-                        self._classes_by_interface(shaped, classes) if shaped.trees is not None else {}
-                    )
-                    # Write the undo record before changing the namespace.
-                    shaped.note(classes_by_interface)
-                    yield from shaped.add_classes(classes_by_interface)
+                    yield from self._create_classes(shaped, classes)
                 shaped.commit(layout, classes, now())
             except OSError as problem:
                 problems.append(f"links{self._node_suffix(shaped)}: {problem.strerror or problem}")
             yield
+        self._start_draining(previous_numbers)
+        self._release_idle()  # delete the classes that have drained, and schedule the deletion of the rest
+        self._finished.append((done, problems))
+        self._run_callbacks()
+
+    def _create_classes(self, shaped: ShapedNamespace, classes: Mapping[int, Impairment]) -> Iterator[None]:
+        """Create a namespace's missing traffic classes, yielding between batches. Raises OSError."""
+        if error := shaped.rules.conflict():
+            raise OSError(error)
+        # Only netem needs classes on the interfaces (qdisc ``trees``). The delay engine does not.
+        classes_by_interface = self._classes_by_interface(shaped, classes) if shaped.trees is not None else {}
+        shaped.note(classes_by_interface)  # write the undo record before changing the namespace
+        yield from shaped.add_classes(classes_by_interface)
+
+    def _start_draining(self, previous_numbers: Mapping[Key, int]) -> None:
+        """Record when each previous traffic class that is no longer used will have delivered its packets."""
         for key, number in previous_numbers.items():
             if key not in self._class_numbers:
                 # The class's impairment bounds how long a packet can stay queued.
                 old_impairment, _owner = key
                 self._draining[number] = now() + old_impairment.longest_s + _SETTLE_S
-        self._release_idle()  # delete the classes that have drained, and schedule the deletion of the rest
-        self._finished.append((done, problems))
-        self._run_callbacks()
 
     def _run_callbacks(self) -> None:
         """Run the callbacks of finished changes, once the engine has replied to every ``open``."""
@@ -432,18 +442,22 @@ class LinksReconciler:
         for shaped in self._namespaces.values():
             shaped.drop(expired)
         if not self._draining:
-            idle_namespaces = [namespace for namespace in self._namespaces.values() if namespace.idle]
-            for shaped in idle_namespaces:
-                # The namespace that routes all nodes (``central``) loses only its table, and stays open.
-                if self._interfaces.central:
-                    shaped.remove_if_idle()
-                else:
-                    self._release_namespace(shaped)
+            self._clean_up_idle_namespaces()
         if self._timer:
             self._timer.cancel()
         self._timer = (
             self._loop.at(min(self._draining.values()), self._release_idle) if self._draining else None
         )
+
+    def _clean_up_idle_namespaces(self) -> None:
+        """Clean up the namespaces that have no traffic classes or qdiscs left."""
+        idle_namespaces = [namespace for namespace in self._namespaces.values() if namespace.idle]
+        for shaped in idle_namespaces:
+            # The namespace that routes all nodes (``central``) loses only its table, and stays open.
+            if self._interfaces.central:
+                shaped.remove_if_idle()
+            else:
+                self._release_namespace(shaped)
 
     def _release_namespace(self, shaped: ShapedNamespace) -> None:
         """Remove all shaping from a namespace and release it."""

@@ -52,17 +52,19 @@ def _read(buffer: bytearray, length: int, peers: dict[int, int]) -> bool:
             return False
         # A message has a 16-byte netlink header, a 16-byte unix_diag_msg, and attributes padded to 4 bytes.
         (inode,) = _SOCKET.unpack_from(buffer, offset + 16)
-        position = offset + 32
+        position = offset + 32  # of the first attribute
         has_name = False
         peer = None
         while position + _ATTRIBUTE.size <= offset + size:
             attribute_size, attribute_type, value = _ATTRIBUTE.unpack_from(buffer, position)
-            has_name = has_name or attribute_type == _NAME
-            peer = value if attribute_type == _PEER else peer
-            if attribute_size < 4:
+            if attribute_type == _NAME:
+                has_name = True
+            elif attribute_type == _PEER:
+                peer = value
+            if attribute_size < 4:  # shorter than an attribute's own header
                 raise OSError(errno.EBADMSG, "the kernel's sock_diag response is malformed")
             position += (attribute_size + 3) & ~3  # round up to a multiple of 4
         if has_name and peer is not None:
             peers[inode] = peer
-        offset += (size + 3) & ~3
+        offset += (size + 3) & ~3  # messages are padded in the same way
     return True

@@ -157,8 +157,8 @@ class Tail:
             if node in self._excerpts:
                 self._excerpts[node].add(block.text, self._write_time(block))
             for name, lines in search(block, self._patterns):
-                if lines is None:
-                    self._matches.gap(node, block.written, "unsearchable", name)
+                if lines is None:  # the block could not be searched, so a match may have been missed
+                    self._matches.gap(node, block.written, cause="unsearchable", pattern=name)
                 else:
                     self._matches.add(node, name, self._patterns[name], lines, self._write_time(block))
 
@@ -175,9 +175,13 @@ class Tail:
         return block.written
 
     def _report(self, at: float) -> None:
-        """Drop the logs that are no longer followed, send delayed matches, and emit ``log_read``."""
+        """Drop the logs that are no longer followed, send delayed matches, and emit ``log_read``.
+
+        The event describes the time ``at``: the bytes read from each log, the seconds by which reading lags
+        (``behind``), and the nodes whose file was not found (``absent``).
+        """
         for node, log in list(self._logs.items()):
-            if not log.path and not log.has_backlog:
+            if not log.path and not log.has_backlog:  # no longer followed, and read to its end
                 self._logs.pop(node).close()
                 self._search(node, log.flush(at))
         self._matches.flush()

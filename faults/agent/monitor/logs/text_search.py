@@ -88,7 +88,8 @@ def _contains(lines: bytes, text: str) -> bool:
     For speed, only the lines whose raw bytes contain the text, plain or JSON-escaped, are parsed at first.
     """
     plain = text.encode()
-    for encoding in dict.fromkeys((plain, *_json_encodings(text))):
+    distinct_encodings = dict.fromkeys((plain, *_json_encodings(text)))
+    for encoding in distinct_encodings:
         offset = lines.find(encoding)
         while offset >= 0:
             line_start = lines.rfind(b"\n", 0, offset) + 1
@@ -97,7 +98,8 @@ def _contains(lines: bytes, text: str) -> bool:
             if plain in container_logs.read(lines[line_start:line_end]).text:
                 return True
             offset = lines.find(encoding, line_end)
-    # The text may also be interrupted by colour codes.
+    # ANSI colour codes inside the text would hide it from that search. If the lines have an ESC character,
+    # raw or JSON-escaped, parse them all and search them without the codes.
     if b"\x1b" not in lines and b"\\u001b" not in lines:
         return False
     return any(

@@ -2,13 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from pathlib import Path
 from typing import Any, cast
 
 from google.protobuf import json_format
-from google.protobuf.descriptor_pb2 import DescriptorProto, FileDescriptorProto, FileDescriptorSet
+from google.protobuf.descriptor_pb2 import (
+    DescriptorProto,
+    FieldDescriptorProto,
+    FileDescriptorProto,
+    FileDescriptorSet,
+)
 from google.protobuf.descriptor_pool import DescriptorPool
 from google.protobuf.message import DecodeError
 from google.protobuf.message_factory import GetMessageClass
@@ -80,12 +85,7 @@ class Schema:
     def _repair_imports(self, file: FileDescriptorProto) -> None:
         """Import the types that a file uses without an import, and drop fields whose type is unavailable."""
         messages = dict(_walk_messages(f".{file.package}" if file.package else "", file.message_type))
-        defined_types = {
-            *messages,
-            *(f"{name}.{enum.name}" for name, parent in messages.items() for enum in parent.enum_type),
-        }
-        # Add the top-level enums. Without a package, the name would begin with two dots.
-        defined_types |= {f".{file.package}.{enum.name}".replace("..", ".") for enum in file.enum_type}
+        defined_types = _defined_types(file, messages)
         for message in messages.values():
             # A fully qualified type name begins with a dot.
             fields_of_foreign_types = [
@@ -94,13 +94,21 @@ class Schema:
                 if field.type_name[:1] == "." and field.type_name not in defined_types
             ]
             for field in fields_of_foreign_types:
-                if defining_file := self._file_of(field.type_name[1:]):
-                    file.dependency.extend({defining_file} - {*file.dependency})
-                elif message.options.map_entry or field.HasField("oneof_index"):
-                    field.type = field.TYPE_BYTES  # a map entry or a oneof must keep its fields
-                    field.ClearField("type_name")
-                else:
-                    message.field.remove(field)
+                self._repair_field(file, message, field)
+
+    def _repair_field(
+        self, file: FileDescriptorProto, message: DescriptorProto, field: FieldDescriptorProto
+    ) -> None:
+        """Make ``file`` import the type of a message's field. If the type is unavailable, drop the field."""
+        if defining_file := self._file_of(field.type_name[1:]):  # without the leading dot
+            if defining_file not in file.dependency:
+                file.dependency.append(defining_file)
+        elif message.options.map_entry or field.HasField("oneof_index"):
+            # A map entry or a oneof must keep its fields, so treat the value as opaque bytes.
+            field.type = field.TYPE_BYTES
+            field.ClearField("type_name")
+        else:
+            message.field.remove(field)
 
     def _file_of(self, symbol: str) -> str:
         """Return the name of the file that defines a type, loading it if needed; empty if there is none."""
@@ -118,6 +126,14 @@ class Schema:
         except KeyError:
             self.load(file_containing_symbol=name)
             return self.pool.FindMessageTypeByName(name)
+
+
+def _defined_types(file: FileDescriptorProto, messages: Mapping[str, DescriptorProto]) -> set[str]:
+    """Return the full names of a file's messages and enums. ``messages`` has its messages by full name."""
+    nested_enums = {f"{name}.{enum.name}" for name, parent in messages.items() for enum in parent.enum_type}
+    # Without a package, the name would begin with two dots.
+    top_level_enums = {f".{file.package}.{enum.name}".replace("..", ".") for enum in file.enum_type}
+    return {*messages, *nested_enums, *top_level_enums}
 
 
 def _walk_messages(scope: str, messages: Iterable[DescriptorProto]) -> Iterator[tuple[str, DescriptorProto]]:

@@ -30,33 +30,37 @@ def workloads_of(objects: Sequence[Json]) -> list[Workload]:
 
     Raises Missing for a malformed one, and for an image that still contains a variable.
     """
-    workloads = []
-    for manifest in objects:
-        if manifest["kind"] in ("StatefulSet", "Deployment", "Pod") and not hooks_of(manifest):
-            try:
-                template = manifest if manifest["kind"] == "Pod" else manifest["spec"]["template"]
-                if manifest["kind"] != "Pod":  # ``node_container`` needs the workload's name
-                    template = {
-                        **template,
-                        "metadata": {**template.get("metadata", {}), "name": manifest["metadata"]["name"]},
-                    }
-                workloads.append(Workload(manifest, template, list(_pods(manifest, template))))
-                unresolved = [
-                    container["image"]
-                    for container in pods.containers_of(template)
-                    if "$" in container["image"]
-                ]
-            except (KeyError, TypeError, AttributeError) as error:
-                detail = (
-                    f"{error} is missing" if isinstance(error, KeyError) else "a field has the wrong type"
-                )
-                raise Missing(f"{title(manifest)} is malformed: {detail}") from None
-            if unresolved:
-                image = unresolved[0]
-                raise Missing(
-                    f"{title(manifest)} has the image '{image}': write ${{NAME}}, and set it in 'env'"
-                )
-    return workloads
+    return [
+        _read_workload(manifest)
+        for manifest in objects
+        if manifest["kind"] in ("StatefulSet", "Deployment", "Pod") and not hooks_of(manifest)
+    ]
+
+
+def _read_workload(manifest: Json) -> Workload:
+    """Read a StatefulSet, Deployment or Pod. Raises Missing if it is malformed or an image has a variable."""
+    try:
+        template = _pod_template(manifest)
+        workload = Workload(manifest, template, list(_pods(manifest, template)))
+        unresolved_images = [
+            container["image"] for container in pods.containers_of(template) if "$" in container["image"]
+        ]
+    except (KeyError, TypeError, AttributeError) as error:
+        detail = f"{error} is missing" if isinstance(error, KeyError) else "a field has the wrong type"
+        raise Missing(f"{title(manifest)} is malformed: {detail}") from None
+    if unresolved_images:
+        image = unresolved_images[0]
+        raise Missing(f"{title(manifest)} has the image '{image}': write ${{NAME}}, and set it in 'env'")
+    return workload
+
+
+def _pod_template(manifest: Json) -> Json:
+    """Return a Pod itself, or a controller's pod template with the controller's name."""
+    if manifest["kind"] == "Pod":
+        return manifest
+    template = manifest["spec"]["template"]
+    # ``node_container`` needs the workload's name.
+    return {**template, "metadata": {**template.get("metadata", {}), "name": manifest["metadata"]["name"]}}
 
 
 def _pods(manifest: Json, template: Json) -> Iterator[pods.Pod]:
