@@ -23,7 +23,9 @@ def ready(agent: Agent) -> Agent:
     return agent
 
 
-def test_an_older_or_equal_generation_is_refused_and_changes_nothing(ready: Agent) -> None:
+def test_timeline_update_is_refused_and_changes_nothing_unless_its_generation_number_is_higher(
+    ready: Agent,
+) -> None:
     ready.change(5)
     for generation in (5, 4, 0):
         with pytest.raises(Refused, match="is not newer than 5") as refused:
@@ -46,7 +48,7 @@ def test_changes_begin_in_order_and_never_before_their_scheduled_time(ready: Age
     assert sorted(b["at"] for b in began) == [b["at"] for b in began]
 
 
-def test_newer_generation_replaces_pending_changes(ready: Agent) -> None:
+def test_timeline_update_with_a_higher_generation_number_replaces_pending_changes(ready: Agent) -> None:
     start = ready.ask("hello")["now"]
     ready.ask("reconcile", generation=1, changes=[{"at": start + 0.3, "key": "old", "state": DOWN}])
     ready.ask("reconcile", generation=2, changes=[{"at": 0, "key": "abort", "state": {}}])

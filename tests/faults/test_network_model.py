@@ -140,7 +140,7 @@ def test_merging_statuses_is_commutative_associative_and_idempotent(a, b, c):
     assert a | a == a
 
 
-def test_merging_statuses_keeps_the_more_severe_one():
+def test_merging_two_node_statuses_keeps_the_more_severe_status():
     term, kill = NodeStatus(Status.DOWN, "term"), NodeStatus(Status.DOWN, "kill", wipe=True)
     assert term | kill == NodeStatus(Status.DOWN, "kill", wipe=True)
     assert term | NodeStatus(Status.PAUSED) == term
@@ -160,7 +160,7 @@ def test_merging_clock_skews_is_commutative_and_associative(a, b, c):
 
 
 @given(st.lists(st.integers(-(10**9), 10**9).map(lambda us: us / 1e6), max_size=6), st.randoms())
-def test_offsets_add_up_to_the_same_number_in_any_order(offsets, random):
+def test_clock_offsets_add_up_to_the_same_total_in_any_order(offsets, random):
     other = list(offsets)
     random.shuffle(other)
     one, two = (reduce(or_, map(ClockCondition, some), ClockCondition()) for some in (offsets, other))

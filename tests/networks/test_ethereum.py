@@ -72,7 +72,7 @@ def test_a_recorded_run_holds_and_its_recovery_times_match_an_independent_poller
 
 
 @pytest.mark.timeout(300)
-def test_the_rollback_of_a_killed_geth_matches_an_independent_poller(tmp_path, capsys):
+def test_rollback_is_detected_on_the_same_killed_geth_nodes_as_an_independent_poller_found(tmp_path, capsys):
     scenario = yaml.safe_load((EXAMPLE / "third-offline.yaml").read_text())
     del scenario["define"]
     scenario["network"] = str(EXAMPLE / "network.yaml")

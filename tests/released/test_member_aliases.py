@@ -43,7 +43,7 @@ def test_dataclasses_replace_accepts_an_old_field_name(module):
     assert replace(module.Box(1), room=2).size == 2
 
 
-def test_the_signature_shows_the_released_name_and_default(module):
+def test_signature_of_a_method_with_a_renamed_parameter_shows_the_old_name_and_default(module):
     assert str(inspect.signature(module.Box.of)) == "(*, room=1)"
 
 

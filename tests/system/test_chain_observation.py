@@ -35,7 +35,9 @@ def test_rewritten_blocks_are_detected_and_a_slow_node_is_still_observed(trial, 
     assert type_errors(live.events()) == set()
 
 
-def test_a_wiped_devnet_node_restores_its_chain_and_a_brief_run_still_audits_blocks(trial, scenario):
+def test_wiped_devnet_node_restores_its_chain_and_the_final_audit_runs_even_with_the_brief_option(
+    trial, scenario
+):
     live = trial(scenario(DEVNET), "--json", "--brief")
     ended = live.end()
     assert ended.code == 0, str(ended)

@@ -129,7 +129,7 @@ def test_abort_condition_heals_immediately_and_exits_4(trial, scenario):
     assert fault(ended, "alone")["healed"] is True
 
 
-def test_roll_kills_one_node_at_a_time_on_schedule(trial, scenario):
+def test_rolling_kill_stops_one_node_at_a_time_on_schedule(trial, scenario):
     live = trial(
         scenario(
             "timeline:\n  - {at: 500ms, for: 500ms, roll: 1s, kill: {of: [s1, s2, s3]}, name: rolling}\n"
@@ -151,7 +151,7 @@ def test_roll_kills_one_node_at_a_time_on_schedule(trial, scenario):
         assert b <= up["t"] - zero <= b + 0.5
 
 
-def test_roll_with_a_next_condition_restarts_every_node(trial, scenario):
+def test_rolling_restart_that_waits_for_a_condition_between_nodes_restarts_every_node(trial, scenario):
     live = trial(
         scenario(
             "timeline:\n  - {at: 500ms, restart: {of: [n1, n2, n3]}, roll: {next: synced, within: 10s}, name: rolling}\n"

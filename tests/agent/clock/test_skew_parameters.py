@@ -73,7 +73,9 @@ def blob() -> Blob:
 @example(line=Line(offset_ns=-1), now=NOW, slot=0)
 @example(line=Line(rate_q32=-(1 << 32), ref_ns=NOW), now=NOW + 1, slot=1)
 @example(line=Line(strobe_half_ns=SECOND, strobe_ns=-SECOND, ref_ns=NOW), now=NOW - SECOND, slot=2)
-def test_injected_code_matches_the_python_formula(blob: Blob, line: Line, now: int, slot: int) -> None:
+def test_machine_code_injected_for_clock_skew_returns_the_same_time_as_the_python_formula(
+    blob: Blob, line: Line, now: int, slot: int
+) -> None:
     blob.put(line, now, slot=slot)
     want = divmod(line.fake(now), SECOND)
     assert blob.ask(0) == want

@@ -51,7 +51,7 @@ def test_timestamp_is_parsed_in_each_supported_format(line):
     ],
     ids=range(6),
 )
-def test_a_time_in_the_message_is_not_taken_for_the_lines_timestamp(line):
+def test_time_mentioned_in_a_log_message_is_not_mistaken_for_the_timestamp_of_the_line(line):
     assert timestamp_of(line, line.index("ID")) is None
 
 

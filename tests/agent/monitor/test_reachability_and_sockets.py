@@ -440,7 +440,7 @@ def test_connection_closed_at_only_one_end_is_reported_as_half_open(lab, monitor
     near.close()
 
 
-def test_monitors_own_connections_are_not_edges(lab, monitor):
+def test_connections_opened_by_the_monitor_are_not_reported_as_edges_of_the_peer_graph(lab, monitor):
     # The server accepts the connection and never responds, so the monitor's query stays in flight.
     listening = lab.inside(1, lambda: socket.create_server(("", 4000)))
     number = monitor.send(

@@ -299,7 +299,9 @@ def test_process_that_appears_during_a_kill_fault_is_reported_and_left_running(a
     assert agent.event("lapsed", what="down", node="a")["to"] is not None
 
 
-def test_process_started_by_exec_is_not_a_member_of_the_node(agent: Agent, tmp_path: Path) -> None:
+def test_process_started_by_an_exec_request_is_not_counted_or_killed_as_part_of_the_node(
+    agent: Agent, tmp_path: Path
+) -> None:
     running(agent, node("a"))
     out = tmp_path / "out"
     pid = agent.ask("exec", node="a", argv=["sh", "-c", "echo hi; sleep 1000"], stdout=str(out))["pid"]

@@ -74,7 +74,9 @@ def test_upgrade_keeps_node_data_and_heal_restores_the_original_version(agent: A
     assert [m["pid"] for m in agent.members("b")] == [pids["b"]]
 
 
-def test_versions_may_differ_only_in_their_environment(agent: Agent, tmp_path: Path) -> None:
+def test_upgrade_to_a_version_that_differs_only_in_environment_variables_restarts_the_node(
+    agent: Agent, tmp_path: Path
+) -> None:
     started(agent, tmp_path, two(tmp_path))
     agent.change(1, versions(a="v3"))
     agent.event("started", node="a", version="v3")
@@ -201,7 +203,9 @@ def test_lease_expiry_restores_the_original_version(agent: Agent, tmp_path: Path
     assert agent.event("started", node="a")["version"] == "v1"
 
 
-def test_a_forked_node_is_given_the_configuration_of_its_version(agent: Agent, tmp_path: Path) -> None:
+def test_node_forked_by_the_spawner_gets_the_configuration_of_its_version(
+    agent: Agent, tmp_path: Path
+) -> None:
     warm(agent, "x", tmp_path=tmp_path)
     forked = {
         "name": "a", "spawner": "tiny", "log": str(tmp_path / "a.log"), "config": {"sleep": 1000},

@@ -71,7 +71,9 @@ def test_unsynced_data_survives_a_kill_but_not_a_power_loss(agent, tmp_path):
     assert "'wal': 'SuS'" in line(log, 3)
 
 
-def test_a_power_loss_does_not_restore_the_ballast_file_of_a_healed_disk_full_fault(agent, tmp_path):
+def test_a_power_loss_does_not_restore_the_file_that_filled_the_disk_during_an_already_healed_fault(
+    agent, tmp_path
+):
     log = start(agent, tmp_path, WRITER.replace("time.sleep(1000)", SYNC_WHEN_FULL))
     agent.change(1, {"limits": {"a": {"disk_full": True}}})
     assert line(log, 2) == "synced"

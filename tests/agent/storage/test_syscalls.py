@@ -53,7 +53,7 @@ def test_a_crash_point_kills_the_node_just_before_the_matching_system_call(agent
     assert line(log, 2) == str(left)
 
 
-def test_a_pause_rule_stops_the_node_at_the_matching_system_call_until_healed(agent, tmp_path):
+def test_pausing_crash_point_stops_the_node_at_the_matching_system_call_until_healed(agent, tmp_path):
     rule = {"do": "pause", "files": "*.wal", "nth": 2}
     log = run_under(agent, tmp_path, **rule)
     agent.event("paused")
@@ -65,7 +65,7 @@ def test_a_pause_rule_stops_the_node_at_the_matching_system_call_until_healed(ag
     assert line(log, 2) == "done"
 
 
-def test_a_fail_rule_makes_the_nth_and_all_later_sync_calls_fail(agent, tmp_path):
+def test_fsync_failure_fault_makes_the_nth_and_all_later_sync_calls_fail(agent, tmp_path):
     log = run_under(agent, tmp_path, do="fail", nth=2)
     assert [line(log, n) for n in (2, 3, 4)] == ["2 Input/output error", "3 Input/output error", "done"]
 
@@ -112,7 +112,7 @@ def write_under(agent, folder, write, **rule):
         "ctypes.CDLL(None).sync_file_range(wal, ctypes.c_long(0), ctypes.c_long(0), 7)",
     ],
 )
-def test_a_stall_blocks_every_kind_of_sync_call(agent, tmp_path, write):
+def test_fsync_stall_fault_blocks_every_kind_of_sync_call(agent, tmp_path, write):
     log = write_under(agent, tmp_path, write, do="stall")
     assert agent.event("storage", what="fsync")["verified"]
     assert "done" not in log.read_text()

@@ -46,7 +46,9 @@ def program(*lines):
         (None, "refused", "/no/such cannot be run: No such file or directory"),
     ],
 )
-def test_per_request_command_is_classified_by_its_exit_status(lab, monitor, script, kind, why):
+def test_workload_request_sent_by_a_command_is_classified_by_the_exit_status_of_the_command(
+    lab, monitor, script, kind, why
+):
     words = ["/no/such"] if script is None else ["sh", "-c", script]
     begin(monitor, {"node": "n0", "command": words}, rate=20, timeout=0.7)
     time.sleep(0.3)

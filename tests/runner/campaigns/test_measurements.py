@@ -185,7 +185,7 @@ def test_a_run_with_damaged_measurements_is_skipped(store):
 
 
 @pytest.mark.parametrize("n", range(6, 80))
-def test_the_median_interval_is_the_narrowest_with_95_percent_confidence(n):
+def test_confidence_interval_of_the_median_is_the_narrowest_that_reaches_95_percent_coverage(n):
     def coverage(rank):
         return sum(Fraction(math.comb(n, below), 2**n) for below in range(rank, n - rank + 1))
 

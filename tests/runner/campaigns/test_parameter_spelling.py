@@ -46,7 +46,9 @@ def test_a_commit_hash_that_resembles_a_huge_number_is_text(tmp_path):
     assert recorded(run)["tag"] == scenario.network.groups[0].env["TAG"] == "12e3456"
 
 
-def test_trial_identity_is_unchanged_if_a_stored_run_lacks_the_spelling_of_a_numeric_parameter(tmp_path):
+def test_trial_identity_is_the_same_whether_a_stored_run_records_a_numeric_parameter_as_text_or_as_a_number(
+    tmp_path,
+):
     scenario, run = stored(tmp_path)
     assert recorded(run)["tag"] == "1.50"
     document = yaml.safe_load(run.scenario.read_text())

@@ -166,7 +166,7 @@ def test_files_that_nodes_write_into_an_input_folder_do_not_count_as_changed_inp
 
 
 @pytest.mark.parametrize(("module", "status"), [("elsewhere", "not applicable"), ("pkg", "passed")])
-def test_gate_does_not_check_for_changed_inputs_if_it_can_identify_only_a_nodes_interpreter(
+def test_gate_skips_the_check_for_changed_inputs_if_it_finds_the_interpreter_but_not_the_node_program(
     project, module, status
 ):
     use(project, f"python3, -m, {module}", {})

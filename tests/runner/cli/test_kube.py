@@ -28,7 +28,7 @@ def test_namespace_shared_by_network_and_agents_gets_one_combined_role():
     assert {"jobs", "leases"} <= {name for rule in role["rules"] for name in rule["resources"]}
 
 
-def test_chaos_mesh_permissions_are_granted_only_for_that_mechanism():
+def test_chaos_mesh_permissions_are_granted_only_if_chaos_mesh_injects_the_faults():
     def resources(mechanism):
         manifests = rbac.manifests(["net"], mechanism=mechanism)
         return {name for o in manifests for rule in o.get("rules", ()) for name in rule["resources"]}
@@ -36,7 +36,7 @@ def test_chaos_mesh_permissions_are_granted_only_for_that_mechanism():
     assert resources("chaos-mesh") - resources(None) == {"networkchaos"}
 
 
-def test_only_deploy_adds_cluster_wide_write_permissions(call):
+def test_cluster_wide_write_permissions_are_requested_only_with_the_deploy_option(call):
     def verbs(*options):
         manifests = yaml.safe_load_all(call("kube", "plan-rights", *options).stdout)
         return {

@@ -90,7 +90,7 @@ def test_json_output_of_several_runs_is_a_list(call, engine):
     assert [v["verdict"] for v in json.loads(done.stdout)] == ["held", "held"]
 
 
-def test_json_output_is_a_list_with_repeat_even_if_only_one_trial_ran(call, engine):
+def test_repeat_option_makes_the_json_output_a_list_even_if_only_one_trial_ran(call, engine):
     engine.runs = [("violated", 1)]
     done = call("run", "good.yaml", "--repeat", 3, "--fail-fast", "--json")
     assert [v["verdict"] for v in json.loads(done.stdout)] == ["violated"]

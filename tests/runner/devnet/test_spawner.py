@@ -104,7 +104,7 @@ def client(tmp_path) -> Iterator[Client]:
     one.close()
 
 
-def test_spawner_holds_a_node_in_a_new_session_until_released_and_reports_the_exit(client):
+def test_spawner_keeps_a_node_waiting_in_its_own_session_until_told_to_start_it_and_reports_its_exit(client):
     client.ask_for(1)
     started = client.reply()
     assert started["name"] == "v1"

@@ -50,7 +50,9 @@ def final_log_read(remaining):
 
 @pytest.mark.parametrize("every", [1, 3])
 @pytest.mark.parametrize("release", sorted({r for r, _ in RUNS}))
-def test_stored_run_still_holds_when_its_journal_is_truncated_at_the_early_end(release, every, tmp_path):
+def test_stored_run_still_holds_if_its_journal_is_truncated_where_the_run_could_have_ended_early(
+    release, every, tmp_path
+):
     ended = 0
     with tarfile.open(HERE / release / "runs.tar.xz") as archive:
         for _, name in [run for run in RUNS if run[0] == release]:

@@ -64,7 +64,7 @@ def test_slow_graph_analysis_does_not_shorten_the_fault(monkeypatch, tmp_path):
     assert end["at"] - start["at"] == pytest.approx(1.0, abs=0.01)
 
 
-def test_targets_cannot_be_chosen_from_a_reported_graph_that_lacks_a_peer_list():
+def test_graph_based_target_selection_fails_if_a_node_has_not_reported_its_peer_list():
     def graph(lists):
         judge = LiveJudge(scenario())
         world = World(names(3), lambda t, n: {"graph:mesh": lists[n]} if n in lists else {})

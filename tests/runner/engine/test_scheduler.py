@@ -76,7 +76,9 @@ def began(scheduler, clock, key):
     scheduler.on_applied({"key": key, "at": at, "done": at, "asked": at, "hosts": {"here": one}})
 
 
-def test_changes_are_sent_at_most_half_a_lease_ahead_in_monotonic_time(scheduler, agents, clock):
+def test_changes_are_sent_to_agents_with_monotonic_times_and_at_most_half_a_lease_in_advance(
+    scheduler, agents, clock
+):
     scheduler.send_ahead()
     assert agents.sent == [(1, ["t1"], [pytest.approx(clock.to_monotonic(11.0))])]
     scheduler.send_ahead()
@@ -186,7 +188,7 @@ def test_changes_are_computed_lazily_and_only_once(agents, clock, monkeypatch):
     assert folded == [1.0, 2.0]
 
 
-def test_change_superseded_by_a_heal_is_no_longer_awaited(scheduler, agents, clock):
+def test_change_cancelled_by_a_heal_does_not_block_later_changes(scheduler, agents, clock):
     """Waiting for a change that never starts would block all later changes."""
     scheduler.send_ahead()
     scheduler.heal()

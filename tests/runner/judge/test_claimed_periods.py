@@ -121,7 +121,7 @@ def test_during_window_excludes_a_gradual_onset_and_heal_and_adds_a_caveat_unles
 FLAPS = [(start, start + 2, "n5") for start in (10, 14, 18, 22, 26)]
 
 
-def test_halt_that_spans_several_short_flaps_violates_progress():
+def test_halt_that_spans_several_short_intervals_of_a_flapping_fault_violates_the_progress_predicate():
     halted = kills(lambda t, node: chain(2 * min(t, 11.5)), FLAPS, whole=True)
     assert verdict(halted, {"progress": "height"}, of="crash") == "violated"
     healthy = kills(lambda t, node: chain(2 * t), FLAPS, whole=True)
@@ -155,12 +155,14 @@ def test_repeated_pauses_do_not_restart_the_grace_period_of_an_unresponsive_node
 
 
 @pytest.mark.parametrize(("until", "expected"), [(25, "unknown"), (15, "held")])
-def test_tolerated_failure_period_does_not_restart_with_each_flap(until, expected):
+def test_time_allowed_by_the_tolerate_option_does_not_restart_with_each_interval_of_a_flapping_fault(
+    until, expected
+):
     journal = kills(lambda t, node: {**chain(t), "synced": not 11 < t < until}, FLAPS, whole=True)
     assert verdict(journal, "synced", of="crash", tolerate=parse_duration("2s")) == expected
 
 
-def test_each_part_of_a_gradual_cut_takes_effect_at_its_own_time():
+def test_gradual_isolation_reports_a_separate_effective_time_for_each_target():
     journal = Journal(World(list(N)), until=40)
     journal.step("apart", "isolate", 10, 30, targets=["n4", "n5"], spans=[[10, 30, ["n4"]], [16, 30, ["n5"]]])
     journal.model(10, {"cuts": {"blocks": [["n1", "n2", "n3", "n5"], ["n4"]], "cut": [[0, 1], [1, 0]]}})
@@ -172,7 +174,7 @@ def test_each_part_of_a_gradual_cut_takes_effect_at_its_own_time():
     assert [round(one.effective_s) for one in fault.intervals] == [5, 11]
 
 
-def test_blind_spot_analysis_distinguishes_the_targets_of_each_occurrence():
+def test_blind_spot_analysis_treats_nodes_targeted_by_different_occurrences_of_a_step_as_separate_groups():
     base = expect("always", {"no_crash": {"of": ["crash"]}})
     journal = redrawn().step("wan", "link", 6, 35)
     events = [{**event, "kind": "link"} if event["event"] == "step" else event for event in journal.events()]
@@ -240,7 +242,7 @@ def test_no_conflict_predicate_holds_on_a_halted_chain_but_is_unknown_at_genesis
     assert verdict(journal, {"no_conflict": "finalized"}, phase="always", of="") == expected
 
 
-def test_condition_with_share_none_is_violated_if_any_node_meets_the_condition():
+def test_condition_required_of_no_node_is_violated_if_any_node_meets_it():
     world = World(list(N))
     world.edges = lambda t: [edge for edge in world.mesh(t) if "n5" not in edge]
     journal = Journal(world, until=20)

@@ -29,7 +29,7 @@ def test_steady_state_is_reached_after_the_hold_period():
     assert "do not connect" in why[3]
 
 
-def test_the_default_hold_is_the_larger_of_three_seconds_and_three_intervals():
+def test_default_hold_period_is_the_longer_of_three_seconds_and_three_block_intervals():
     def at(pace):
         journal = Journal(World(list(N), lambda t, n: chain(t / pace)), until=40, zero=None)
         return next(
@@ -125,7 +125,7 @@ def test_live_result_matches_the_final_verdict():
     assert watch.pending(t)[0].state == verdict.expectations[0].verdict == "held"
 
 
-def test_a_temporary_condition_does_not_reuse_the_cached_result_of_another_condition():
+def test_conditions_created_for_a_single_evaluation_do_not_share_cached_results():
     """Concurrent rolling faults create such conditions, each for a single evaluation."""
     world = World(list(N), lambda t, n: "refused" if n in ("n2", "n3") else chain(t))
     *_, (_, watch) = following([], Journal(world, until=10))

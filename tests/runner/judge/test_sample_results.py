@@ -47,7 +47,7 @@ def test_cumulative_predicate_reports_the_time_of_its_first_violation(expectatio
     assert (found.verdict, found.reason[: len(message)]) == ("violated", message)
 
 
-def test_conflict_reason_names_both_the_lowest_and_the_first_detected_height():
+def test_conflict_reason_names_both_the_lowest_conflicting_height_and_the_height_of_first_detection():
     def facts(t, node):
         height = 20 if t < 12 else 10
         return {"finalized": [height, f"{'x' if node == 'n2' and t >= 8 else 'b'}{height}"]}

@@ -249,7 +249,7 @@ def test_run_whose_runner_was_killed_is_reported_as_aborted():
     assert "the runner exited in the middle of the run" in verdict.reasons
 
 
-def test_failed_heal_takes_precedence_over_a_violation():
+def test_run_exits_with_the_code_for_a_failed_heal_even_if_an_expectation_is_also_violated():
     journal = Journal(split_world(10, 20, back=100), until=40, left=["rule 7 of table seatrial"]).split(
         10, 20, SIDES
     )
@@ -266,7 +266,7 @@ def test_run_is_inconclusive_if_the_steady_state_is_never_reached():
     assert (verdict.verdict, verdict.exit_code) == ("inconclusive", 3)
 
 
-def test_a_trigger_that_was_never_met_is_inconclusive_not_aborted():
+def test_run_is_inconclusive_rather_than_aborted_if_a_trigger_condition_is_never_met():
     journal = Journal(World(list(N)), until=30, why="abort").add(
         "trigger", 28.0, step="x", when="no", met=False
     )
@@ -545,7 +545,7 @@ def test_one_stale_response_does_not_mark_later_responses_as_stale():
     assert by["after split"].verdict == "held", by
 
 
-def test_sample_just_before_the_first_clock_skew_is_not_marked_as_stale():
+def test_clock_offset_sampled_just_before_its_skew_is_journalled_is_not_mistaken_for_a_stale_response():
     skewed = {"offset_s": 30.0, "drifts": [], "strobes": [], "frozen_since": None}
     facts = lambda t, n: chain(t) | {"clock_error": 30.0 if n == "n1" and 10.1 <= t < 20 else 0.0}  # noqa: E731
     journal = Journal(World(list(N), facts), until=40)

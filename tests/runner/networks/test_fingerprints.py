@@ -63,7 +63,7 @@ def test_unreadable_executable_is_listed_with_the_reason():
     assert one["why"] == "cannot read the executable: No such file or directory"
 
 
-def test_process_hash_is_of_the_running_binary_even_if_replaced_on_disk(folder):
+def test_process_fingerprint_hashes_the_running_binary_even_if_the_file_was_replaced_on_disk(folder):
     copy, before = folder / "sleep", sha256("/bin/sleep")
     copy.write_bytes(Path("/bin/sleep").read_bytes())
     copy.chmod(0o755)

@@ -60,7 +60,7 @@ def test_where_selector_uses_the_facts_at_activation_time():
         activate(one, "headless", 10, facts={"n1": {"leader": False}})
 
 
-def test_step_in_protocol_time_is_unscheduled_until_genesis_is_known():
+def test_step_timed_in_epochs_is_not_scheduled_until_the_genesis_time_is_known():
     one = plan(step("edge", "partition", "halves", "next epoch - 1 layer", "2 layers"))
     assert one.open_steps == ("edge",)
     assert opens_at(one, "edge") is None

@@ -70,7 +70,9 @@ def mesh(lists, outbound=False):
         {"not": {"isolated": {"graph": "mesh", "of": "n4"}}},
     ],
 )
-def test_edge_of_a_mutual_graph_exists_only_if_both_nodes_list_it(check):
+def test_link_counts_as_restored_only_if_both_nodes_list_it_when_all_links_were_mutual_before_the_fault(
+    check,
+):
     assert after_hit(mesh(lambda t: {"n4": ""} if t > 15 else {}), check) is VIOLATED
     assert after_hit(mesh(lambda t: {}, outbound=True), check) is HELD
 

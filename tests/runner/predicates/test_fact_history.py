@@ -30,7 +30,7 @@ def test_history_is_retained_for_a_fact_that_was_requested_in_advance(memory):
         lambda memory: memory.interval_estimators.get("final"),
     ],
 )
-def test_reading_unretained_history_raises_instead_of_returning_empty(memory, ask):
+def test_reading_fact_history_that_was_not_retained_raises_an_error(memory, ask):
     with pytest.raises(HistoryNotRetained):
         ask(memory)
     everything = FactHistory()

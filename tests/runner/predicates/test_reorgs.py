@@ -20,7 +20,7 @@ def test_unobserved_heights_raise_the_upper_bound_of_the_reorg_depth(resumes_at,
     assert reorgs.depth("n1", since, 24, 1)[:2] == (0, most)
 
 
-def test_reading_the_former_tip_again_rules_out_a_reorg():
+def test_reorg_is_ruled_out_if_the_former_chain_tip_has_the_same_hash_when_read_again():
     reorgs = reported([*range(5, 10), *range(20, 40)])
     reorgs.record(24, ["n1"], [(9, "b9")])
     assert reorgs.depth("n1", 0, 24, 1).most == 0

@@ -54,13 +54,17 @@ def test_held_result_reports_its_coverage():
 @pytest.mark.parametrize(
     ("header", "caveat"), [({}, "no workload controls"), ({**AUDITED, "values": []}, "only the presence")]
 )
-def test_missing_self_tests_or_value_checks_add_a_caveat(header, caveat):
+def test_nothing_lost_predicate_adds_a_caveat_if_the_workload_has_no_self_test_or_does_not_check_values(
+    header, caveat
+):
     found = always(recorded(header=header), "nothing_lost")
     assert (found.verdict, caveat in found.caveats[0]) == ("held", True)
 
 
 @pytest.mark.parametrize(("finds_written", "verdict"), [(True, "violated"), (False, "unknown")])
-def test_loss_of_all_writes_is_a_violation_only_if_the_lookup_passed_its_self_test(finds_written, verdict):
+def test_loss_of_all_writes_is_a_violation_only_if_the_read_back_found_the_write_of_its_self_test(
+    finds_written, verdict
+):
     journal = recorded(finds_written=finds_written, stored=lambda *_: 0)
     assert always(journal, "nothing_lost").verdict == verdict
 
@@ -97,7 +101,9 @@ def test_result_is_unknown_if_a_low_rate_sends_no_request_during_a_fault():
     ],
     ids=["no quorum", "below the resolution", "with a quorum", "never back", "one pair"],
 )
-def test_no_stale_read_predicate_is_unknown_if_reads_fail_without_an_excuse(fails, verdict):
+def test_no_stale_read_predicate_is_unknown_if_reads_keep_failing_at_a_node_that_should_be_available(
+    fails, verdict
+):
     assert always(recorded(reads=lambda *read: not fails(*read)), "no_stale_read").verdict == verdict
 
 
@@ -131,7 +137,9 @@ def test_wrong_value_is_a_violation_even_if_the_read_back_is_incomplete():
 @pytest.mark.parametrize(
     ("first", "unconfirmed", "verdict"), [(0, {}, "held"), (1, {}, "violated"), (1, {"0": "0"}, "unknown")]
 )
-def test_the_final_audit_supersedes_earlier_block_read_backs(first, unconfirmed, verdict):
+def test_nothing_lost_predicate_prefers_the_final_audit_to_blocks_that_were_read_back_earlier(
+    first, unconfirmed, verdict
+):
     journal = recorded(walks=True, looks_s=8.0, stored=lambda reader, node, number, due: due + 2.0)
     keys = {**dict.fromkeys("123", "0-430"), "0": f"{first}-431"}
     for node in N:

@@ -26,7 +26,7 @@ def test_halves_connected_only_through_a_helper_are_shown_as_two_components():
     ]
 
 
-def test_only_the_consensus_layer_connects_participants():
+def test_connectivity_between_participants_counts_only_the_links_of_their_consensus_clients():
     overlay = [("cl1", "cl2"), ("cl3", "cl4"), *combinations(("el1", "el2", "el3", "el4"), 2)]
     assert [len(state(overlay, consensus=layer).components()) for layer in ("cl", "el")] == [2, 1]
 

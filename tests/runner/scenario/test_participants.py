@@ -97,7 +97,9 @@ PARAMETERS = "parameters: {keys: 4, shift: -2}"
         ("$$(date)", "$(date)"),
     ],
 )
-def test_commands_substitute_partner_variables_and_arithmetic(written, expanded):
+def test_commands_substitute_arithmetic_and_the_variables_of_other_nodes_in_the_same_participant(
+    written, expanded
+):
     plan = planned(cl=f"env: {{A: '{written}', B: $keys$shift}}", more=PARAMETERS)
     all_variables = variables(plan)
     assert (

@@ -89,7 +89,9 @@ def test_linearizability_checker_agrees_with_porcupine_on_random_histories(seeds
 
 
 @pytest.mark.parametrize(("read", "is_found"), [("4-5", True), ("3-5", False)])
-def test_cas_rejection_is_unjustified_only_if_the_expected_value_was_seen_before_and_after(read, is_found):
+def test_failed_compare_and_swap_is_an_anomaly_only_if_its_expected_value_was_seen_before_and_after(
+    read, is_found
+):
     assert bool(needless_rejection(history(f"0-1 write a; 2-3 cas a b conflict; {read} read a"))) == is_found
 
 

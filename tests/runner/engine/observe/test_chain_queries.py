@@ -76,7 +76,7 @@ def test_pruned_blocks_and_query_errors_are_not_recorded_as_empty_slots(failure)
     assert empty(chains.reported("n1") + chains.audit()["n1"]["points"]) == []
 
 
-def test_final_audit_reads_pre_fault_and_common_heights_and_names_unresponsive_nodes():
+def test_final_audit_reads_blocks_from_before_the_fault_and_at_a_shared_height_and_reports_failed_reads():
     chains = with_fault(rewritten, lambda node, t: None if node == "n3" and t > 9 else int(2 * t)).run(500)
     nodes = chains.audit()
     assert {1, 6, 1000} <= dict(nodes["n1"]["points"]).keys()

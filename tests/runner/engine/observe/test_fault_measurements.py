@@ -138,7 +138,7 @@ def test_failed_measurement_is_journalled_and_retried_in_the_next_phase():
     assert [c["trial"] for c in run.events("links_check")] == [None, "bad"]
 
 
-def test_phase_too_short_to_measure_links_is_journalled():
+def test_missed_measurement_is_journalled_if_a_fault_is_too_short_to_measure_links():
     run = Run(step("bad", "link", {"from": "n1", "to": "n2", "rate": "1mbit"}, "10s", "1s"))
     run.play(12.0)
     assert [m["why"] for m in run.events("missed")] == [
@@ -146,7 +146,7 @@ def test_phase_too_short_to_measure_links_is_journalled():
     ]
 
 
-def test_rate_is_probed_in_every_measurement_including_after_heal():
+def test_bandwidth_is_probed_in_every_link_measurement_including_after_the_heal():
     run = Run(step("bad", "link", {"from": "n1", "to": "n2", "rate": "1mbit"}, "10s", "8s"))
     run.play(25.0)
     assert [r["rate"] for r in run.requests("measure")] == [1e6] * 4
@@ -194,7 +194,7 @@ def test_disk_throughput_is_measured_while_the_fault_is_active():
     assert run.requests("usage")[0]["speeds"] == {"n1": 1 << 20}
 
 
-def test_phase_too_short_to_measure_disk_throughput_is_journalled():
+def test_missed_measurement_is_journalled_if_a_fault_is_too_short_to_measure_disk_throughput():
     run = Run(step("slow", "starve", {"of": "n1", "disk": "1MiB/s"}, "10s", "1s"))
     run.play(11.0)
     assert [bool(r["speeds"]) for r in run.requests("usage")] == [True, False, False]

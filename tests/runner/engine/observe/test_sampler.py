@@ -42,7 +42,7 @@ def take(sampler, event, t=1.0, beats=None):
     return sampler.convert(event, t, lambda name, at: at + 49.0, beats)
 
 
-def test_only_changes_are_written_between_key_frames(sampler):
+def test_only_changed_facts_are_journalled_between_periodic_full_samples(sampler):
     first = take(sampler, sample({n: status(5) for n in NAMES}), t=1.0)
     assert first["key"]
     assert first["nodes"]["n1"]["facts"]["height"] == 5
@@ -107,7 +107,7 @@ def test_unparsable_response_counts_as_no_response(sampler):
     assert out["nodes"]["n1"]["answers"] is False
 
 
-def test_connection_between_unreachable_nodes_is_not_an_overlay_edge(sampler):
+def test_open_socket_between_nodes_that_cannot_reach_each_other_is_not_an_edge_of_the_overlay_graph(sampler):
     reach = {"blocks": [["n1"], ["n2", "n3"]], "cut": [[0, 1]]}
     out = take(sampler, sample({}, edges=[("n1", "n2", 10, 0), ("n2", "n3", 9000, 0)], reach=reach))
     assert out["graph"] == {"overlay": [["n2", "n3"]], "sockets": [["n1", "n2"], ["n2", "n3"]]}
@@ -317,7 +317,7 @@ def test_graph_is_unknown_while_the_connections_cannot_be_read(sampler):
     assert take(sampler, unchanged, t=63.5)["graph"]["overlay"] == [["n1", "n2"]], "reported as unchanged"
 
 
-def test_graph_is_written_when_reachability_changes_and_at_key_frames(sampler):
+def test_peer_graph_is_journalled_when_reachability_changes_and_in_each_periodic_full_sample(sampler):
     idle = [("n1", "n2", 9000, 5)]
     all_reach = {"blocks": [list(NAMES)], "cut": []}
     parted = {"blocks": [["n1"], ["n2", "n3"]], "cut": [[0, 1], [1, 0]]}

@@ -215,7 +215,7 @@ def test_window_of_a_during_expectation_spans_the_whole_churn_step():
     assert 19.5 < closes < 20
 
 
-def test_sample_taken_before_a_node_started_shows_it_as_down():
+def test_node_counts_as_down_in_a_sample_taken_before_the_node_started():
     """The start event may precede the sample in the journal."""
     history = History()
     history.feed({"t": 0.0, "event": "run", "nodes": [{"name": "n1"}, {"name": "n4"}]})

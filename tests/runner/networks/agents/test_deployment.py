@@ -127,7 +127,9 @@ def guard(state: Path, python: str = sys.executable, **times: float) -> subproce
 
 
 @pytest.mark.parametrize("python", [sys.executable, *OLD[:1]])
-def test_main_process_exits_after_the_daemon_releases_the_state_directory(state: Path, python: str) -> None:
+def test_container_main_process_exits_after_the_agent_daemon_releases_the_state_directory(
+    state: Path, python: str
+) -> None:
     process = guard(state, python, patience_s=0.5, first_s=0.1)
     with pytest.raises(subprocess.TimeoutExpired):
         process.wait(2)
@@ -135,11 +137,11 @@ def test_main_process_exits_after_the_daemon_releases_the_state_directory(state:
     assert process.wait(30) == 0
 
 
-def test_main_process_exits_if_no_daemon_ever_starts(tmp_path: Path) -> None:
+def test_container_main_process_exits_if_no_agent_daemon_ever_starts(tmp_path: Path) -> None:
     assert guard(tmp_path / "nowhere", patience_s=100, first_s=0.1).wait(60) == 0
 
 
-def test_main_process_terminates_the_daemon_on_sigterm(state: Path) -> None:
+def test_container_main_process_terminates_the_agent_daemon_on_sigterm(state: Path) -> None:
     process = guard(state)
     with pytest.raises(subprocess.TimeoutExpired):
         process.wait(1)

@@ -66,7 +66,7 @@ def test_workload_and_read_back_are_routed_to_the_hosts_of_their_nodes():
     assert merge("seek", replies, NAMES, HOSTS.get) == {"nodes": {"a": True, "c": "refused"}}
 
 
-def test_watch_request_goes_to_both_hosts_of_a_node_pair_and_measure_request_only_to_the_receiver():
+def test_heartbeat_request_is_routed_to_both_hosts_of_a_link_and_a_measurement_request_only_to_the_receiver():
     pairs = [["a", "b"], ["b", "c"], ["d", "a"]]
     assert routed("watch", "east", pairs=pairs)["pairs"] == pairs
     assert routed("watch", "west", pairs=pairs)["pairs"] == pairs[1:]
