@@ -43,7 +43,7 @@ def class_tests(source):
     return imported & tested
 
 
-def test_only_feature_modules_branch_on_a_specific_fault_or_predicate_class():
+def test_only_allowlisted_modules_check_for_a_specific_fault_or_predicate_class():
     names, found = subclass_names(), {}
     importing = re.compile(rf"^\s*(from \S+ import .*)?\b({'|'.join(names)})(,.*)?$", re.M)
     for file in [*ROOT.glob("runner/**/*.py"), *ROOT.glob("faults/*.py")]:
@@ -53,6 +53,6 @@ def test_only_feature_modules_branch_on_a_specific_fault_or_predicate_class():
     assert found == FEATURE_MODULES
 
 
-def test_isinstance_identity_and_match_checks_of_a_class_are_all_detected():
+def test_source_scan_finds_class_checks_written_with_isinstance_the_is_operator_or_match():
     source = "from faults.x import A, B, C, D\nisinstance(f, A | int)\ncls is B\nmatch f:\n  case C(): D()"
     assert class_tests(source) == {"A", "B", "C"}

@@ -136,7 +136,7 @@ def test_reset_with_invalid_pairs_is_rejected(lab: Lab) -> None:
             lab.agent.change(1, events=events)
 
 
-def test_reset_pairs_are_unordered_and_exclude_self_pairs() -> None:
+def test_node_pairs_of_a_reset_request_ignore_direction_and_never_pair_a_node_with_itself() -> None:
     assert read_pairs({"blocks": [["a", "b"], ["c"]], "pairs": [[0, 0], [1, 0]]}, "abc") == {
         ("a", "b"),
         ("a", "c"),

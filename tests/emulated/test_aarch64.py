@@ -69,7 +69,9 @@ def test_emulated_machine_supports_clock_skew_and_uses_pointer_authentication(re
     assert original[8:] != jumping[8:]
 
 
-def test_injected_code_matches_the_python_formula(result_of: Of) -> None:
+def test_injected_machine_code_computes_the_same_skewed_time_as_the_python_implementation(
+    result_of: Of,
+) -> None:
     assert result_of("formula")["wrong"] == []
 
 
@@ -199,7 +201,9 @@ def test_partial_vdso_patch_is_completed_or_removed(result_of: Of, jumps: str) -
     assert (seen["restored"], seen["untouched"]) == (True, True)
 
 
-def test_raw_system_calls_foreign_patches_and_debuggers_are_reported(result_of: Of) -> None:
+def test_tracer_reports_processes_that_use_raw_clock_syscalls_are_already_patched_or_are_debugged(
+    result_of: Of,
+) -> None:
     seen = result_of("refusing")
     (raw,) = seen["raw"]
     assert "reads the clock by system call" in raw

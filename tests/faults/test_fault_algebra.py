@@ -115,7 +115,9 @@ def test_model_round_trips_through_its_description(faults):
 
 @settings(max_examples=60)
 @given(st.sampled_from([w for w in WRITTEN if w[0] != "activity"]), st.integers(0, 5), st.data())
-def test_model_is_the_same_whether_a_fault_is_applied_in_two_parts_or_at_once(written, seed, data):
+def test_model_is_the_same_whether_a_fault_reaches_its_targets_in_two_batches_or_all_at_once(
+    written, seed, data
+):
     one = fault(*written)
     chosen = one.choose(pool(SIZE, seed))
     units = list(one.units(chosen))

@@ -84,7 +84,7 @@ def test_clock_skew_accumulates_from_the_start_of_the_fault():
     assert clock.error_at(10.15) == pytest.approx(30.2 + 0.15 * 500e-6)
 
 
-def test_a_frozen_clock_falls_behind():
+def test_frozen_clock_falls_behind_by_the_time_elapsed_since_the_fault_started():
     one = fault("clock", {"of": "n1", "freeze": True})
     assert (
         effect(one, one.choose(pool(3)), NAMES, since=10.0).on_nodes(ClockCondition)["n1"].error_at(15) == -5
@@ -117,7 +117,7 @@ def test_invalid_clock_skew_settings_are_rejected(written):
         fault("clock", written)
 
 
-def test_two_strobes_on_one_node_conflict():
+def test_two_overlapping_clock_strobe_faults_on_one_node_are_reported_as_a_conflict():
     strobe = fault("clock", {"of": "n1", "strobe": "200ms", "every": "100ms"})
     assert "two clock strobes overlap on n1" in str(strobe.conflict(strobe, ["n1"]))
     assert strobe.conflict(strobe, []) is None

@@ -75,7 +75,7 @@ def test_classes_declared_outside_the_package_are_registered(package):
     assert list(declared) == ["mine", "one"]
 
 
-def test_every_lookup_fails_if_two_modules_declare_the_same_name(package):
+def test_looking_up_any_name_fails_if_two_modules_declare_the_same_name(package):
     declared, _ = package(
         one='class One(Base, kind="one"): ...',
         two='class Two(Base, kind="two"): ...',

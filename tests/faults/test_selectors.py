@@ -46,7 +46,7 @@ def test_empty_selector_selects_all_nodes():
         ({"where": "age > 2 layers", "but": "n4"}, ("n3",)),
     ],
 )
-def test_selector_fields_narrow_the_selection(fields, expected):
+def test_each_selector_field_selects_only_the_nodes_that_match_it(fields, expected):
     facts = {
         "n3": {"leader": True, "height": 3, "state": "synced", "age": 90},
         "n4": {"leader": False, "height": [7, "ab"], "state": "behind", "age": 40},
@@ -137,7 +137,9 @@ def test_selector_can_pick_one_node_from_a_single_candidate():
         ("3", 9, 2 / 3, 3),
     ],
 )
-def test_amounts_convert_to_node_counts(amount, size, quorum, expected):
+def test_selector_amount_is_converted_to_a_node_count_for_the_network_size_and_quorum(
+    amount, size, quorum, expected
+):
     assert (
         amount_to_count(parse_amount(int(amount) if amount.isdigit() else amount), size, quorum) == expected
     )

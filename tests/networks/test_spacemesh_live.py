@@ -56,7 +56,7 @@ def judge(run, capsys):
 
 
 @pytest.mark.timeout(300)
-def test_surviving_nodes_that_catch_up_one_after_another_satisfy_the_scenario(failed_nodes, capsys):
+def test_scenario_holds_if_the_surviving_nodes_catch_up_one_after_another(failed_nodes, capsys):
     code, expectations = judge(failed_nodes, capsys)
     assert code == 0
     assert expectations["after failure"]["recovery_s"] == pytest.approx(POLLER_RECOVERY_S, abs=1)

@@ -145,7 +145,7 @@ def test_a_log_truncation_long_after_a_restart_causes_no_wrong_verdict():
     assert_correct(script, Visibility(Queries("log"), outages), expectation)
 
 
-def test_simulation_has_a_generator_for_every_check():
+def test_simulation_can_generate_test_cases_for_every_check_of_the_reference_judge():
     assert not set(CHECKS) - {generator.name for generator in GENERATORS}
 
 
@@ -242,7 +242,7 @@ def test_propagates_predicate_is_violated_if_a_restarted_node_receives_no_messag
     )
 
 
-def test_udp_connections_formed_during_a_sampling_gap_cause_no_wrong_verdict():
+def test_verdict_is_correct_if_udp_connections_form_while_no_samples_are_taken():
     nodes = (*NODES, "n4", "n5")
     script = Script("graph", nodes, 4, 24, Episode("pause", ("n5",), 6, 12), udp=True)
     view = Visibility(Queries("graph"), (Episode("no samples", nodes, 8, 16),))

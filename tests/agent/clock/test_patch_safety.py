@@ -146,7 +146,7 @@ while True:
 """
 
 
-def test_target_survives_tracers_that_are_killed_while_patching(
+def test_traced_process_survives_if_its_tracer_is_repeatedly_killed_while_patching(
     folder: Path, clock_tracer: Keeper, run
 ) -> None:
     node = run(compiled(folder, "hammer"), "3", "1")

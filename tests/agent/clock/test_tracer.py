@@ -397,7 +397,7 @@ def test_vdso_patched_by_another_tool_is_refused_and_left_unchanged(clock_tracer
 
 
 @pytest.mark.parametrize("line", [None, {"offset_ns": -HOUR}], ids=["restored", "bent anew"])
-def test_process_with_an_externally_restored_clock_is_reported(
+def test_tracer_reports_a_process_whose_clock_patch_was_removed_by_another_program(
     clock_tracer: Keeper, run, line: dict[str, int] | None
 ) -> None:
     node, other = run("sleep", "60"), run("sleep", "60")

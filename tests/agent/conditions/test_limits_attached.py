@@ -84,7 +84,9 @@ def test_healing_returns_processes_to_their_original_cgroups(
     assert agent.ask("bye") == {"left": []}
 
 
-def test_stricter_existing_limits_stay_in_effect(network: ExternalNetwork, agent: FoundAgent) -> None:
+def test_resource_fault_does_not_relax_a_stricter_cgroup_limit_that_the_node_already_has(
+    network: ExternalNetwork, agent: FoundAgent
+) -> None:
     cpu, memory = (Path(network.group("n1", one)) for one in ("cpu", "memory"))
     (cpu / "cpu.cfs_quota_us").write_text("5000")
     (memory / "memory.limit_in_bytes").write_text(str(100 << 20))
@@ -160,7 +162,7 @@ def test_dedicated_disk_is_filled_throttled_and_restored(
     assert groups_of(agent) == []
 
 
-def test_disk_that_was_already_full_is_not_reported_as_a_lapse(
+def test_disk_full_fault_is_not_reported_as_interrupted_if_the_disk_was_already_full(
     network: ExternalNetwork, alone: FoundAgent, disk: Path
 ) -> None:
     alone.attach(network, "n1", data=str(disk))

@@ -439,7 +439,7 @@ def test_traffic_flows_when_the_nfqueue_engine_is_killed(wires: Wires) -> None:
 
 
 @needs_engine
-def test_unresponsive_nfqueue_engine_is_reported_as_lapsed(wires: Wires) -> None:
+def test_link_fault_is_reported_as_interrupted_if_the_nfqueue_engine_stops_responding(wires: Wires) -> None:
     wires.hold(("n1", "n2", {"delay_s": 0.05}))
     engine = wires.engine()
     os.kill(engine, signal.SIGSTOP)
@@ -496,7 +496,7 @@ def test_thousands_of_links_are_reshaped_within_half_a_second(agent: Agent) -> N
     assert began["done"] - began["at"] < 0.5
 
 
-def test_nft_can_list_the_link_shaping_table(wires: Wires) -> None:
+def test_link_shaping_table_can_be_listed_with_the_nft_command(wires: Wires) -> None:
     wires.hold(("n1", "n2", {"delay_s": 0.01}))
     result = subprocess.run(
         ["nsenter", f"--net=/proc/{wires.pid}/ns/net", "nft", "list", "table", "inet", TABLE],

@@ -32,7 +32,9 @@ def session() -> Iterator[Path]:
 
 
 @pytest.mark.parametrize("leaves", [True, False])
-def test_leave_session_moves_the_process_out_of_the_session_cgroup(session: Path, leaves: bool) -> None:
+def test_agent_process_can_move_itself_out_of_the_cgroup_of_its_login_session(
+    session: Path, leaves: bool
+) -> None:
     code = f"""
 import sys; sys.path.insert(0, {os.getcwd()!r})
 open({str(session / "cgroup.procs")!r}, "w").write("0")

@@ -402,7 +402,7 @@ def test_unterminated_last_log_line_is_reported_once(monitor, log):
     assert not [e for e in monitor.listen(UNENDED_S + 0.5) if e["event"] == "line"]
 
 
-def test_logs_request_reads_everything_logged_so_far(monitor, log):
+def test_logs_request_reports_all_matching_lines_written_so_far_exactly_once(monitor, log):
     log.write_bytes(b"some noise in the log\n" * 300_000 + b"one\nlast")
     monitor.ask("tail", files={"n0": str(log), "n1": str(log) + ".absent"}, patterns={"l": "one|last"})
     before = time.monotonic()
@@ -427,7 +427,7 @@ def test_tail_follows_a_truncated_or_rotated_log(monitor, log):
     assert seen == ["hit 3", "hit 3b", "hit 4"]
 
 
-def test_changing_patterns_keeps_the_log_read_position(monitor, log):
+def test_log_is_not_read_again_from_the_start_when_the_search_patterns_change(monitor, log):
     log.write_bytes(b"one\n")
     monitor.ask("tail", files={"n0": str(log)}, patterns={"a": "one"})
     assert lines(monitor, 1) == [("n0", "a", "one")]

@@ -22,7 +22,7 @@ def test_each_new_process_is_reported_only_once(monkeypatch, reports_last_pid):
         assert child.pid not in finder.since_last_call()
 
 
-def test_new_processes_are_found_within_a_second_even_if_the_last_pid_never_changes(monkeypatch):
+def test_new_processes_are_found_within_a_second_even_if_the_kernel_pid_counter_never_changes(monkeypatch):
     clock, listing = [0.0], ["self", "1"]
     monkeypatch.setattr(new_processes, "_last_pid", lambda: b"7")
     monkeypatch.setattr(new_processes.time, "monotonic", lambda: clock[0])

@@ -128,7 +128,7 @@ def test_read_back_can_fetch_blocks_by_hash(lab, monitor):
         monitor.events.clear()
 
 
-def test_read_back_skips_a_node_whose_request_stream_moved_to_another_host(lab, monitor):
+def test_read_back_skips_a_node_whose_workload_was_handed_over_to_another_host(lab, monitor):
     start(lab, monitor, 0)
     begin(monitor, walks=[{**WALK, "path": "/status/503/$height"}, {**WALK, "node": "n1"}])
     monitor.ask("hand_over", load="it", of={"n0": 0})

@@ -95,7 +95,7 @@ def test_keys_of_other_runs_are_ignored():
 
 
 @given(st.sets(st.integers(0, 60)))
-def test_number_ranges_round_trip(numbers):
+def test_set_of_numbers_is_unchanged_after_being_formatted_as_ranges_and_parsed(numbers):
     text = number_ranges.format_ranges(sorted(numbers))
     assert {n for part in number_ranges.read(text) for n in part} == numbers
     assert text.count(",") == max(0, sum(n - 1 not in numbers for n in numbers) - 1)

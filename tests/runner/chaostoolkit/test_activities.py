@@ -404,7 +404,7 @@ def test_run_request_waits_until_the_configuration_has_loaded(program):
     assert worker.hear()["output"] == 7
 
 
-def test_server_survives_sigint(opened):
+def test_activity_server_keeps_responding_after_sigint(opened):
     slow = opened.ask("run", activity=sample_activity("wait", seconds=0.5), within_s=9)
     opened.process.send_signal(signal.SIGINT)
     assert opened.hear()["id"] == slow
@@ -510,7 +510,9 @@ def test_activity_succeeds_even_if_its_supervisor_receives_sigstop(opened):
     assert opened.run(sample_activity("stop_guard"), within_s=5)["status"] == "succeeded"
 
 
-def test_stopped_supervisor_still_cleans_up_when_the_server_is_killed(opened, tmp_path):
+def test_activity_processes_exit_when_the_server_is_killed_even_if_their_supervisor_is_suspended(
+    opened, tmp_path
+):
     note = tmp_path / "pids"
     opened.ask("run", activity=sample_activity("cling", note=str(note)), within_s=100)
     until = time.monotonic() + 10

@@ -65,7 +65,7 @@ def test_experiment_imports_as_a_valid_scenario(file, snapshot, tmp_path):
 
 
 @each
-def test_every_omission_is_noted_in_a_scenario_comment(file):
+def test_every_part_that_the_import_leaves_out_is_noted_in_a_comment_in_the_scenario(file):
     imported = import_(read(file))
     comments = " ".join(line.lstrip("# ") for line in imported.text.splitlines() if line.startswith("#"))
     for item in imported.left_out:
@@ -88,7 +88,7 @@ def test_imported_step_is_renamed_if_it_collides_with_a_node_name(tmp_path):
     assert load(imported.text, file=str(tmp_path / "x.yaml")).problems == []
 
 
-def test_import_is_complete_if_the_experiment_defines_its_network():
+def test_imported_scenario_is_marked_as_complete_only_if_the_experiment_defines_a_network():
     assert not import_(read(EXPERIMENTS[0])).complete
     [own] = [f for f in EXPERIMENTS if f.stem == "own-faults"]
     assert import_(read(own)).complete
@@ -232,7 +232,9 @@ FUNCTION = {"type": "python", "module": "rollouts", "func": "wait"}
         ([{**FUNCTION, "arguments": {"timeout": "soon"}}], 0, 60, 10),
     ],
 )
-def test_imported_deadlines_cover_the_timeouts_of_the_probes(providers, pause, before_s, after_s):
+def test_imported_expectation_deadlines_are_long_enough_for_the_probe_timeouts(
+    providers, pause, before_s, after_s
+):
     imported = waiting_for(*providers, pause=pause, configuration={"patience": 45})
     scenario = load(imported.text + "network: {driver: local, nodes: {count: 1, use: devnet}}\n").scenario
     assert [within_and_hold(one, {})[0] for one in scenario.expect] == [before_s, after_s]

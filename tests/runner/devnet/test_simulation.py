@@ -70,7 +70,7 @@ def test_partitioned_halves_fork_without_finalizing_and_merge_after_heal():
     assert_recovered(simulation)
 
 
-def test_majority_of_seven_keeps_finalizing_and_the_minority_adopts_its_chain():
+def test_seven_of_nine_nodes_keep_finalizing_in_a_partition_and_the_other_two_adopt_their_chain():
     simulation = start(9)
     small, big = simulation.names[:2], simulation.names[2:]
     simulation.partition(small, big)
@@ -147,7 +147,7 @@ def test_node_far_behind_syncs_the_chain_in_batches():
     assert max(taken) <= 200
 
 
-def test_long_forks_of_both_halves_merge():
+def test_network_converges_on_one_chain_after_a_long_partition_into_halves():
     simulation = start(4, layer_s=0.1)
     simulation.partition(simulation.names[:2], simulation.names[2:])
     run(simulation, 30.0)

@@ -56,7 +56,9 @@ def test_rolling_fault_advances_when_its_next_condition_is_met(monkeypatch, tmp_
         assert all(b - a > 2 for a, b in pairwise(cut)), "a second, and one to settle"
 
 
-def test_rolling_fault_checks_its_next_condition_only_on_its_latest_targets(monkeypatch, tmp_path):
+def test_rolling_fault_checks_the_condition_for_advancing_only_on_its_most_recent_targets(
+    monkeypatch, tmp_path
+):
     roll = {**ROLL, "roll": {"next": "height >= 1", "within": "5s"}}
     with simulated_run(monkeypatch, tmp_path, timeline=[roll]) as run:
         run.clock.at(0.5, lambda: setattr(run.hosts, "silent", frozenset({"n4"})))

@@ -32,7 +32,7 @@ AFTER = expect("after", {"progress": "height"}, of="split", within="25s", hold="
 PROGRESS = expect("before", {"progress": "height"}, of="faults")
 
 
-def test_a_chain_with_a_block_every_eleven_seconds_is_healthy():
+def test_progress_holds_on_a_slow_chain_that_produces_a_block_every_eleven_seconds():
     slow = blocks(2, 13, 24, 35, 46, 57)
     assert verdicts(split(slow, until=60), DURING, AFTER) == {"during split": "held", "after split": "held"}
 
@@ -52,7 +52,7 @@ def test_chain_that_halts_when_the_fault_starts_violates_progress():
         assert verdicts(split(blocks(*quick), end=end), short) == {"during split": answer}, end
 
 
-def test_pause_shorter_than_the_block_interval_does_not_prove_a_stall():
+def test_stalled_predicate_is_unknown_if_its_window_is_shorter_than_the_block_interval():
     slow = blocks(1, 5, 9, 13, 17, 21, 25, 29, 33)
     brief = expect("during", {"stalled": "height"}, of="split")
     assert verdicts(split(slow, end=12.5), brief) == {"during split": "unknown"}
@@ -107,7 +107,7 @@ def test_forbidden_log_line_is_ignored_during_the_grace_period_after_the_fault_s
         assert verdicts(journal, never) == {"during split": answer}
 
 
-def test_sample_with_a_stale_scan_timestamp_does_not_disprove_a_partition():
+def test_partition_stays_verified_if_a_later_sample_reuses_an_old_reachability_scan_timestamp():
     """Older runners wrote such samples for networks that are not scanned with every sample."""
     many = names(20)
     sides = [many[:10], many[10:]]

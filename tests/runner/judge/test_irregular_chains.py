@@ -53,7 +53,7 @@ def test_repeated_halts_violate_progress_and_are_not_mistaken_for_random_block_i
     assert always(journal(times, 120), interval="1s").verdict == "violated"
 
 
-def test_catching_up_after_halts_does_not_make_a_regular_chain_irregular():
+def test_repeated_halts_violate_progress_even_if_the_chain_catches_up_after_each_halt():
     times = [t if t % 15 < 8 else t - t % 15 + 14 + (t % 15 - 8) / 7 for t in range(1, 60)]
     assert always(journal(times, 60), interval="1s").verdict == "violated"
 

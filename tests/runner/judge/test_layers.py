@@ -112,18 +112,18 @@ def test_split_in_one_layer_violates_connectivity_even_if_the_other_layer_is_con
     assert Devnet(peers=peers).result(**AFTER, that=that) == "violated"
 
 
-def test_connected_predicate_requires_a_link_between_layers_even_without_participants():
+def test_connected_predicate_is_violated_if_layers_are_unlinked_even_with_no_participants_declared():
     assert Devnet(participants=False, inner_links=()).result(**AFTER, that="connected") == "violated"
 
 
-def test_a_later_fault_of_a_validator_client_does_not_hide_a_recovery():
+def test_recovery_from_a_partition_holds_even_if_a_later_fault_kills_a_validator_client():
     def faults(journal):
         journal.split(START, END, [EL[:1], EL[1:]], "fault").kill(END + 1, 79.0, ["vc1"], "other")
 
     assert Devnet(fault=faults).result(**AFTER, that=["synced", "connected"]) == "held"
 
 
-def test_client_connected_only_to_its_partner_clients_counts_as_isolated():
+def test_isolated_predicate_holds_for_a_client_connected_only_to_clients_of_its_own_participant():
     def peers(node, t):
         return EL if node in EL else [] if node == "cl1" else CL[1:]
 
@@ -132,7 +132,7 @@ def test_client_connected_only_to_its_partner_clients_counts_as_isolated():
 
 @pytest.mark.parametrize("node", ["el2", "cl2"])
 @pytest.mark.parametrize("that", SAFE)
-def test_a_rewritten_finalized_block_is_found_in_each_layer(node, that):
+def test_rewriting_a_finalized_block_is_a_violation_in_either_layer(node, that):
     devnet = Devnet(
         salt=lambda n, t, slot: "other" if n == node and t > END + 10 and slot < slot_at(START) - 7 else ""
     )
@@ -248,7 +248,9 @@ def halves(journal):
 
 
 @pytest.mark.parametrize(("missed", "result"), [(9, "held"), (20, "violated")])
-def test_progress_tolerates_the_missed_slots_of_proposers_across_a_partition(missed, result):
+def test_progress_predicate_tolerates_slots_missed_by_proposers_on_the_other_side_of_a_partition(
+    missed, result
+):
     devnet = Devnet(fault=halves, filled=lambda node, t, slot: not 0 <= slot - slot_at(START + 4) < missed)
     assert (
         devnet.result(during="fault", that={"progress": {"fact": "height", "interval": "1 slot"}}) == result
@@ -262,7 +264,7 @@ def test_progress_allows_no_missed_slots_while_all_proposers_are_connected():
 
 
 @pytest.mark.parametrize(("stalls", "result"), [(True, "held"), (False, "violated")])
-def test_stalled_predicate_on_finality_is_conclusive_within_two_epochs(stalls, result):
+def test_stalled_predicate_decides_within_two_epochs_whether_finality_has_stalled(stalls, result):
     devnet = Devnet(final_at=stuck(CL if stalls else ()))
     that = {"stalled": {"fact": "finalized", "of": "cl", "interval": "1 epoch"}}
     assert devnet.result(during="fault", that=that) == result
@@ -287,7 +289,7 @@ def test_validator_client_is_not_listed_as_a_blind_spot_for_forks_or_lost_connec
     assert not [spot for spot in spots if "vc1" in getattr(spot, "nodes", ())]
 
 
-def test_the_final_audit_reads_each_layer_at_its_own_tip():
+def test_final_audit_reads_the_blocks_of_each_layer_near_the_chain_tip_of_that_layer():
     devnet = Devnet(until=50.0)
     devnet.judged({"always": {"no_conflict": "head"}})
     (audit,) = (event for event in devnet.events if event["event"] == "audit" and event["fact"] == "head")

@@ -62,7 +62,7 @@ def test_no_predicate_module_imports_the_result_types():
         (Evidence(nodes={"n3": (Observed.MATCH, "")}), "unknown"),
     ],
 )
-def test_predicate_without_complete_coverage_cannot_hold(evidence, verdict):
+def test_predicate_does_not_hold_if_it_examined_only_part_of_the_required_evidence(evidence, verdict):
     class Careless(Predicate):
         fact: str = "height"
 
@@ -100,7 +100,7 @@ def test_leader_count_uses_only_what_each_node_reports_about_itself(own, verdict
 
 
 @pytest.mark.parametrize("window", [lambda *that: expect("always", *that), after])
-def test_condition_list_is_unknown_if_one_condition_examined_no_node(window):
+def test_list_of_conditions_is_unknown_if_one_of_them_applies_to_no_node(window):
     empty = {"agree": {"fact": "head", "where": "height < 0"}}
     assert result(split(lambda t, n: chain(t)), window("synced", empty)).verdict == "unknown"
 
@@ -258,7 +258,7 @@ def test_wiped_node_may_report_its_earlier_finalized_block_again():
         ({"points": [], "why": "timeout"}, "unknown"),
     ],
 )
-def test_blocks_read_in_the_final_audit_affect_the_no_conflict_result(read, verdict):
+def test_no_conflict_predicate_also_checks_the_blocks_read_in_the_final_audit(read, verdict):
     journal = split(lambda t, n: chain(t)).add(
         "audit", 40, fact="finalized", nodes={"n2": read | {"asked": 1}}
     )
@@ -274,7 +274,7 @@ def test_recovery_figures_name_the_nodes_that_did_not_recover():
     assert "recovery: faulted nodes n3 not recovered" in summary(verdict.to_json(), directory="run")
 
 
-def test_an_unknown_recovery_is_not_reported_as_a_failure():
+def test_summary_says_not_seen_to_recover_for_a_node_whose_recovery_is_unknown():
     verdict = judge(scenario(after("ok")), split(lambda t, n: {} if n == "n3" else {"ok": True}).events())
     assert "n3 not seen to recover" in summary(verdict.to_json(), directory="run")
 

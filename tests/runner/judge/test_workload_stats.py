@@ -115,7 +115,7 @@ def test_corrupt_request_counts_are_rejected_without_exhausting_memory(event, fi
         judge(scenario(expect("always", "nothing_lost")), journal.events())
 
 
-def test_workload_results_are_written_under_old_and_new_keys_but_need_only_new_keys_to_load():
+def test_verdict_writes_both_old_and_new_workload_json_keys_and_loads_without_the_old_keys():
     load = figures(answer=answer, stored=lambda reader, node, number, due: number > 0)
     data = Verdict("0", "run", {}, 1, "held", 0, workload={"payments": replace(load, doubled=2)}).to_json()
     expected, written = Verdict.from_json(data), data["workload"]["payments"]

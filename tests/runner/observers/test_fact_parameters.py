@@ -40,7 +40,7 @@ def test_substituted_facts_keep_their_type_and_are_escaped(query, bound):
         {"command": ["sh", "-c", "get $fact.id"]},
     ],
 )
-def test_a_query_stays_pending_while_a_referenced_fact_is_missing_or_unsafe_to_substitute(query):
+def test_query_is_not_sent_while_a_fact_that_it_refers_to_is_missing_or_unsafe_to_substitute(query):
     bound = bind(query, FACTS | {"members": fact_sets.encode([1]), "template": "$height"})
     assert bound.keys() == {"pending"}
     assert bound["pending"]

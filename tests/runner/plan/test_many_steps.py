@@ -91,6 +91,6 @@ def test_interval_index_returns_exactly_the_overlapping_intervals(times, asked, 
     assert table.within(low, high) == overlapping
 
 
-def test_network_model_has_no_faults_at_a_time_of_negative_infinity():
+def test_network_model_has_no_faults_when_queried_for_the_earliest_possible_time():
     one = plan(step("crash", "kill", "n1", "10s", "5s"))
     assert model_at(one, float("-inf")).describe() == {}

@@ -44,7 +44,7 @@ def predicted(plan):
         "link: {between: [nodes, nodes], loss: 5%}",
     ],
 )
-def test_faults_spare_the_links_inside_participants(fault, timing):
+def test_faults_do_not_affect_links_between_the_clients_of_one_participant(fault, timing):
     for seed in range(3):
         plan = planned(f"for: 9s, {fault}{timing}", seed=seed, **ZONES)
         links = set().union(*(affected(change.model) for change in changes(plan)))
@@ -60,7 +60,7 @@ def test_partitions_cut_every_link_between_two_participants_or_none(shape):
         assert len({model.is_cut(x, y) for x in clients(a) for y in clients(b)}) == 1
 
 
-def test_resets_and_baseline_links_spare_the_links_inside_participants():
+def test_resets_and_baseline_link_conditions_do_not_affect_links_within_a_participant():
     plan = planned("reset: {between: [nodes, nodes]}", more="  links: {between: [nodes, nodes], delay: 9ms}")
     (change,) = changes(plan)
     blocks, pairs = change.events[0]["pairs"]["blocks"], change.events[0]["pairs"]["pairs"]

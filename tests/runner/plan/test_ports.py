@@ -49,7 +49,7 @@ def test_plan_text_lists_blocked_ports_and_shows_the_network_as_connected():
     assert "1           9" in output.split("predicted network state")[1]
 
 
-def test_validation_warns_if_a_partition_fully_covers_a_port_block():
+def test_validation_warns_that_a_port_block_has_no_effect_if_a_partition_already_cuts_its_links():
     whole = step("split", "cut", {"between": HALVES}, "5s", "30s")
     assert any(w.startswith("quiet: the fault has no effect") for w in plan(quiet(), whole).warnings)
     later = step("split", "cut", {"between": HALVES}, "15s", "30s")
@@ -61,7 +61,7 @@ def probes(*steps):
     return PortMeasurement(SimpleNamespace(seed=1)).probes(planned, [c.model for c in changes(planned)])
 
 
-def test_two_pairs_are_probed_per_direction_and_port():
+def test_port_block_is_probed_on_two_node_pairs_for_each_direction_and_port():
     found = probes(quiet(ports=["p2p", 26657]))
     assert len(found) == 8
     for port, is_open in (("p2p", True), ("p2p", False), (26657, True), (26657, False)):
@@ -74,7 +74,7 @@ def test_port_probes_prefer_pairs_that_no_other_fault_cuts():
     assert found == [("n1", "n4", "p2p")]
 
 
-def test_probe_count_is_capped_for_a_gradual_onset():
+def test_number_of_port_probes_is_capped_if_a_port_block_starts_gradually():
     found = probes(quiet({"between": [["n1", "n2", "n3", "n4", "n5"], ["n6", "n7", "n8", "n9"]]}, onset="8s"))
     assert 0 < len(found) <= MAX_PROBES
     assert len(set(found)) == len(found)

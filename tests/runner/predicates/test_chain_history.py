@@ -38,7 +38,7 @@ def test_a_reorg_of_all_nodes_is_traced_to_the_common_ancestor(depth, rate):
     assert result(chains, "reorg_depth == 0", since=25) is HELD
 
 
-def test_reorg_depth_is_a_range_if_the_ancestor_lies_between_observed_heights():
+def test_reorg_depth_is_known_only_as_a_range_if_the_common_ancestor_is_at_an_unobserved_height():
     chains = heads(replacing(376), lambda node, t: int(20 * t)).run(35)
     assert [result(chains, f"reorg_depth <= {n}") for n in (20, 25, 30)] == [VIOLATED, UNKNOWN, HELD]
 
@@ -117,7 +117,7 @@ def test_a_reorg_depth_counts_blocks_and_not_empty_slots(stride, depth):
     assert result(slots(stride, [128], depth).run(30), f"reorg_depth == {depth}", since=5) is HELD
 
 
-def test_frequent_reorgs_of_one_block_are_not_merged():
+def test_repeated_one_block_reorgs_are_not_counted_as_one_deeper_reorg():
     chains = slots(1, range(101, 200, 3))
     assert {result(chains.run(until), "reorg_depth <= 1", since=2) for until in range(5, 25)} == {HELD}
 

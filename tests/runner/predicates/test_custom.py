@@ -80,7 +80,7 @@ def test_single_exception_or_invalid_return_value_makes_the_result_unknown(kind,
         assert reason in result.reason
 
 
-def test_a_failed_call_does_not_hide_a_counterexample_at_another_node():
+def test_violation_at_one_node_is_reported_even_if_the_predicate_fails_to_evaluate_at_other_nodes():
     assert always(per_node(lambda f: False if f["pool"] == 9 else None), {"pool": 9}).verdict == "violated"
 
 
@@ -90,7 +90,7 @@ def test_custom_predicate_honours_node_selectors_and_the_required_node_count():
 
 
 @both
-def test_a_fact_that_is_no_longer_polled_is_unknown(kind):
+def test_custom_predicate_is_unknown_if_its_fact_is_no_longer_polled(kind):
     events = Journal(World(names(3), lambda t, node: {"pool": 1}), 40).events()
     for event in events:
         if event["event"] == "sample" and event["t"] < 10:

@@ -28,7 +28,7 @@ def test_written_events_are_read_back_in_order(tmp_path):
     assert [e["event"] for e in Reader(path).events()] == ["run", "sample"]
 
 
-def test_brief_mode_omits_node_facts_except_from_samples_that_contain_a_version_fact(tmp_path):
+def test_reader_in_brief_mode_drops_the_node_facts_of_a_sample_unless_they_include_a_version(tmp_path):
     silent = {"t": 1.0, "event": "sample", "n": 1, "nodes": {"n1": {"facts": {"height": 3}}}, "swept": 0.9}
     with_facts = {**silent, "nodes": {"n1": {"facts": {"version": "v2"}}}}
     path = write_journal(tmp_path / "j", silent, with_facts, {**silent, "event": "other"})

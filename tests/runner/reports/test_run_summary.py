@@ -126,7 +126,7 @@ def test_slowest_recovery_time_is_taken_only_from_recovery_expectations(held):
     assert slowest_recovery(held) == 2.4
 
 
-def test_activity_row_shows_no_targets(held):
+def test_activity_is_listed_with_a_dash_in_the_targets_column(held):
     held["faults"][0].update(name="drain", kind="activity", targets=[])
     (line,) = [line for line in summary(held, directory="r").splitlines() if "drain" in line]
     assert line.split()[:3] == ["drain", "(activity)", "–"]

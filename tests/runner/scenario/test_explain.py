@@ -88,7 +88,7 @@ def test_fault_topic_lists_its_fields_and_short_form():
     assert "pick" in entry["targets"]
 
 
-def test_devnet_topic_lists_its_bugs():
+def test_devnet_topic_describes_each_devnet_bug_and_the_expectation_that_catches_it():
     for bug in explain("devnet")["bugs"]:
         assert set(bug) == {"name", "about", "caught_by", "expectation", "reason_has"}
 

@@ -48,7 +48,7 @@ def user(tmp_path, monkeypatch, capsys):
     return instance
 
 
-def test_gate_refuses_a_release_slower_than_the_baseline_on_every_retry(user):
+def test_gate_fails_if_a_release_is_slower_than_the_baseline_and_fails_again_when_rerun(user):
     assert (user("gate", "g.yaml", "--baseline", "last"), user.status("slower")) == (0, "not applicable")
     first = user.folder
     assert "NOT compared" in (first / "summary.md").read_text()

@@ -45,7 +45,7 @@ def test_previous_tip_is_queried_again_after_a_node_advances():
     assert common.choose({"a": 6}, reported) == {}, "once is enough"
 
 
-def test_constantly_advancing_node_is_queried_for_old_tips_and_common_heights():
+def test_queries_to_an_advancing_node_cover_both_its_earlier_tips_and_heights_shared_with_peers():
     common, reported, requested = CommonHeights(), {"a": set(), "b": set()}, []
     for tip in range(10, 100, 10):
         for name, behind in (("a", 0), ("b", 3)):

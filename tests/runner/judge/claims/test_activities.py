@@ -53,7 +53,7 @@ def apart(t):
     return [("n1", "n2"), ("n3", "n4")] if t > 10 else [("n1", "n2"), ("n2", "n3"), ("n3", "n4")]
 
 
-def test_violation_after_a_failed_activity_is_inconclusive():
+def test_run_is_inconclusive_instead_of_violated_if_an_expectation_fails_after_a_failed_activity():
     after = expect("after", "connected", of="drain", within="3s", hold="2s")
     assert fault(drained(edges=apart, status="succeeded"), after)[1].verdict == "violated"
     _, verdict = fault(drained(edges=apart, status="failed"), after)
@@ -71,7 +71,7 @@ def test_recovery_window_opens_when_the_activity_ends():
     assert fault(drained(edges=apart_until_15, status="succeeded", t=12.0), after)[1].verdict == "violated"
 
 
-def test_end_time_is_taken_from_the_activity_event():
+def test_recovery_window_opens_at_the_activity_end_event_if_the_step_event_was_not_updated():
     """If the run ends immediately, the journal may lack an updated step event."""
     journal = drained(edges=lambda t: apart(t) if t < 15 else [("n1", "n2"), ("n2", "n3"), ("n3", "n4")])
     fields = {"trial": "drain", "name": "drain", "of": "step", "from": 10.1, "status": "succeeded"}

@@ -31,7 +31,7 @@ def test_stalled_sender_does_not_count_as_heartbeat_loss():
     assert heartbeats.sending("east", 3.0, 9.0) == []
 
 
-def test_heartbeat_loss_during_a_sender_stall_is_dated_to_the_time_when_sending_resumes():
+def test_heartbeat_loss_that_began_while_the_sender_was_stalled_counts_from_the_end_of_the_stall():
     heartbeats = Heartbeats()
     heartbeats.beat("east", beat(True, 1.0))
     heartbeats.beat("east", beat(False, 2.1))

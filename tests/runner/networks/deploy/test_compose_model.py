@@ -54,7 +54,9 @@ def test_project_isolation_keeps_the_image_and_host_name_of_a_built_service():
 
 
 @pytest.mark.parametrize(("others", "wiped", "files"), [(0, True, {"key"}), (1, None, {"key", "chain"})])
-def test_a_wipe_restores_a_bind_mount_unless_it_is_shared(tmp_path, others, wiped, files):
+def test_wipe_resets_a_bind_mount_to_its_original_files_unless_another_container_shares_it(
+    tmp_path, others, wiped, files
+):
     (tmp_path / "home").mkdir()
     (tmp_path / "home/key").touch()
     mount = {"type": "bind", "source": str(tmp_path / "home")}
