@@ -48,9 +48,7 @@ class Reset(LinkSetFault, kind="reset", momentary=True):
         only_larger = [n for n in larger if n not in in_both]
         blocks = [only_smaller, in_both, only_larger]
         nonempty = [i for i, block in enumerate(blocks) if block]
-        pairs = [pair for pair in _RESET_BLOCK_PAIRS if set(pair) <= set(nonempty)]
-        # (1, 1) stands for the connections among the nodes in both sets, so it needs two such nodes.
-        pairs = [pair for pair in pairs if pair != (1, 1) or len(in_both) > 1]
+        pairs = _block_pairs(nonempty, has_shared_pair=len(in_both) > 1)
         # To keep the connections inside each participant, split the blocks by participant.
         if chosen.participants.spares_internal_links(smaller, larger):
             blocks, pairs = _between_participants(blocks, chosen.participants)
@@ -67,6 +65,16 @@ class Reset(LinkSetFault, kind="reset", momentary=True):
     def claims(self) -> frozenset[str]:
         """Require evidence that the connections were destroyed."""
         return frozenset({"reset"})
+
+
+def _block_pairs(nonempty: Sequence[int], *, has_shared_pair: bool) -> list[tuple[int, int]]:
+    """Return the pairs of node blocks whose connections are reset, given the indexes of the non-empty blocks.
+
+    Block 1 has the nodes that are in both sets. Its connections to itself are reset only if it has at least
+    two nodes (``has_shared_pair``).
+    """
+    pairs = [(i, j) for i, j in _RESET_BLOCK_PAIRS if i in nonempty and j in nonempty]
+    return pairs if has_shared_pair else [pair for pair in pairs if pair != (1, 1)]
 
 
 def _between_participants(

@@ -90,7 +90,10 @@ class Server:
         self._lab = Lab() if run is None else None
         self._clocks = Clocks(self._loop, tracer, no_tracer_reason, self.emit, undo)
         self._spawners: dict[str, Spawner] = {}
+        """The fork servers by name."""
         self._nodes = Nodes(self._loop, self.emit, self.foreign, self._clocks, self._spawners, undo)
+
+        # Apply the faults: each reconciler applies one kind, and the timeline decides when.
         self._reconcilers = make_reconcilers(Host(loop, self.emit, self._nodes, undo, run))
         self._host_capabilities: dict[str, Any] = {}
         limits = next(
@@ -99,6 +102,8 @@ class Server:
         self._usage = Usage(self._loop, self._nodes, limits)
         cuts = ReceiverPartitions(run, undo, ssh_connection()) if run is not None else None
         self._timeline = Timeline(self._loop, self.emit, self._nodes, self._clocks, self._reconcilers, cuts)
+
+        # Discover existing nodes, follow them when they restart or move, and detect crashes.
         self._attached = AttachedNodes(self._nodes, self.foreign, undo)
         self._tracker = NodeTracker(
             loop, self.emit, self._nodes, self._attached, self._clocks, self._timeline
@@ -109,6 +114,8 @@ class Server:
         )
         self._clocks.pids_of = self._nodes.listed_pids
         self._ended = False
+
+        # Connect to the monitor process, which observes the nodes, and then to the client.
         self._monitor: LineWriter | None = None
         self._no_monitor_reason = no_monitor_reason
         if monitor_fd is not None:

@@ -199,16 +199,13 @@ class Timeline:
 
         Link conditions count only if the node has ``moved`` to a new namespace or address.
         """
-        state = self._state
         # Link sections (``OF_LINKS``) list groups of nodes under ``blocks``. The others are keyed by node.
-        if any(
-            name in section
-            for part, section in state.items()
-            if section and part not in (*OF_LINKS, "versions")
-        ):
-            return True
-        blocks = [nodes for part in OF_LINKS for nodes in (state.get(part) or {}).get("blocks") or ()]
-        return moved and any(name in block for block in blocks)
+        for part, section in self._state.items():
+            if section and part not in (*OF_LINKS, "versions") and name in section:
+                return True
+        link_sections = (self._state.get(part) or {} for part in OF_LINKS)
+        node_groups = [group for section in link_sections for group in section.get("blocks") or ()]
+        return moved and any(name in group for group in node_groups)
 
     @property
     def next_at(self) -> float | None:
@@ -228,25 +225,29 @@ class Timeline:
         self._check_statuses(status)
         self._check_versions(state.get("versions") or {})
         self._check_events(events)
-        # Before a node's disk is wiped or damaged, note which files it writes outside its data folder.
-        disk_fault_targets = {
-            name for name, node_status in status.items() if node_status.get("wipe") or node_status.get("disk")
-        }
-        for event in events:
-            if event["do"] != "reset" and event.get("wipe"):
-                disk_fault_targets.update(event["nodes"])
-        self._nodes.disks.record_outside_writes(self._nodes[name] for name in disk_fault_targets)
+        self._record_outside_writes(status, events)
         prepared = {_CUTS: self._prepare_cuts(cuts) if self._cuts else None}
-        unknown = (
-            set(state)
-            - {"status", *desired_partitions.PARTS, "clocks", "versions"}
-            - {supported.part for supported in self._reconcilers}
-        )
-        if unknown:
-            raise ValueError(f"this agent does not support these conditions: {', '.join(sorted(unknown))}")
+        self._check_sections(state)
         for reconciler in self._reconcilers:
             prepared[reconciler.part] = reconciler.prepare(state.get(reconciler.part))
         return Change(generation, float(raw["at"]), str(raw.get("key", "")), state, events, prepared)
+
+    def _record_outside_writes(
+        self, statuses: Mapping[str, Mapping[str, Any]], events: Iterable[Mapping[str, Any]]
+    ) -> None:
+        """Note which files a node writes outside its data folder, if a change wipes or damages its disk."""
+        targets = {name for name, status in statuses.items() if status.get("wipe") or status.get("disk")}
+        for event in events:
+            if event["do"] != "reset" and event.get("wipe"):
+                targets.update(event["nodes"])
+        self._nodes.disks.record_outside_writes(self._nodes[name] for name in targets)
+
+    def _check_sections(self, state: Mapping[str, Any]) -> None:
+        """Raise ValueError if a desired state has a section that this agent cannot apply."""
+        built_in = {"status", *desired_partitions.PARTS, "clocks", "versions"}
+        reconciled = {reconciler.part for reconciler in self._reconcilers}
+        if unknown := set(state) - built_in - reconciled:
+            raise ValueError(f"this agent does not support these conditions: {', '.join(sorted(unknown))}")
 
     def _check_statuses(self, statuses: Mapping[str, Mapping[str, Any]]) -> None:
         """Raise ValueError unless each node's desired status, signal and disk operations are valid."""
@@ -314,7 +315,7 @@ class Timeline:
         The reconcilers and the clocks finish asynchronously. ``done`` then receives all error messages.
         """
         began_at = now()
-        since = change.at if change.at > 0 else began_at  # a scheduled time of 0 means "immediately"
+        due_at = change.at if change.at > 0 else began_at  # a scheduled time of 0 means "immediately"
         problems = self._apply_cuts(change)
         pending = 2  # one completion for all reconcilers, and one for the clocks
 
@@ -325,16 +326,16 @@ class Timeline:
             if not pending:
                 self._report_began(change, began_at, problems, done)
 
-        self._apply_sections(change, since, part_done)
+        self._apply_sections(change, due_at, part_done)
         for event in change.events:
             if event["do"] == "reset":
                 problems += self._reset(event)
         desired = self._desired_states(change.state)
-        self._nodes.reconcile(desired, since)
+        self._nodes.reconcile(desired, due_at)
         for event in change.events:
             if event["do"] == "restart":
                 signal_name = event.get("signal", "kill")
-                self._nodes.restart(event["nodes"], signal_name, bool(event.get("wipe")), since)
+                self._nodes.restart(event["nodes"], signal_name, bool(event.get("wipe")), due_at)
         self._state = change.state
         self._end_lapses(desired)
         self._clocks.reconcile(change.state.get("clocks") or {}, self._nodes.all, part_done)
@@ -439,19 +440,28 @@ class Timeline:
         if next_change_at is not None and next_change_at - instant < _READY_AHEAD_S:
             return  # do not delay an imminent change
         self._check_partitions(instant)
-        # Remove the idle partition tables when no partition is active and no change is scheduled.
-        if self._cuts and not self._cuts.cutting and next_change_at is None and not self._state.get("links"):
-            # Removing a chain drops the namespace's queued packets, so link faults must have ended.
+        if next_change_at is None:
+            self._remove_idle_tables()
+        if instant >= self._next_scan:
+            self._scan_for_lapses(instant)
+
+    def _remove_idle_tables(self) -> None:
+        """Remove the partition tables, unless a partition or a link fault is active."""
+        # Removing a chain drops the namespace's queued packets, so link faults must have ended.
+        if self._cuts and not self._cuts.cutting and not self._state.get("links"):
             with contextlib.suppress(OSError):  # tried again at the next tick
                 self._cuts.rest()
-        if instant >= self._next_scan:
-            self._check_processes()
-            for reconciler in self._reconcilers:
-                self._lapses[reconciler.part].record_check(
-                    reconciler.find_drift(instant) if self._state.get(reconciler.part) else {}, instant
-                )
-            # Scan less often if scanning would take more than its share of a CPU core.
-            self._next_scan = instant + max(_SCAN_INTERVAL_S, (now() - instant) / _SCAN_CPU_SHARE)
+
+    def _scan_for_lapses(self, began_at: float) -> None:
+        """Record which active faults, except partitions, are not in effect, and schedule the next scan."""
+        self._check_processes()
+        for reconciler in self._reconcilers:
+            is_active = self._state.get(reconciler.part)  # ``part`` is the reconciler's section of the state
+            drift = reconciler.find_drift(began_at) if is_active else {}
+            self._lapses[reconciler.part].record_check(drift, began_at)
+        # Scan less often if scanning would take more than its share of a CPU core.
+        scan_s = now() - began_at
+        self._next_scan = began_at + max(_SCAN_INTERVAL_S, scan_s / _SCAN_CPU_SHARE)
 
     def _enforce_lease(self) -> None:
         """Heal if the lease has just expired, and emit ``lease`` when that is done."""

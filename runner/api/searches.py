@@ -9,6 +9,7 @@ from runner.api import arguments, html_reports, loading, output
 from runner.api.arguments import Assignments, File
 from runner.api.campaign_session import CampaignOptions, CampaignResult, Session, parse_budget
 from runner.api.errors import error_of
+from runner.campaigns.explore.findings import Counterexample
 from runner.campaigns.explore.inputs import load_space, parse_reset, why_no_disk_faults
 from runner.campaigns.explore.operations import needing_exec
 from runner.campaigns.explore.search import FOUND, Interrupted, Search, SearchError
@@ -19,6 +20,7 @@ from runner.records import exit_codes
 from runner.records.run_directory import DirectoryError
 from runner.reports.formatting import clean, count
 from runner.reports.html import FILE
+from runner.scenario.model import Scenario
 
 SIMULATIONS = 80
 """Number of schedules to simulate first, if the network is the devnet."""
@@ -32,6 +34,7 @@ class SearchResult(CampaignResult):
     """
 
     def __init__(self, search: Search, ended_by: str = "") -> None:
+        # ``ended_by`` says why the search was aborted, and is empty if it finished.
         tally = read_tally(search.folder, search.evidence_gap(), search.speculative_kinds())
         self.folder, self.findings, self.ended_by = search.folder, tuple(search.findings), ended_by
         self._text = ended_by or _describe(search, tally)
@@ -99,8 +102,8 @@ def explore(
         processes.outer = outer
         return processes
 
-    # ``per_network`` is the number of fault schedules that run on one network. The default is a single one
-    # if the network is shared, or if the scenario limits its duration.
+    # ``per_network`` is the number of fault schedules that run on one network.
+    default_per_network = 1 if is_shared or loaded.limits.time else PER_NETWORK
     search = Search(
         loaded,
         space,
@@ -111,21 +114,14 @@ def explore(
         note=session.note,
         allow_exec=session.allow_exec,
         processes=batch_processes,
-        per_network=per_network or (1 if is_shared or loaded.limits.time else PER_NETWORK),
+        per_network=per_network or default_per_network,
         keep_going=keep_going,
     )
-    # Without a ``faults`` file, list the default faults that this search cannot use.
-    if not faults and (reason := why_no_disk_faults(loaded.network)):
-        search.coverage.skipped.append(f"disk faults except wipes: {reason}")
-    if not (faults or session.allow_exec) and (commands := needing_exec(loaded)):
-        search.coverage.skipped.append(f"operations that need --allow-exec: {', '.join(commands)}")
-        session.note(f"skipping {search.coverage.skipped[-1]}")
+    if not faults:
+        _record_skipped_faults(search, loaded, session)
     try:
         with session.running(), outer:
-            try:
-                search.run(most=max_trials, within_s=within_s, rehearsals=SIMULATIONS)
-            except (DirectoryError, OSError) as error:
-                raise SearchError(str(error), exit_codes.ABORTED) from None
+            _run_search(search, max_trials, within_s)
     except Interrupted as interruption:
         return session.finish(SearchResult(search, _with_trials(f"interrupted ({interruption})", search)))
     except SearchError as error:
@@ -133,6 +129,24 @@ def explore(
     result = SearchResult(search)
     html_reports.write_summary(search.folder, result.summary)
     return session.finish(result)
+
+
+def _record_skipped_faults(search: Search, scenario: Scenario, session: Session) -> None:
+    """List in a search's coverage the default faults that it cannot use with this scenario."""
+    if reason := why_no_disk_faults(scenario.network):
+        search.coverage.skipped.append(f"disk faults except wipes: {reason}")
+    if not session.allow_exec and (commands := needing_exec(scenario)):
+        skipped = f"operations that need --allow-exec: {', '.join(commands)}"
+        search.coverage.skipped.append(skipped)
+        session.note(f"skipping {skipped}")
+
+
+def _run_search(search: Search, max_trials: int | None, within_s: float | None) -> None:
+    """Run a search within its budget of trials or seconds. An I/O error aborts it with a SearchError."""
+    try:
+        search.run(most=max_trials, within_s=within_s, rehearsals=SIMULATIONS)
+    except (DirectoryError, OSError) as error:
+        raise SearchError(str(error), exit_codes.ABORTED) from None
 
 
 def _with_trials(reason: str, search: Search) -> str:
@@ -159,24 +173,28 @@ def _describe(search: Search, tally: SearchTally) -> str:
         scope = " under the verified faults" if unverified else ""
         lines.append(f"no violation found in {trials} ({tally}){scope}; {report_file}")
     for finding in search.findings:
-        lines += [
-            f"VIOLATED by this schedule ({trials}):",
-            *(f"  - {flow(step)}" for step in finding.timeline),
-        ]
-        lines.append(finding.reason)
-        if finding.error_line:
-            lines.append(f"log of {finding.error_line}")
-        reruns = (
-            f"reproduced in {finding.reproductions} of {finding.confirmation_runs} reruns"
-            if finding.confirmation_runs
-            else "not shrunk or rerun"
-        )
-        lines.append(f"the violation was {reruns}")
-        if finding.duplicates:
-            lines.append(f"{count(finding.duplicates, 'other schedule')} had the same symptom")
-        if finding.hazards:
-            lines.append(
-                f"beyond the usual fault model ({', '.join(finding.hazards)}): this need not be a bug"
-            )
-        lines += [f"report for the upstream tracker: {finding.report}", str(finding.file)]
+        lines += _finding_lines(finding, trials)
     return "\n".join(map(clean, lines))
+
+
+def _finding_lines(finding: Counterexample, trials: str) -> list[str]:
+    """Describe a schedule that violated an expectation. ``trials`` is a count such as "12 trials"."""
+    lines = [
+        f"VIOLATED by this schedule ({trials}):",
+        *(f"  - {flow(step)}" for step in finding.timeline),
+    ]
+    lines.append(finding.reason)
+    if finding.error_line:
+        lines.append(f"log of {finding.error_line}")
+    reruns = (
+        f"reproduced in {finding.reproductions} of {finding.confirmation_runs} reruns"
+        if finding.confirmation_runs
+        else "not shrunk or rerun"
+    )
+    lines.append(f"the violation was {reruns}")
+    if finding.duplicates:
+        lines.append(f"{count(finding.duplicates, 'other schedule')} had the same symptom")
+    if finding.hazards:
+        lines.append(f"beyond the usual fault model ({', '.join(finding.hazards)}): this need not be a bug")
+    lines += [f"report for the upstream tracker: {finding.report}", str(finding.file)]
+    return lines

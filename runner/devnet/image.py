@@ -46,11 +46,8 @@ def library() -> Iterator[Path]:
         for path in sorted(root.rglob("*")):
             relative_parts = path.relative_to(root).parts
             is_needed = LEFT_OUT.isdisjoint(relative_parts) and not relative_parts[0].startswith("config-")
-            if (
-                is_needed
-                and path.is_file()
-                and (path.suffix != ".pyc" or path.name.endswith(bytecode_suffix))
-            ):
+            is_other_bytecode = path.suffix == ".pyc" and not path.name.endswith(bytecode_suffix)
+            if is_needed and path.is_file() and not is_other_bytecode:
                 yield path
 
 

@@ -40,29 +40,27 @@ def _occurrence_end(occurrence: PlannedOccurrence) -> float:
 def judged_at(plan: Plan, expectations: Iterable[Expectation], others: Iterable[Expectation]) -> float | None:
     """Return the timeline time from which these expectations can be judged, or None if unknown.
 
-    Without expectations, return when the faults can be judged. Anything that lasts to the end of the run must
-    also wait for the windows of ``others``.
+    Without expectations, return when the faults can be judged. ``others`` are the run's own expectations. A
+    fault or window without an end lasts until the run ends, which is when their windows have closed.
     """
     latest_s = 0.0
-    all_close_s = closes_at(plan, others)
+    run_end_s = closes_at(plan, others)
     selected = tuple(expectations)
     if not selected:
         has_endless_fault = any(
             occurrence.permanent or any(span.end_s is None for span in occurrence.spans)
             for occurrence in plan.occurrences
         )
-        return all_close_s if has_endless_fault else closes_at(plan, ())
+        return run_end_s if has_endless_fault else closes_at(plan, expectations=())
     for expectation in selected:
         windows = occurrence_windows(plan, expectation)
         # Its windows are not scheduled, so wait for the end of the run.
         if not windows and expectation.phase != "before":
-            return all_close_s
+            return run_end_s
         for window in windows:
             # A window without an end closes with the run. An empty window may close before it opens.
             closes_s = (
-                all_close_s
-                if window.closes_s is None
-                else max(window.opens_s, window.closes_s) + AFTER_LAST_S
+                run_end_s if window.closes_s is None else max(window.opens_s, window.closes_s) + AFTER_LAST_S
             )
             if closes_s is None:
                 return None

@@ -117,11 +117,12 @@ class InputHashes:
     """The referenced files of one scenario. A file is hashed again only after it was written."""
 
     def __init__(self, scenario: Scenario) -> None:
+        """Hash the scenario's files, and remember their stamps (size and ctime) to detect later writes."""
         self._scenario = scenario
         self._digests: dict[tuple[str, _Stamp], str] = {}
         self.files = self._read()  # this also fills ``_digests``, whose keys are (path, stamp)
         self._initial = dict(self.files)
-        self._initial_stamps = dict(self._digests.keys())  # path → stamp
+        self._initial_stamps = dict(self._digests.keys())  # each (path, stamp) key becomes an item
         names = shell_variables(scenario)
         self.variables = _variable_digests(names) if names else None
 
@@ -142,14 +143,15 @@ class InputHashes:
         current_files = self._read()
         # Each ``file`` is the earlier record of its path, or the current one if the path is new.
         for path, file in (current_files | self.files).items():
-            # A program that changed is marked as replaced. Another file is marked as written if its size or
-            # ctime (its stamp) changed, and also as rewritten if its content stayed the same.
-            if path in current_files and current_files[path].kind == "program":
-                self.files[path] = replace(file, replaced=current_files[path].digest != file.digest)
+            current = current_files.get(path)
+            if current is not None and current.kind == "program":
+                self.files[path] = replace(file, replaced=current.digest != file.digest)
             else:
+                # A stamp is the size and ctime, so it changes even if the same content is written again.
                 written = _stamp(path) != self._initial_stamps.get(path)
-                is_unchanged = self._initial.get(path) == file == current_files.get(path)
-                self.files[path] = replace(file, written=written, rewritten=written and is_unchanged)
+                # Compare the records from the start, from after set-up and from now.
+                has_same_content = self._initial.get(path) == file == current
+                self.files[path] = replace(file, written=written, rewritten=written and has_same_content)
         with suppress(DirectoryError):  # the run reports a lost directory when it writes its verdict
             self.record_start(directory)  # writes the whole file again, now with these marks
 

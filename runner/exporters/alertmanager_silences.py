@@ -51,6 +51,7 @@ class Silences:
         *,
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
+        """Prepare a silence for the alerts that match ``chosen``. It outlasts the faults by ``recover_s``."""
         self._api = f"{url.rstrip('/')}/api/v2"
         self._matchers = [matcher.to_json() for matcher in chosen]
         self._recover_s, self._clock = recover_s, clock

@@ -68,6 +68,7 @@ def _spread(pattern: str, latency_s: float, index: JournalIndex, history: Histor
     message has to reach the nodes. The phase is before, during or after the faults.
     """
     logs, members = history.memory.logs, history.roster.members
+    # A loss is a part of a node's log that was not examined, for this pattern or (None) for all.
     lossy = {
         node
         for node, losses in logs.losses.items()
@@ -86,17 +87,18 @@ def _spread(pattern: str, latency_s: float, index: JournalIndex, history: Histor
     for message in logs.arrivals[pattern].between(index.start, end - latency_s):
         _, t = message.first_sighting()
         # A node must receive a message only if it was up for the whole latency after the first sighting.
-        running = [
-            node
-            for node in nodes
-            if not any(
-                start <= t + latency_s and (stop is None or stop > t)
-                for start, stop in history.memory.down.get(node, ())
-            )
-        ]
+        running = [node for node in nodes if not _was_down(history, node, t, t + latency_s)]
         if running:
             messages.append((message, _phase_at(t, faults), running))
     return Spread(messages, end, incomplete_logs=sorted(set(members) - set(nodes)))
+
+
+def _was_down(history: History, node: str, start: float, end: float) -> bool:
+    """Return whether a node was down, paused or still starting at any time from ``start`` to ``end``."""
+    return any(
+        down_from <= end and (down_until is None or down_until > start)
+        for down_from, down_until in history.memory.down.get(node, ())
+    )
 
 
 def _stats(spread: Spread) -> Propagation:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
+from functools import partial
 from math import inf
 
 from runner.judge.claims.claim import instantaneous_claims
@@ -123,22 +124,10 @@ def _check_frames(
     stall_s = float(index.learnt.get("hold_s") or HOLD_S)
     within_s, hold_s = within_and_hold(expectation, units, learnt_s=2 * stall_s)
 
-    def deadline(fault_name: str, fault_began_at: float, opens: float, origin: str) -> Frame:
-        """Return a recovery window whose deadline counts from ``opens``, the event named ``origin``.
-
-        The window is watched as if it had opened at the call, if that came later.
-        """
-        watched = _recovery_frame(
-            expectation, index, fault_name, fault_began_at, max(called_at, opens), units
-        )
-        _, watched_until = watched.spans[0]
-        spans = ((opens, watched_until),)
-        others = other_faults(index.occurrences.values(), ended_faults, opens, expectation.despite)
-        return replace(watched.among(others), opens=opens, limit=opens + within_s, spans=spans, origin=origin)
-
+    recovery_window = partial(_check_recovery_frame, expectation, index, units, ended_faults, within_s)
     # A check that refers to no fault counts from the call.
     if not expectation.of:
-        yield deadline(fault_name="", fault_began_at=called_at, opens=called_at, origin=CALL)
+        yield recovery_window(fault_name="", fault_began_at=called_at, opens=called_at, origin=CALL)
         return
     from_call = _counts_from_call(index.check_origins.get(expectation.name), within_s)
     heal_times = (ended(index, proofs[name]) for name in ended_faults if name in proofs)
@@ -146,14 +135,40 @@ def _check_frames(
     counts_from = called_at if from_call else max((t for t in heal_times if t is not None), default=-inf)
     # Build the ordinary windows without ``within``, and then apply it from that time.
     for frame in _frames(replace(expectation, within=None), index, proofs, units, rolling):
-        if frame.why_unknown:
+        if frame.why_unknown:  # there is no window to adjust
             yield frame
         elif expectation.phase == "after":
             origin = CALL if from_call else f"the end of {frame.occurrence}"
-            yield deadline(frame.occurrence, frame.fault_began_at, max(counts_from, frame.opens), origin)
-        else:
+            opens = max(counts_from, frame.opens)
+            yield recovery_window(frame.occurrence, frame.fault_began_at, opens, origin)
+        else:  # ``during``
             start = max(counts_from, frame.onsets[0])  # not before the fault first took effect
             yield _clipped(frame, opens=start + within_s, closes=max(called_at, start) + within_s + hold_s)
+
+
+def _check_recovery_frame(
+    expectation: Expectation,
+    index: JournalIndex,
+    units: Mapping[str, float],
+    ended_faults: set[str],
+    within_s: float,
+    fault_name: str,
+    fault_began_at: float,
+    opens: float,
+    origin: str,
+) -> Frame:
+    """Return the recovery window for a call to ``expect()``, with its deadline ``within_s`` after ``opens``.
+
+    ``origin`` names the event at ``opens``. ``ended_faults`` are the faults that had ended by the call. The
+    window is watched for as long as if it had opened at the call, if that came later.
+    """
+    called_at = index.checks[expectation.name]
+    watched = _recovery_frame(expectation, index, fault_name, fault_began_at, max(called_at, opens), units)
+    _, watched_until = watched.spans[0]
+    spans = ((opens, watched_until),)
+    others = other_faults(index.occurrences.values(), ended_faults, opens, expectation.despite)
+    frame = watched.among(others)  # attach the other faults, which may excuse a relapse
+    return replace(frame, opens=opens, limit=opens + within_s, spans=spans, origin=origin)
 
 
 def _counts_from_call(origin: str | None, within_s: float) -> bool:
@@ -286,36 +301,44 @@ def ended(index: JournalIndex, proof: Proof) -> float | None:
     # The agents removed the fault with the state change near its planned end.
     removal = index.model_timeline.near(proof.occurrence.end)
     removed_at = removal.done if removal else proof.occurrence.end
+    return max([removed_at, *_completion_times(index, proof, planned_end=proof.occurrence.end)])
+
+
+def _completion_times(index: JournalIndex, proof: Proof, planned_end: float) -> list[float]:
+    """Return the measured times that a fault's end must wait for, besides the fault's removal.
+
+    These are the times at which its last targets ran again or its activity finished, and those at which a
+    lasting change of version took effect.
+    """
     # The intervals that ended with the step. The others are lasting changes, such as an upgrade.
     finished = [
-        interval
-        for interval in proof.intervals
-        if interval.end is not None and interval.end <= proof.occurrence.end
+        interval for interval in proof.intervals if interval.end is not None and interval.end <= planned_end
     ]
-    last_end = max(
-        (interval.end for interval in finished if interval.end is not None), default=proof.occurrence.end
-    )
+    last_end = max((interval.end for interval in finished if interval.end is not None), default=planned_end)
     # These effects are over only when the nodes run again or the activity finishes, so await their heals.
-    awaited = proof.occurrence.claims & {"activity", "down", "paused", "restarted", "started", "version"}
+    awaited_claims = proof.occurrence.claims & {
+        "activity",
+        "down",
+        "paused",
+        "restarted",
+        "started",
+        "version",
+    }
     healed_times = [
         result.healed_at
         for interval in finished
         if interval.end == last_end
         for claim, result in interval.measured
-        if claim in awaited
+        if claim in awaited_claims
     ]
     targets = proof.occurrence.targets
-    if targets and not any(
-        index.model_timeline.status(last_end + TOLERANCE_S, node) == "running" for node in targets
-    ):
+    statuses = (index.model_timeline.status(last_end + TOLERANCE_S, node) for node in targets)
+    if targets and "running" not in statuses:
         healed_times = []  # Do not wait for nodes that other faults keep down or paused.
-    # A lasting change ends once it is applied everywhere. Nodes that have left are not awaited.
-    applied_times = [
-        interval.effective
-        for interval in proof.intervals
-        if interval not in finished and "version" in awaited
-    ]
-    return max([removed_at, *(t for t in (*healed_times, *applied_times) if t is not None)])
+    applied_times: list[float | None] = []
+    if "version" in awaited_claims:
+        applied_times = [interval.effective for interval in proof.intervals if interval not in finished]
+    return [t for t in (*healed_times, *applied_times) if t is not None]
 
 
 def _after(
@@ -357,10 +380,10 @@ def _healed_at(index: JournalIndex, proofs: Sequence[Proof], opens: float) -> fl
     has_duration = all(
         interval.end is not None and interval.end > interval.start for interval in last_fault.intervals
     )
-    change = (
-        index.model_timeline.near(last_fault.end) if last_fault.end is not None and has_duration else None
-    )
-    return min(opens, change.done) if change else opens
+    if last_fault.end is None or not has_duration:
+        return opens
+    removal = index.model_timeline.near(last_fault.end)  # the state change that ended the fault
+    return min(opens, removal.done) if removal else opens
 
 
 def _during(
@@ -368,28 +391,76 @@ def _during(
 ) -> Frame:
     """Return the window in which a fault is active, with one span for each flap.
 
-    A staggered fault starts and ends on its targets one after another; these transitions are its ramps. The
-    window covers either the whole fault, or skips the ramps and covers only the time in which all parts are
-    active. ``rolls`` is whether the step has ``roll``.
+    ``proof`` has the fault's occurrence and measurements. ``rolls`` is whether its step has ``roll``.
     """
     occurrence = proof.occurrence
     if not proof.intervals:
         return _no_window(occurrence.name, f"the run was over before '{occurrence.name}' began")
     active_periods = _active_periods(index, proof)
     first_start, last_end = min(start for start, _ in active_periods), max(end for _, end in active_periods)
-    last_start, first_end = max(start for start, _ in active_periods), min(end for _, end in active_periods)
-    whole_fault = first_start, last_end
-    all_parts_active = last_start, first_end
     caveats: tuple[str, ...] = ()
-    # Several periods that are not flaps are the parts of a staggered fault.
+    # Several periods that are not flaps are the parts of a staggered fault, which share one span.
     if not occurrence.flaps and len(active_periods) > 1:
-        bystanders = {node.name for node in index.nodes} - set(occurrence.targets)
-        skips_ramps = last_start < first_end and not covers_ramps(
-            expectation.that, occurrence, bystanders, rolls=rolls
-        )
-        active_periods = [all_parts_active if skips_ramps else whole_fault]
-        caveats = ramp_caveats(occurrence, whole_fault, all_parts_active) if skips_ramps else ()
-    # Samples count within the spans. A span opens ``within`` after its onset, when the fault took effect.
+        period, caveats = _staggered_period(expectation, index, occurrence, active_periods, rolls=rolls)
+        active_periods = [period]
+    spans, onsets = _sampled_spans(expectation, units, active_periods)
+    if not spans:
+        return _ended_too_soon(occurrence.name)
+    opens, closes = spans[0][0], spans[-1][1]
+    # Forbidden events, such as crashes, count for longer than the samples: from the command of the fault,
+    # unless ``within`` delays the window, until just before the last heal.
+    events_from = window_times(expectation, units, onsets[0], ends=None).opens
+    if events_from == onsets[0]:  # there is no ``within``
+        commanded_times = (interval.commanded or interval.start for interval in proof.intervals)
+        events_from = min(first_start, *commanded_times)
+    events_until = max(closes, last_end - EVENT_DATING_S)
+    return Frame(
+        occurrence.name,
+        opens=opens,
+        limit=opens,
+        closes=closes,
+        hold_s=0.0,
+        fault_began_at=occurrence.start,
+        spans=tuple(spans),
+        onsets=tuple(onsets),
+        claimed=(events_from, events_until),
+        caveats=caveats,
+    )
+
+
+def _staggered_period(
+    expectation: Expectation,
+    index: JournalIndex,
+    occurrence: Occurrence,
+    parts: Sequence[Span],
+    *,
+    rolls: bool,
+) -> tuple[Span, tuple[str, ...]]:
+    """Return the period of a staggered fault that a ``during`` window covers, and caveats about the rest.
+
+    A staggered fault starts and ends on its targets one after another; these transitions are its ramps. The
+    period is either the whole fault, or skips the ramps and is only the time in which all ``parts`` are
+    active. ``rolls`` is whether the step has ``roll``.
+    """
+    starts, ends = [start for start, _ in parts], [end for _, end in parts]
+    whole_fault = min(starts), max(ends)
+    last_start, first_end = max(starts), min(ends)
+    all_parts_overlap = last_start < first_end
+    bystanders = {node.name for node in index.nodes} - set(occurrence.targets)
+    if not all_parts_overlap or covers_ramps(expectation.that, occurrence, bystanders, rolls=rolls):
+        return whole_fault, ()
+    all_parts_active = last_start, first_end
+    return all_parts_active, ramp_caveats(occurrence, whole_fault, all_parts_active)
+
+
+def _sampled_spans(
+    expectation: Expectation, units: Mapping[str, float], active_periods: Sequence[Span]
+) -> tuple[list[Span], list[float]]:
+    """Return the spans in which samples count for a ``during`` expectation, and the onset of each.
+
+    An onset is the start of one of the fault's ``active_periods``. Its span opens ``within`` later, so a
+    shorter period has no span.
+    """
     spans, onsets = [], []
     for start, end in active_periods:
         span_start, span_end = window_times(expectation, units, start, end).opens, end
@@ -399,27 +470,7 @@ def _during(
         if span_end > span_start:
             spans.append((span_start, span_end))
             onsets.append(start)
-    if not spans:
-        return _ended_too_soon(occurrence.name)
-    opens, closes = spans[0][0], spans[-1][1]
-    events_from = window_times(expectation, units, onsets[0], None).opens
-    # Without ``within``, forbidden events such as crashes count from when the fault was commanded.
-    if events_from == onsets[0]:
-        events_from = min(
-            first_start, *(interval.commanded or interval.start for interval in proof.intervals)
-        )
-    frame = Frame(
-        occurrence.name,
-        opens=opens,
-        limit=opens,
-        closes=closes,
-        hold_s=0.0,
-        fault_began_at=occurrence.start,
-        spans=tuple(spans),
-        onsets=tuple(onsets),
-    )
-    # Forbidden events count for longer than the samples (``claimed``): until just before the last heal.
-    return replace(frame, claimed=(events_from, max(closes, last_end - EVENT_DATING_S)), caveats=caveats)
+    return spans, onsets
 
 
 def _active_periods(index: JournalIndex, proof: Proof) -> list[Span]:
@@ -428,21 +479,21 @@ def _active_periods(index: JournalIndex, proof: Proof) -> list[Span]:
     def heals_at(end: float | None) -> float:
         """Return when the removal of a fault with the planned ``end`` began, or else when the run stopped."""
         if end is None:
-            return index.healing
+            return index.healing  # the run's final heal
         if end >= index.closed:
-            return index.closed
+            return index.closed  # the end of observation
         change = index.model_timeline.near(end)
         return change.at if change else end
 
     occurrence = proof.occurrence
-    mixes_instant_and_lasting = any(interval.start == interval.end for interval in proof.intervals) and bool(
-        occurrence.claims - instantaneous_claims()
-    )
+    has_instant = any(interval.start == interval.end for interval in proof.intervals)
+    mixes_instant_and_lasting = has_instant and bool(occurrence.claims - instantaneous_claims())
     if occurrence.end is not None and (occurrence.has_lasting_effect or mixes_instant_and_lasting):
         # The intervals do not show when the fault is active if it mixes instants with outages, as churn does,
         # or if its effect outlasts the step. Use the step's own duration instead.
-        change = index.model_timeline.near(occurrence.start)
-        return [(change.done if change else occurrence.start, heals_at(occurrence.end))]
+        injection = index.model_timeline.near(occurrence.start)
+        injected_at = injection.done if injection else occurrence.start
+        return [(injected_at, heals_at(occurrence.end))]
     return [
         # Use the best known start: measured, else commanded, else planned.
         (interval.effective or interval.commanded or interval.start, heals_at(interval.end))

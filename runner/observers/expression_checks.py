@@ -53,22 +53,24 @@ def _path_problems(path: str, facts: Collection[str] | None, *, operand: bool) -
     if tree is not None:
         yield from _call_problems(tree)
         # A literal in arithmetic must be a number. One with a variable is known only at run time.
-        if (
-            operand
-            and tree["type"] == "literal"
-            and "$" not in path
-            and arithmetic.to_number(tree["value"]) is None
-        ):
+        is_constant_operand = operand and tree["type"] == "literal" and "$" not in path
+        if is_constant_operand and arithmetic.to_number(tree["value"]) is None:
             yield f"{path} is not a number"
-    # A derived fact may read only known facts. Check each top-level field that the path needs, except
-    # variables.
-    top_level_fields = [path.split(".")[0]] if tree is None else _required_fields(tree)
-    for name in top_level_fields:
-        if facts is not None and name not in (*facts, "null", "") and "$" not in name:
+    if facts is not None:
+        for name in _unknown_facts(path, tree, facts):
             yield (
                 f"'{name}' is not a fact of a query or of an earlier item "
                 f"(available: {', '.join(sorted(facts))}){hint}"
             )
+
+
+def _unknown_facts(path: str, tree: Any, facts: Collection[str]) -> list[str]:
+    """Return the top-level fields that a path needs and that are not in ``facts``, except variables.
+
+    ``tree`` is the path's JMESPath syntax tree, or None if the path is dotted.
+    """
+    top_level_fields = [path.split(".")[0]] if tree is None else _required_fields(tree)
+    return [name for name in top_level_fields if name not in (*facts, "null", "") and "$" not in name]
 
 
 def _children(node: Any) -> list[Any]:

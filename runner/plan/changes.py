@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping, Sequence
 from functools import lru_cache
 
 from faults import voting
 from faults.fault import Hit, Unit
 from faults.model import NetworkModel, Status
+from faults.participants import Participants
 from runner.plan.membership import event_of, healthy_model, participants_at, stake_changes
 from runner.plan.model import Plan, PlannedChange, PlannedOccurrence, PlannedPhase, Span
 from runner.plan.spans import round_time
@@ -122,12 +123,12 @@ def phases(plan: Plan) -> list[PlannedPhase]:
     """Predict the network state between consecutive changes, starting at the steady state.
 
     A component is a connected set of running nodes, without helpers. It is ``quorate`` if it holds more than
-    the quorum fraction of the stake of all started participants. A twin, which is a second node with a
-    validator's keys, votes with the stake of that original.
+    the quorum fraction of the stake of all started participants.
     """
     stake_change_times = {at for at, _, _ in stake_changes(plan)}
     starts = [0.0, *(at for at in sorted({*change_times(plan), *stake_change_times}) if at > 0)]
     participants, original_of = plan.participants, twin_originals(plan)
+    # A twin, which is a second node with a validator's keys, counts even if it is a helper.
     helpers = {node.name for node in plan.nodes if node.helper and node.name not in original_of}
     predicted: list[PlannedPhase] = []
     components_cache: dict[object, dict[frozenset[str], float]] = {}
@@ -137,13 +138,10 @@ def phases(plan: Plan) -> list[PlannedPhase]:
         if start in stake_change_times:
             participants, components_cache = participants_at(plan, start), {}
         running = tuple(name for name in model.running() if name not in helpers)
-        if (key := (running, model.rules)) not in components_cache:
-            voters = voting.voters(participants, model, running)
-            components_cache[key] = {
-                component: participants.stake(original_of.get(name, name) for name in component & voters)
-                for component in voting.components(participants, model, running)
-            }
-        votes_by_component = components_cache[key]
+        cache_key = running, model.rules
+        if cache_key not in components_cache:
+            components_cache[cache_key] = _votes_by_component(participants, model, running, original_of)
+        votes_by_component = components_cache[cache_key]
         total_stake = participants.stake(model.nodes)
         quorate = {
             component: votes
@@ -162,6 +160,20 @@ def phases(plan: Plan) -> list[PlannedPhase]:
             )
         )
     return predicted
+
+
+def _votes_by_component(
+    participants: Participants, model: NetworkModel, running: Sequence[str], original_of: Mapping[str, str]
+) -> dict[frozenset[str], float]:
+    """Map each connected set of ``running`` nodes to the stake with which it votes.
+
+    ``original_of`` maps each twin to the validator whose keys it has, and with whose stake it votes.
+    """
+    voters = voting.voters(participants, model, running)
+    return {
+        component: participants.stake(original_of.get(name, name) for name in component & voters)
+        for component in voting.components(participants, model, running)
+    }
 
 
 def surviving_stake(plan: Plan, model: NetworkModel, at_s: float) -> tuple[float, float]:

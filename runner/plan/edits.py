@@ -184,12 +184,7 @@ def cancel_steps(plan: Plan, steps: Collection[str], at_s: float) -> Plan:
         for occurrence in reversed(plan.occurrences)
         if occurrence.start_s <= at_s
     }
-    dependencies = step_dependencies(plan)
-    cancelled = {name for name in steps if name in dependencies and name not in start_by_step}
-    unstarted = dependencies.keys() - start_by_step.keys()
-    # Cancel the unstarted steps that depend on cancelled ones, transitively.
-    while dependents := {name for name in unstarted - cancelled if dependencies[name] & cancelled}:
-        cancelled |= dependents
+    cancelled = _unstarted_with_dependents(plan, steps, started=start_by_step.keys())
     # A repeating step that has begun loses only its later occurrences.
     cancelled |= {
         occurrence.name
@@ -201,6 +196,16 @@ def cancel_steps(plan: Plan, steps: Collection[str], at_s: float) -> Plan:
     activated = {**start_by_step, **plan.activated}
     # Replan. The planner skips the ``withdrawn`` names, and keeps the start times in ``activated``.
     return planning.again(replace(plan, withdrawn=plan.withdrawn | cancelled, activated=activated))
+
+
+def _unstarted_with_dependents(plan: Plan, steps: Collection[str], started: Collection[str]) -> set[str]:
+    """Return the unstarted ones of ``steps``, and the unstarted steps that depend on them, transitively."""
+    dependencies = step_dependencies(plan)
+    unstarted = dependencies.keys() - started
+    selected = unstarted.intersection(steps)
+    while dependents := {name for name in unstarted - selected if dependencies[name] & selected}:
+        selected |= dependents
+    return selected
 
 
 def clear_faults(plan: Plan, at_s: float) -> Plan:

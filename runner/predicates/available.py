@@ -91,9 +91,11 @@ class Available(Predicate, name="available", short="within"):
         """Check for outages while ``period`` has a quorum: one result per workload, and one for ``fact``."""
         # The quorum may be older than the window. Count an outage only from the opening of the window
         # (``since``) or the start of its fault (``begun``, ignored if 0), whichever is earlier.
-        period = period._replace(start=max(period.start, min(view.since, view.begun or inf)))
+        counts_from = min(view.since, view.begun or inf)
+        period = period._replace(start=max(period.start, counts_from))
         results = [self._examine_workload(load, period, view) for load in view.memory.loads.values()]
-        results += [self._examine_fact(self.fact, period, view)] if self.fact else []
+        if self.fact:
+            results.append(self._examine_fact(self.fact, period, view))
         # After an unconfirmed membership change the quorum may not have existed, so an outage is only a
         # coverage gap.
         if not period.is_certain:
@@ -115,17 +117,29 @@ class Available(Predicate, name="available", short="within"):
         if not load.streams.keys() & {*period.healthy}:
             text = f"{load.name}: no requests are sent to the quorum {names(period.healthy)}"
             return _gap(text, "add the nodes to the workload's 'to'")
+        # Responses are reported with a delay, so the workload's present may lag behind the sample's time.
         now = evaluation_time(load, (stream.node for stream in streams), view)
         if view.now.t - now > load.timeout + SILENT_S:
             return _gap(f"{load.name}: no responses were recorded since {view.at(now)}", CHECK_AGENT)
+        return self._examine_acknowledgements(load, streams, period, now, view)
+
+    def _examine_acknowledgements(
+        self, load: WorkloadHistory, streams: Sequence[Stream], period: QuorumPeriod, now: float, view: View
+    ) -> Evidence:
+        """Check that one of a workload's ``streams`` was served in the last ``within`` before ``now``.
+
+        The evidence is pending if there is an outage, but the quorum ``period`` is too short to judge it.
+        """
         within_s = self.within.seconds(view.units)
         start = max(period.start, load.started_at)
+        symptom = f"{load.name}: nothing was acknowledged"
 
         # A response just after the period began may have been decided before it, so it does not count.
         last_served_at = _last_served(load, streams, start + IN_FLIGHT_S, now)
         outage_start = last_served_at or start
         if now - outage_start > within_s:
             return self._outage(load, period, (outage_start, now), view)
+
         if last_served_at is None:
             # The period is too young for a violation, but the outage may have begun in earlier periods.
             long_outage_start = now - CHAINED * within_s
@@ -133,19 +147,19 @@ class Available(Predicate, name="available", short="within"):
                 long_outage_start > load.started_at
                 and _last_served(load, streams, long_outage_start, now) is None
             )
-            return self._pending_evidence(
-                f"{load.name}: nothing was acknowledged", start, view, is_long=is_long
-            )
-        # ``load.every`` is the workload's request interval.
-        overdue_s = now - last_served_at - load.every
+            return self._pending_evidence(symptom, start, view, is_long=is_long)
+
+        request_interval_s = load.every
+        overdue_s = now - last_served_at - request_interval_s
         if self._ends_undecided(period, overdue_s, view):
-            return self._pending_evidence(f"{load.name}: nothing was acknowledged", last_served_at, view)
+            return self._pending_evidence(symptom, last_served_at, view)
+
         if load.register:
             # Reads alone do not count as service. A few failed writes show that writes were attempted.
             last_written_at, failed_writes = load.register.write_outage(period.connected, start, now)
             if now - last_written_at > within_s and failed_writes >= MIN_FAILURES:
                 return self._outage(load, period, (last_written_at, now), view)
-        return self._passing_evidence(f"{load.name} was served", (), view)
+        return self._passing_evidence(f"{load.name} was served", caveats=(), view=view)
 
     def _outage(
         self, load: WorkloadHistory, period: QuorumPeriod, span: tuple[float, float], view: View
@@ -190,25 +204,57 @@ class Available(Predicate, name="available", short="within"):
             node: node_rise for node, node_rise in rises.items() if node_rise and node_rise.increase > 0
         }
         if new_maxima := _beyond_quorum(series, rising, period, (baseline_time, now)):
-            interval = view.memory.interval(fact)
-            last_rise = max(node_rise.paused_since for node_rise in new_maxima)
-            usual_pause_s = observation_delay_s + INTERVALS * (interval.rise_s if interval else 0.0)
-            overdue_s = now - last_rise - usual_pause_s
-            if self._ends_undecided(period, overdue_s, view):
-                return self._pending_evidence(f"{fact} has not risen", last_rise, view)
-            return self._passing_evidence(f"{fact} rose", (), view)
-        # The quorum has not been healthy for long enough to require a rise. The outage may have begun in
-        # earlier periods, though: it is long if no node rose in the last ``CHAINED`` times ``within``.
+            return self._examine_last_rise(fact, new_maxima, observation_delay_s, period, view)
+        # The quorum has not been healthy for long enough to require a rise.
         if now - baseline_time < within_s:
-            long_outage_start = now - CHAINED * within_s
-            earlier_rises = (rise(series.get(node), now, long_outage_start) for node in period.connected)
-            is_long = not any(node_rise and node_rise.increase > 0 for node_rise in earlier_rises)
-            return self._pending_evidence(f"{fact} has not risen", period.start, view, is_long=is_long)
+            return self._await_rise(fact, series, period, view)
         if rising:
             text = f"{fact} rose only at {names(list(rising))}, to values that the quorum had reached before"
             return _gap(text, "check 'progress' at the nodes of the quorum")
-        # Nothing rose. That is a violation only if a quorum node was observed for all of ``within``, and
-        # every quorum node that has reported the fact still does.
+        return self._stall_evidence(fact, series, rises, baseline_time, period, view)
+
+    def _examine_last_rise(
+        self, fact: str, rises: Sequence[Rise], observation_delay_s: float, period: QuorumPeriod, view: View
+    ) -> Evidence:
+        """Return the evidence for a fact that rose: passing, or pending if the window ends in a stall."""
+        last_rise_at = max(node_rise.paused_since for node_rise in rises)
+        # A healthy chain may pause for ``INTERVALS`` of its usual intervals between two rises.
+        interval = view.memory.interval(fact)
+        usual_pause_s = observation_delay_s + INTERVALS * (interval.rise_s if interval else 0.0)
+        overdue_s = view.now.t - last_rise_at - usual_pause_s
+        if self._ends_undecided(period, overdue_s, view):
+            return self._pending_evidence(f"{fact} has not risen", last_rise_at, view)
+        return self._passing_evidence(f"{fact} rose", caveats=(), view=view)
+
+    def _await_rise(
+        self, fact: str, series: Mapping[str, Series[float]], period: QuorumPeriod, view: View
+    ) -> Evidence:
+        """Return the evidence for a fact that has not risen in a quorum period that is too young to judge.
+
+        The outage may have begun in earlier periods. It is long if the fact rose at no connected node in the
+        last ``CHAINED`` times ``within``.
+        """
+        now = view.now.t
+        long_outage_start = now - CHAINED * self.within.seconds(view.units)
+        earlier_rises = (rise(series.get(node), now, long_outage_start) for node in period.connected)
+        is_long = not any(node_rise and node_rise.increase > 0 for node_rise in earlier_rises)
+        return self._pending_evidence(f"{fact} has not risen", period.start, view, is_long=is_long)
+
+    def _stall_evidence(
+        self,
+        fact: str,
+        series: Mapping[str, Series[float]],
+        rises: Mapping[str, Rise | None],
+        since: float,
+        period: QuorumPeriod,
+        view: View,
+    ) -> Evidence:
+        """Return the evidence for a fact that has risen at no node from the time ``since`` on.
+
+        That is a violation only if a quorum node was observed for all of ``within``, and every quorum node
+        that has reported the fact still does. ``rises`` has None for a node that does not report it now.
+        """
+        within_s = self.within.seconds(view.units)
         observed_nodes = [
             node for node in period.healthy if (node_rise := rises[node]) and node_rise.measured_s >= within_s
         ]
@@ -218,8 +264,8 @@ class Available(Predicate, name="available", short="within"):
             return _gap(
                 f"{fact} was not observed at {names(unobserved_nodes)}", "check that 'observe' gets the fact"
             )
-        text = f"{_describe(period, view)}, but {fact} did not rise from {view.at(baseline_time)} on"
-        return Evidence(counterexample=text, distance=now - baseline_time - within_s, unit="s")
+        text = f"{_describe(period, view)}, but {fact} did not rise from {view.at(since)} on"
+        return Evidence(counterexample=text, distance=view.now.t - since - within_s, unit="s")
 
     def _ends_undecided(self, period: QuorumPeriod, overdue_s: float, view: View) -> bool:
         """Return whether a ``during`` window closes in an outage that cannot have lasted ``within`` yet.
@@ -240,8 +286,9 @@ class Available(Predicate, name="available", short="within"):
 
         ``symptom`` describes the outage, and ``since`` is the time from which it counts.
 
-        ``is_long`` means that it began ``CHAINED`` times ``within`` ago or earlier, and only changes of the
-        faults restarted the timer. That is a gap if a quorum was healthy throughout.
+        Each change of the faults restarts the ``within`` timer, so frequent changes can hide an outage.
+        ``is_long`` means that, across such restarts, the outage has lasted ``CHAINED`` times ``within``. If a
+        quorum was healthy for all that time, return a coverage gap instead.
         """
         span_s = CHAINED * self.within.seconds(view.units)
         if is_long and _was_healthy(view, view.now.t - span_s):

@@ -93,22 +93,15 @@ def _evidence(load: WorkloadHistory, history: RegisterHistory, view: View) -> Ev
             unit="keys",
         )
     succeeded = [operation for operation in history.operations if operation.outcome == OK]
-    starts = [operation.start for operation in succeeded]
-    readers = {operation.node for operation in succeeded if operation.kind == READ}
-    # Count the successful operations that began during each fault of the whole run. ``starts`` is sorted.
-    counts_by_fault = {
-        fault: bisect_right(starts, end) - bisect_left(starts, start)
-        for fault, (start, end) in rules.faults_within(view, (-inf, inf)).items()
-    }
     recorded = sum(history.recorded(stream.number) for stream in load.streams.values())
     sent = sum(stream.sent for stream in load.streams.values())
     unrecorded = Gap(f"{sent - recorded} operations were not recorded", rules.CHECK_AGENT)
-    without_reads = [node for node in load.streams if node not in readers]
-    caveats = [f"{names(without_reads)} served no read"] if without_reads else []
     read_times: dict[str, list[float]] = {node: [] for node in load.streams}
     for operation in succeeded:
         if operation.kind == READ:
             read_times[operation.node].append(operation.start)
+    without_reads = [node for node, times in read_times.items() if not times]
+    caveats = [f"{names(without_reads)} served no read"] if without_reads else []
     # A node is recovering from the end of its start-up grace after a fault until its next read.
     recovering = {node: recoveries(view.memory.loads, node, times) for node, times in read_times.items()}
     caveats += recovery_caveats(recovering)
@@ -118,7 +111,7 @@ def _evidence(load: WorkloadHistory, history: RegisterHistory, view: View) -> Ev
         coverage=(
             Coverage("operations", recorded, sent, gap=unrecorded),
             Coverage("nodes", len(load.streams) - len(without_reads), len(load.streams), minimum=0),
-            *rules.per_fault("successful operations", counts_by_fault),
+            *rules.per_fault("successful operations", _count_by_fault(succeeded, view)),
         ),
         gaps=(
             *_failed_controls(load, history),
@@ -129,6 +122,16 @@ def _evidence(load: WorkloadHistory, history: RegisterHistory, view: View) -> Ev
         distance=0.0,
         unit="keys",
     )
+
+
+def _count_by_fault(operations: list[Operation], view: View) -> dict[str, int]:
+    """Count the operations that began during each fault of the run. They must be sorted by their start."""
+    starts = [operation.start for operation in operations]
+    whole_run = (-inf, inf)
+    return {
+        fault: bisect_right(starts, end) - bisect_left(starts, start)
+        for fault, (start, end) in rules.faults_within(view, whole_run).items()
+    }
 
 
 def _history_caveats(history: RegisterHistory) -> Iterator[str]:
@@ -217,24 +220,30 @@ def _silences(
     elections = [(t, t + STARTUP_GRACE_S) for fault in loads.faults.values() for t in fault]
     write_times = [operation.start for operation in succeeded if operation.kind != READ]
     # From the timeline's zero, or the end of the workload's warm-up if that is earlier, to the last request.
-    span = min(view.zero, load.ready or view.zero), load.stopped
+    checked_span = min(view.zero, load.ready or view.zero), load.stopped
     # A node may fail ``READ_TURNS`` reads. It gets one read per two request intervals (``load.every``).
     allowed_s = RESOLUTION_S + 2 * READ_TURNS * load.every
     for node, times in read_times.items():
         # ``loads.excused`` has the further periods in which this node need not serve.
         excused = sorted([*elections, *loads.excused.get(node, ()), *recovering[node]])
-        for start, end in subtract(span, excused):
-            reads = times[bisect_left(times, start) : bisect_right(times, end)]
-            for since, until in pairwise([start, *reads, end]):
-                # Only the time from the first to the last successful write between two reads counts.
-                first_write = bisect_left(write_times, since)
-                last_write = bisect_right(write_times, until) - 1
-                if (
-                    first_write < last_write
-                    and write_times[last_write] - write_times[first_write] > allowed_s
-                ):
+        for start, end in subtract(checked_span, excused):
+            for since, until in _read_pauses(times, start, end):
+                if _writes_outlast(write_times, since, until, allowed_s):
                     yield Gap(
                         f"{node} served no read from {view.at(since)} to {view.at(until)}, "
                         "while writes succeeded",
                         f"find out why 'register.read' fails at {node}; if by design, omit it from 'to'",
                     )
+
+
+def _read_pauses(read_times: list[float], start: float, end: float) -> Iterator[Span]:
+    """Split the time from ``start`` to ``end`` at each of the sorted ``read_times``."""
+    reads = read_times[bisect_left(read_times, start) : bisect_right(read_times, end)]
+    return pairwise([start, *reads, end])
+
+
+def _writes_outlast(write_times: list[float], start: float, end: float, limit_s: float) -> bool:
+    """Return whether the first and last write from ``start`` to ``end`` are more than ``limit_s`` apart."""
+    first_index = bisect_left(write_times, start)
+    last_index = bisect_right(write_times, end) - 1
+    return first_index < last_index and write_times[last_index] - write_times[first_index] > limit_s

@@ -103,24 +103,15 @@ def _rows(
         provenance = [trial["seatrial"], _programs_cell(trial["programs"])]
         provenance += [machine.get(name) for name in ("kernel", "name", "processors")]
         provenance += [trial[name] for name in ("started", "took_s", "sha256")]
-        # A trial without expectations still gets a row, with empty expectation cells. The last column of
-        # ``EXPECTATION`` is ``sampled_s``, which comes from the trial.
-        for expectation in trial["expectations"] or [None]:
-            cells = (
-                _expectation_cells(expectation, trial["verdict"])
-                if expectation
-                else [None] * (len(EXPECTATION) - 1)
-            )
-            reason = expectation["reason"] if expectation else " ".join(trial["reasons"])
-            yield [
-                trial["scenario"],
-                *parameter_values,
-                *trial_cells,
-                *cells,
-                trial["sampled_s"],
-                *provenance,
-                reason,
-            ]
+        leading_cells = [trial["scenario"], *parameter_values, *trial_cells]
+        trailing_cells = [trial["sampled_s"], *provenance]
+        for expectation in trial["expectations"] or ():
+            cells = _expectation_cells(expectation, trial["verdict"])
+            yield [*leading_cells, *cells, *trailing_cells, expectation["reason"]]
+        if not trial["expectations"]:
+            # The trial still gets a row. Of the ``EXPECTATION`` columns, only ``sampled_s`` has a value.
+            empty_cells = [None] * (len(EXPECTATION) - 1)
+            yield [*leading_cells, *empty_cells, *trailing_cells, " ".join(trial["reasons"])]
 
 
 def _expectation_cells(expectation: Mapping[str, Any], outcome: str) -> list[object]:

@@ -9,7 +9,7 @@ from __future__ import annotations
 import itertools
 import math
 import textwrap
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
@@ -133,21 +133,12 @@ def _over_parameter(groups: Sequence[Group], metrics: Sequence[Metric], *, has_p
     panel_factors = [parameter for parameter in others if parameter is not series]
     rows = []
     # None stands for the pass rate, which gets the last row.
-    for metric in [*metrics, *([None] if has_pass_rate else [])]:
-        panels = []
-        for panel_values in itertools.product(*(parameter.texts for parameter in panel_factors)):
-            # Map each parameter's name to its value in this panel.
-            settings = {
-                parameter.name: text for parameter, text in zip(panel_factors, panel_values, strict=True)
-            }
-            panel_groups = [
-                group
-                for group in groups
-                if all(group["values"].get(key, "") == text for key, text in settings.items())
-            ]
-            title = ", ".join(f"{key} = {text or '–'}" for key, text in settings.items())
-            if panel_groups:
-                panels.append(_panel(panel_groups, metric, title, x_factor, series))
+    row_metrics: Sequence[Metric | None] = [*metrics, None] if has_pass_rate else metrics
+    for metric in row_metrics:
+        panels = [
+            _panel(panel_groups, metric, title, x_factor, series)
+            for title, panel_groups in _split_by_values(groups, panel_factors)
+        ]
         if metric is None:
             rows.append(Row("trials that held (%)", panels, top=100.0))
         else:
@@ -155,6 +146,19 @@ def _over_parameter(groups: Sequence[Group], metrics: Sequence[Metric], *, has_p
             rows.append(_row(metric.title(metrics), metric, measured, panels))
     names = [f"{series.name} = {text or '–'}" for text in series.texts] if series else []
     return _Figure(x_factor, rows, names)
+
+
+def _split_by_values(groups: Sequence[Group], factors: Sequence[Factor]) -> Iterator[tuple[str, list[Group]]]:
+    """Yield a title and the matching groups for each combination of these parameters' values that occurs."""
+    for values in itertools.product(*(parameter.texts for parameter in factors)):
+        value_by_name = {parameter.name: text for parameter, text in zip(factors, values, strict=True)}
+        matching = [
+            group
+            for group in groups
+            if all(group["values"].get(name, "") == text for name, text in value_by_name.items())
+        ]
+        if matching:
+            yield ", ".join(f"{name} = {text or '–'}" for name, text in value_by_name.items()), matching
 
 
 def _panel(
@@ -220,23 +224,16 @@ def plot_caption(summary: Mapping[str, Any], *, quantities: Sequence[str] = ()) 
         for metric, estimate in estimates(group).items()
         if metric in metrics
     ]
-    lines = [
-        "Rings: trials; filled marks: medians" if measured else "Filled marks: percentage of trials that held"
-    ]
-    if confidences := [estimate["confidence"] for _, estimate in measured if estimate["trials"] > 1]:
-        lines[0] += f" with confidence intervals (at least {percent(min(confidences))})"
+    lines = [_describe_marks([estimate for _, estimate in measured])]
     if not quantities and _has_pass_rate(groups, metrics):
         lines.append("The pass rate has 95% Wilson intervals")
-    if censored := dict.fromkeys(
-        metric.quantity.censored for metric, estimate in measured if estimate["censored"]
-    ):
-        lines.append(f"Open triangles: {', or '.join(censored)}")
-    lines.append(
-        _describe_trial_counts(
-            {group["held"] + group["violated"] for group in groups}
-            | {estimate["trials"] for _, estimate in measured}
-        )
-    )
+    # A censored trial has no measured value, only a bound. Each quantity has a text that says why.
+    censoring_reasons = [metric.quantity.censored for metric, estimate in measured if estimate["censored"]]
+    if censoring_reasons:
+        lines.append(f"Open triangles: {', or '.join(dict.fromkeys(censoring_reasons))}")
+    conclusive_counts = {group["held"] + group["violated"] for group in groups}
+    measured_counts = {estimate["trials"] for _, estimate in measured}
+    lines.append(_describe_trial_counts(conclusive_counts | measured_counts))
     if inconclusive := sum(group["inconclusive"] for group in groups):
         lines.append(f"Inconclusive trials: {inconclusive}")
     sampled_s = max(group["sampled_s"] for group in groups)
@@ -244,6 +241,16 @@ def plot_caption(summary: Mapping[str, Any], *, quantities: Sequence[str] = ()) 
         lines.append(f"Sampling interval: {format_duration(sampled_s)}")
         lines += recovery_notes(groups)
     return ". ".join([*lines, *precision_notes(groups, metrics)]) + "."
+
+
+def _describe_marks(measured: Sequence[Estimate]) -> str:
+    """Explain the marks and intervals of these estimates. Without any, the plot shows only the pass rate."""
+    if not measured:
+        return "Filled marks: percentage of trials that held"
+    text = "Rings: trials; filled marks: medians"
+    if confidences := [estimate["confidence"] for estimate in measured if estimate["trials"] > 1]:
+        text += f" with confidence intervals (at least {percent(min(confidences))})"
+    return text
 
 
 def _describe_trial_counts(counts: set[int]) -> str:
@@ -273,12 +280,17 @@ def _document(figure: _Figure, caption: str, name: str) -> str:
             draw(row, panel, drawing, axis, x=left, y=y, right=right, bottom=y + HEIGHT, turn=rotate_labels)
         y += HEIGHT + label_height
     for text in textwrap.wrap(caption, int(width / CHAR_WIDTH)):
-        y += 12
+        y += 12  # the line height
         drawing.text(4, y, text, anchor="start", colour="#595959")
+    return _svg_element(drawing, name, width, height=y + 8)
+
+
+def _svg_element(drawing: Drawing, name: str, width: float, height: float) -> str:
+    """Wrap a drawing in an ``svg`` element with a white background and the title ``name``."""
     body = "\n".join(drawing.parts)
     return (
-        f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {width:.0f} {y + 8:.0f}" width="{width:.0f}" '
-        f'height="{y + 8:.0f}" role="img" font-family="Helvetica, Arial, sans-serif" font-size="10">\n'
+        f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {width:.0f} {height:.0f}" width="{width:.0f}" '
+        f'height="{height:.0f}" role="img" font-family="Helvetica, Arial, sans-serif" font-size="10">\n'
         f'<title>{escape_svg(name)}</title>\n<rect width="100%" '
         f'height="100%" fill="#ffffff"/>\n{body}\n</svg>\n'
     )

@@ -91,22 +91,26 @@ def read_toolkit(raw: Any, parameters: Mapping[str, Any], context: Context) -> T
         context.record_program("rollback", activity, (KEY, "rollbacks", number))
     for number in range(len(fields.controls)):
         context.record_program("control", raw["controls"][number], (KEY, "controls", number))
-    for name, value in fields.configuration.items():
-        if isinstance(value, dict) and value.get("type") == "probe":
-            loc = (KEY, "configuration", name)
-            # Apart from its ``tolerance``, a probe has the fields of an activity.
-            probe = {key: setting for key, setting in value.items() if key != "tolerance"}
-            if (
-                validate_model(Activity, probe, loc, context.report, what=f"the probe for '{name}'")
-                is not None
-            ):
-                context.record_program("configuration", {**value, "name": name}, loc)
+    _record_configuration_probes(fields.configuration, context)
     return Toolkit(
         configuration={**parameters, **fields.configuration},
         secrets=fields.secrets,
         controls=tuple(raw["controls"]) if fields.controls else (),
         rollbacks=tuple(rollbacks),
     )
+
+
+def _record_configuration_probes(configuration: Mapping[str, Any], context: Context) -> None:
+    """Validate the configuration entries that are probes, and record the valid ones as external programs."""
+    for name, value in configuration.items():
+        if not isinstance(value, dict) or value.get("type") != "probe":
+            continue
+        loc = (KEY, "configuration", name)
+        # Apart from its ``tolerance``, a probe has the fields of an activity.
+        probe = {key: setting for key, setting in value.items() if key != "tolerance"}
+        activity = validate_model(Activity, probe, loc, context.report, what=f"the probe for '{name}'")
+        if activity is not None:
+            context.record_program("configuration", {**value, "name": name}, loc)
 
 
 def without_secrets(resolved: Mapping[str, Any]) -> Mapping[str, Any]:

@@ -53,7 +53,8 @@ class _TimeResolver:
             if anchor.name in chain:
                 self._report_cycle(list(chain), anchor, last_step)
                 break
-            chain[anchor.name] = last_step = anchor
+            chain[anchor.name] = anchor
+            last_step = anchor
         for chained in reversed(chain.values()):
             if chained.name not in self.known:
                 self.known[chained.name] = (
@@ -159,11 +160,14 @@ class _TimeResolver:
 
         Return the time and whether it is exact, or None after reporting that it cannot be scheduled.
         """
-        # The time from the step's first occurrence to the one that is referred to.
-        occurrence_offset_s = 0.0
+        # If an occurrence is selected, find how long after the step's first occurrence that one and the last
+        # one begin.
+        occurrence_offset_s = last_offset_s = 0.0
         step = other.step
         if occurrence is not None and step is not None and step.repeat is not None:
-            occurrence_offset_s = (occurrence - 1) * (self.seconds(step.repeat.every) or 0.0)
+            every_s = self.seconds(step.repeat.every) or 0.0
+            occurrence_offset_s = (occurrence - 1) * every_s
+            last_offset_s = (step.repeat.times - 1) * every_s
         if time_spec.anchor == "start":
             return times.start + occurrence_offset_s + plus_s, times.exact_start
         # An activity (``beside``) has no planned end, so no step can be scheduled before that end.
@@ -180,11 +184,8 @@ class _TimeResolver:
                 f"'{time_spec.name}' lasts to the end of the run ('for: rest'): no step can start after it",
             )
             return None
-        if occurrence is not None and step is not None and step.repeat is not None:
-            # ``times.end`` is the end of the last occurrence, so go back to the end of the first.
-            repeats_s = (step.repeat.times - 1) * (self.seconds(step.repeat.every) or 0.0)
-            return times.end - repeats_s + occurrence_offset_s + plus_s, times.exact_end
-        return times.end + plus_s, times.exact_end
+        # ``times.end`` is the end of the last occurrence, so move it to the selected one.
+        return times.end - last_offset_s + occurrence_offset_s + plus_s, times.exact_end
 
 
 def check_times(
@@ -220,48 +221,72 @@ def _check_durations(parsed: ParsedStep, step: Step, resolver: _TimeResolver) ->
     for key, duration in (("within", step.within), ("repeat", step.repeat.every if step.repeat else None)):
         if duration is not None and resolver.seconds(duration) == 0:
             report(key, f"the duration in '{key}' must be longer than {duration}")
-    if step.onset is not None and duration_s is not None:
-        onset_s = resolver.seconds(step.onset.over) or 0
-        if onset_s >= duration_s:
-            report(
-                "onset",
-                f"'onset' ({step.onset.over}) must be shorter than 'for' ({step.lasting}), or the first "
-                "target heals before the last one is faulted",
-            )
-    if step.flap is not None:
-        every_s, active_s = resolver.seconds(step.flap.every), resolver.seconds(step.flap.lasting)
-        if every_s is not None and active_s is not None and not 0 < active_s < every_s:
-            report(
-                "flap",
-                f"'flap' is active for {step.flap.lasting} of every {step.flap.every}: its 'for' must be "
-                "above 0 and less than 'every'",
-            )
-        elif every_s is not None and duration_s is not None and every_s > duration_s:
-            report("flap", f"one flap takes {step.flap.every}, longer than the step ({step.lasting})")
-    if step.repeat is not None and duration_s is not None:
-        heal_s = (resolver.seconds(step.heal.over) or 0.0) if step.heal is not None else 0.0
-        every_s = resolver.seconds(step.repeat.every)
-        # An occurrence must be healed before the next begins. With ``until``, it may end in time.
-        may_overlap = every_s is not None and 0 < every_s <= duration_s + heal_s
-        if may_overlap and step.repeat.times > 1 and step.until is None:
-            report(
-                "repeat",
-                f"repeating a {step.lasting} fault every {step.repeat.every} would overlap its occurrences: "
-                "increase 'every'",
-            )
+    if problem := _onset_problem(step, duration_s, resolver):
+        report("onset", problem)
+    if problem := _flap_problem(step, duration_s, resolver):
+        report("flap", problem)
+    if problem := _repeat_problem(step, duration_s, resolver):
+        report("repeat", problem)
+
+
+def _onset_problem(step: Step, duration_s: float | None, resolver: _TimeResolver) -> str | None:
+    """Return a message if a step's gradual onset is not shorter than its ``for``, which is ``duration_s``."""
+    if step.onset is None or duration_s is None:
+        return None
+    onset_s = resolver.seconds(step.onset.over) or 0
+    if onset_s >= duration_s:
+        return (
+            f"'onset' ({step.onset.over}) must be shorter than 'for' ({step.lasting}), or the first "
+            "target heals before the last one is faulted"
+        )
+    return None
+
+
+def _flap_problem(step: Step, duration_s: float | None, resolver: _TimeResolver) -> str | None:
+    """Return a message if a flap is never on or never off, or outlasts the step's ``duration_s``."""
+    if step.flap is None:
+        return None
+    every_s, active_s = resolver.seconds(step.flap.every), resolver.seconds(step.flap.lasting)
+    if every_s is None:
+        return None
+    if active_s is not None and not 0 < active_s < every_s:
+        return (
+            f"'flap' is active for {step.flap.lasting} of every {step.flap.every}: its 'for' must be "
+            "above 0 and less than 'every'"
+        )
+    if duration_s is not None and every_s > duration_s:
+        return f"one flap takes {step.flap.every}, longer than the step ({step.lasting})"
+    return None
+
+
+def _repeat_problem(step: Step, duration_s: float | None, resolver: _TimeResolver) -> str | None:
+    """Return a message if an occurrence that lasts ``duration_s`` is not healed before the next begins."""
+    if step.repeat is None or duration_s is None:
+        return None
+    heal_s = (resolver.seconds(step.heal.over) or 0.0) if step.heal is not None else 0.0
+    every_s = resolver.seconds(step.repeat.every)
+    may_overlap = every_s is not None and 0 < every_s <= duration_s + heal_s
+    # With ``until``, the occurrence may end in time.
+    if may_overlap and step.repeat.times > 1 and step.until is None:
+        return (
+            f"repeating a {step.lasting} fault every {step.repeat.every} would overlap its occurrences: "
+            "increase 'every'"
+        )
+    return None
 
 
 def check_phases(expected: Sequence[ParsedExpectation], names: Names, context: Context) -> None:
-    """Require the step of a ``during`` to have a duration, and the step of an ``after`` to end.
-
-    A fault that runs outside the agents (``beside``), such as an activity, has no active period.
-    """
+    """Require the step of a ``during`` to have a duration, and the step of an ``after`` to end."""
     resolver = _TimeResolver(names, context)
     for expectation in expected:
         if expectation.phase not in ("during", "after"):
             continue
+        # The value of ``during`` or ``after``: a step, one of its occurrences (``split.2``), or "faults".
         reference = expectation.raw.get(expectation.phase)
-        parsed = names.steps.get(split_occurrence(reference)[0]) if isinstance(reference, str) else None
+        parsed = None
+        if isinstance(reference, str):
+            step_name, _occurrence = split_occurrence(reference)
+            parsed = names.steps.get(step_name)
         phase_loc = (*expectation.loc, expectation.phase)
         is_after_all_faults = expectation.phase == "after" and reference == "faults"
         if is_after_all_faults and names.steps and _all_last_to_the_end(names):
@@ -271,21 +296,21 @@ def check_phases(expected: Sequence[ParsedExpectation], names: Names, context: C
             )
         if parsed is None or parsed.step is None:
             continue
-        step = parsed.step
-        if expectation.phase == "after" and step.lasting == "rest":
-            context.report.add(
-                phase_loc,
-                f"'{parsed.name}' lasts to the end of the run ('for: rest'): 'after' can never be checked",
-            )
-        elif expectation.phase == "during" and step.fault.beside:
-            context.report.add(
-                phase_loc,
-                f"'{parsed.name}' ({parsed.kind}) has no active period for 'during' to check: use 'after'",
-            )
-        elif expectation.phase == "during" and _is_instantaneous(parsed, step):
-            context.report.add(phase_loc, f"'{parsed.name}' ({parsed.kind}) is instantaneous: use 'after'")
+        if problem := _phase_problem(expectation.phase, parsed, parsed.step):
+            context.report.add(phase_loc, problem)
         elif expectation.phase == "during" and expectation.validated is not None:
-            _check_during_window(expectation, parsed, step, resolver, context)
+            _check_during_window(expectation, parsed, parsed.step, resolver, context)
+
+
+def _phase_problem(phase: str, parsed: ParsedStep, step: Step) -> str | None:
+    """Return a message if a step has no period in which to check ``phase``: "during" or "after"."""
+    if phase == "after" and step.lasting == "rest":
+        return f"'{parsed.name}' lasts to the end of the run ('for: rest'): 'after' can never be checked"
+    if phase == "during" and step.fault.beside:  # it runs outside the agents, as an activity does
+        return f"'{parsed.name}' ({parsed.kind}) has no active period for 'during' to check: use 'after'"
+    if phase == "during" and _is_instantaneous(parsed, step):
+        return f"'{parsed.name}' ({parsed.kind}) is instantaneous: use 'after'"
+    return None
 
 
 def _is_instantaneous(parsed: ParsedStep, step: Step) -> bool:

@@ -23,6 +23,7 @@ from faults.agent.clock.skew_parameters import SECOND
 from faults.agent.clock.supported_architectures import current_architecture
 
 ROUNDS = 25
+_CLOCK_REALTIME = 0
 _UNMEASURED_NS = 1 << 62
 """The initial value of a minimum, larger than any measured time."""
 _RESPONSE = struct.Struct("<qqqq")
@@ -102,49 +103,73 @@ def close_other_fds(*keep_fd: int) -> None:
 def _serve_mirror(requests: socket.socket) -> None:
     """Measure the clock offset of each vDSO image received on the socket, until it closes.
 
-    The image temporarily replaces this process's vDSO. Its clock_gettime is called between two system calls
-    that read the real clock, and the round with the narrowest window gives the offset.
+    The image temporarily replaces this process's vDSO, so that this process sees the target's clock.
     """
     for signum in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         signal.signal(signum, signal.SIG_IGN)
-    # Make this process's vDSO functions callable. Once an image is written at ``base``, they run its code.
     base, own_image = vdso.own_vdso()
-    functions = vdso.parse(own_image).functions
-    gettime_function, timeofday_function = current_architecture().functions[:2]
-    syscall = ctypes.CDLL(None).syscall
-    gettime_offset, _ = functions[gettime_function.name]
-    vdso_clock_gettime = ctypes.CFUNCTYPE(ctypes.c_int, ctypes.c_int, ctypes.c_void_p)(base + gettime_offset)
-    timeofday_offset, _ = functions[timeofday_function.name]
-    vdso_gettimeofday = ctypes.CFUNCTYPE(ctypes.c_int, ctypes.c_void_p, ctypes.c_void_p)(
-        base + timeofday_offset
-    )
+    clocks = _Clocks(base, own_image)
     memory_fd = os.open("/proc/self/mem", os.O_RDWR)
-    before, skewed, after = _Timespec(), _Timespec(), _Timespec()
-    before_pointer, after_pointer = ctypes.byref(before), ctypes.byref(after)
-    skewed_address = ctypes.addressof(skewed)
     while image := requests.recv(len(own_image) + 1):  # one extra byte reveals an oversized image
         if len(image) != len(own_image):
             break
         os.pwrite(memory_fd, image, base)
+        real_time_ns, offset_ns, window_ns = clocks.measure_offset()
+        disagreement_ns = clocks.measure_disagreement()
+        os.pwrite(memory_fd, own_image, base)
+        requests.send(_RESPONSE.pack(real_time_ns, offset_ns, window_ns, disagreement_ns))
+
+
+class _Clocks:
+    """Reads the real clock by system call, and the skewed clock through the image in this process's vDSO."""
+
+    def __init__(self, base: int, own_image: bytes) -> None:
+        """Make the vDSO's functions callable. They run the code of whichever image is at ``base``."""
+        functions = vdso.parse(own_image).functions
+        gettime, timeofday = current_architecture().functions[:2]
+        self._syscall = ctypes.CDLL(None).syscall
+        self._gettime_number = gettime.call
+        gettime_offset, _ = functions[gettime.name]
+        gettime_type = ctypes.CFUNCTYPE(ctypes.c_int, ctypes.c_int, ctypes.c_void_p)
+        self._vdso_clock_gettime = gettime_type(base + gettime_offset)
+        timeofday_offset, _ = functions[timeofday.name]
+        timeofday_type = ctypes.CFUNCTYPE(ctypes.c_int, ctypes.c_void_p, ctypes.c_void_p)
+        self._vdso_gettimeofday = timeofday_type(base + timeofday_offset)
+
+    def measure_offset(self) -> tuple[int, int, int]:
+        """Return the real time, the skewed clock's offset from it and the measurement's window, all in ns.
+
+        Each round reads the skewed clock between two readings of the real clock. The window is the time
+        between those two, and the round with the narrowest window gives the result.
+        """
+        # Look everything up in advance, to keep the windows narrow.
+        syscall, gettime_number = self._syscall, self._gettime_number
+        vdso_clock_gettime = self._vdso_clock_gettime
+        before, skewed, after = _Timespec(), _Timespec(), _Timespec()
+        before_pointer, after_pointer = ctypes.byref(before), ctypes.byref(after)
+        skewed_address = ctypes.addressof(skewed)
         best_window_ns, real_time_ns, offset_ns = _UNMEASURED_NS, 0, 0
-        # ``call`` is the function's system call number, and clock 0 is CLOCK_REALTIME.
         for _ in range(ROUNDS):
-            syscall(gettime_function.call, 0, before_pointer)
-            vdso_clock_gettime(0, skewed_address)
-            syscall(gettime_function.call, 0, after_pointer)
+            syscall(gettime_number, _CLOCK_REALTIME, before_pointer)
+            vdso_clock_gettime(_CLOCK_REALTIME, skewed_address)
+            syscall(gettime_number, _CLOCK_REALTIME, after_pointer)
             start, stop = before.total(), after.total()
             if 0 <= stop - start < best_window_ns:
                 best_window_ns, real_time_ns = stop - start, (start + stop) // 2
                 offset_ns = skewed.total() - real_time_ns
-        # Compare the image's two functions, reusing the buffers. gettimeofday puts microseconds into ``ns``.
+        return real_time_ns, offset_ns, best_window_ns
+
+    def measure_disagreement(self) -> int:
+        """Return by how many ns the vDSO's gettimeofday is ahead of its clock_gettime."""
+        timespec, timeval = _Timespec(), _Timespec()
         disagreement_ns = _UNMEASURED_NS
         for _ in range(3):  # keep the closest result: a strobing offset may flip between the two calls
-            vdso_clock_gettime(0, ctypes.addressof(before))
-            vdso_gettimeofday(skewed_address, None)
-            timeofday_ns = int(skewed.s) * SECOND + int(skewed.ns) * 1000
-            disagreement_ns = min(disagreement_ns, timeofday_ns - before.total(), key=abs)
-        os.pwrite(memory_fd, own_image, base)
-        requests.send(_RESPONSE.pack(real_time_ns, offset_ns, best_window_ns, disagreement_ns))
+            self._vdso_clock_gettime(_CLOCK_REALTIME, ctypes.addressof(timespec))
+            self._vdso_gettimeofday(ctypes.addressof(timeval), None)
+            microseconds = int(timeval.ns)  # a timeval has the same layout, but another unit
+            timeofday_ns = int(timeval.s) * SECOND + microseconds * 1000
+            disagreement_ns = min(disagreement_ns, timeofday_ns - timespec.total(), key=abs)
+        return disagreement_ns
 
 
 def uses_vdso(pid: int) -> bool:

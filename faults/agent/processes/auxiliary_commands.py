@@ -126,10 +126,12 @@ def execute(
     """
     child = spawn(argv, env={**env, **_AUXILIARY_ENV}, cwd=cwd, stdio=stdio, namespace=namespace)
     foreign.sessions.add(child.pid)  # so that it is not taken for a node's process
-    exec_failed = False
+    has_replied = exec_failed = False
 
     def reply_exec_result() -> None:
-        nonlocal exec_failed
+        """Read the result of exec from the child's status pipe, and pass it to ``answer``."""
+        nonlocal has_replied, exec_failed
+        has_replied = True
         loop.forget(child.status)
         error = result_of(child.status)
         os.close(child.status)
@@ -137,20 +139,13 @@ def execute(
         answer(None if error else {"pid": child.pid}, error)
 
     def on_exit() -> None:
-        # The exit may be noticed before the status pipe, which carries the result of exec, has been read.
-        if child.status in unread_status_fds:
-            unread_status_fds.clear()
+        if not has_replied:  # the exit may be noticed before the status pipe has been read
             reply_exec_result()
         code = _reap(loop, foreign, child)
         if not exec_failed:
             emit("exec-exit", pid=child.pid, code=code)
 
-    def on_status_readable() -> None:
-        unread_status_fds.clear()
-        reply_exec_result()
-
-    unread_status_fds = {child.status}
-    loop.when_readable(child.status, on_status_readable)
+    loop.when_readable(child.status, reply_exec_result)
     loop.when_readable(child.pidfd, on_exit)
 
 

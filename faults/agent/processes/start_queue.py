@@ -107,8 +107,6 @@ class Starter:
             ready(node, None, f"{spec.name} has no command line")
             return
         paused = node.desired.status == PAUSED
-        # ``_holder`` is the clock tracer. It ``holds`` a node with clock skew, to attach before exec.
-        # An attached node keeps its original user. A wiped one gets its set-up files back before exec.
         try:
             child = spawn(
                 program.run,
@@ -116,8 +114,11 @@ class Starter:
                 cwd=spec.cwd,
                 stdio=Stdio(stdout=spec.log, stderr=spec.log),
                 namespace=node.location.namespace,
+                # ``_holder`` is the clock tracer, which must attach to a node with clock skew before exec.
                 held=paused or self._holder.holds(spec.name),
+                # A discovered node keeps its original user.
                 identity=node.restart_record.identity if node.restart_record else None,
+                # A wiped node gets its set-up files back before exec.
                 first=partial(_restore_files, spec) if node.needs_setup_files else None,
                 intercept=self.interceptor.installer(spec.name) if spec.intercept else None,
             )

@@ -93,7 +93,8 @@ class KeyFinder:
         # If a key is mentioned repeatedly, yield it once more for each further transaction that contains it.
         if any(count > 1 for count in mentions.values()):
             for key, copies in self._count_copies(block).items():
-                yield from [(key, key in intact)] * (copies - 1)
+                for _ in range(copies - 1):
+                    yield key, key in intact
 
     def _mentions(self, text: bytes) -> Iterator[tuple[Key, bool]]:
         """Yield each key in a text, plain or encoded, and whether the payload that was sent is there."""
@@ -160,6 +161,9 @@ def _strings(
     """Yield each string of a document with the path of its innermost list, and its indexes in all lists.
 
     Lists nested in a transaction list are not counted, so all strings of a transaction have one position.
+
+    The parameters locate ``value``, and are empty for the document's root. ``path`` has the object keys that
+    lead to it, ``list_path`` those that lead to its innermost list, and ``indexes`` its index in each list.
     """
     if isinstance(value, str):
         yield value, list_path, indexes

@@ -90,17 +90,23 @@ class HttpRegisters:
         register, self._responded = described["register"], responded
         self._read = register[READ]
         self._routes: dict[str, tuple[Template, Pool]] = {}
-        for kind, request in ((WRITE, described), (READ, self._read), (CAS, register.get(CAS))):
+        requests = {WRITE: described, READ: self._read, CAS: register.get(CAS)}
+        for kind, request in requests.items():
             if request:
-                # The key length is unused: ``Template.filled`` computes Content-Length for each request.
-                template = Template(str(described["node"]), request, key_length=0, words=factory.words)
-                answered = partial(self._on_response, ResponseClassifier(request, finding=kind == READ))
-                # The three pools share the transport's limit.
-                max_connections = max(2, factory.max_connections // 3)
-                pool = Pool(
-                    factory.loop, factory.nodes, template.query, max_connections, answered, self._failed
-                )
-                self._routes[kind] = template, pool
+                self._routes[kind] = self._open_route(factory, str(described["node"]), kind, request)
+
+    def _open_route(
+        self, factory: TransportFactory, node: str, kind: str, request: Mapping[str, Any]
+    ) -> tuple[Template, Pool]:
+        """Create the request template and the connection pool for one ``kind`` of operation at a node."""
+        # The key length is unused: ``Template.filled`` computes Content-Length for each request.
+        template = Template(node, request, key_length=0, words=factory.words)
+        classifier = ResponseClassifier(request, finding=kind == READ)  # a read is classified as a lookup
+        on_response = partial(self._on_response, classifier)
+        # The pools for writes, reads and CAS share the transport's limit.
+        max_connections = max(2, factory.max_connections // 3)
+        pool = Pool(factory.loop, factory.nodes, template.query, max_connections, on_response, self._failed)
+        return template, pool
 
     def call(self, request_key: Key, key: bytes, call: Call, until: float) -> None:
         """Send an operation; it times out at ``until``. Only client programs need its ID, ``key``."""
@@ -146,13 +152,21 @@ class HttpRegisters:
 
 
 def read_response(request: Mapping[str, Any], body: bytes) -> Response:
-    """Extract the value and the revision from the body of a successful read."""
+    """Extract the value and the revision from the body of a successful read.
+
+    ``request`` has the read's settings: the JSON paths of both, and the value's encoding (``coded``). Without
+    a path, the value is the whole body, and the revision is empty.
+    """
     value_path, revision_path = request.get("value_path"), request.get("revision_path")
     try:
         document = json.loads(body) if value_path or revision_path else None
     except (ValueError, RecursionError):
         return Response((UNKNOWN, "the response is not JSON"))
-    value = value_at(document, value_path) if value_path else body.decode(errors="replace").strip().strip('"')
+    if value_path:
+        value = value_at(document, value_path)
+    else:
+        body_text = body.decode(errors="replace").strip()
+        value = body_text.strip('"')  # the body may be a JSON string
     if value is None or value == "":  # the register is empty
         return Response(DONE)
     revision = value_at(document, revision_path) if revision_path else ""

@@ -80,16 +80,9 @@ class UdpEdges:
         if self._uses_tcp(t, tcp_edges) or not self._receivers:
             return
         self._counted_since = min(self._counted_since, t)
-        problems = [text for text in senders.values() if isinstance(text, str)]
-        problems += [
-            f"the UDP counters of {node} were not read" for node in sorted(self._receivers - senders.keys())
-        ]
-        # ``_read_at`` is the last time at which all counters were read, and ``_resumed_at`` the first such
-        # time after a gap.
+        problems = self._reading_problems(senders)
         if not problems:
-            if t - self._read_at > SUSTAINED_S:
-                self._resumed_at = t
-            self._read_at = t
+            self._record_complete_reading(t)
         self._update_traffic(t, senders, usable)
         problems += self._find_edges(t)
         self._had_edge = self._had_edge or bool(self.edges)
@@ -101,6 +94,18 @@ class UdpEdges:
             self.status = {"idle_s": self._idle_s, "problem": problems[0]}
         elif self._had_edge or self._declared:
             self.status = {"idle_s": self._idle_s}
+
+    def _reading_problems(self, senders: Mapping[str, Sequence[str] | str]) -> list[str]:
+        """Return the error texts in a sample's ``senders``, and a message for each receiver that it lacks."""
+        errors = [text for text in senders.values() if isinstance(text, str)]
+        unread_nodes = sorted(self._receivers - senders.keys())
+        return errors + [f"the UDP counters of {node} were not read" for node in unread_nodes]
+
+    def _record_complete_reading(self, t: float) -> None:
+        """Note that all counters were read at ``t``, and whether that ends a gap in the readings."""
+        if t - self._read_at > SUSTAINED_S:
+            self._resumed_at = t
+        self._read_at = t
 
     def _update_traffic(
         self, t: float, senders: Mapping[str, Sequence[str] | str], usable: Callable[[str, str], bool]

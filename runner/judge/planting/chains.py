@@ -40,20 +40,21 @@ def _tips(events: Events, nodes: Collection[str], at: float, counters: Collectio
     latest: dict[str, dict[str, Any]] = {}  # fact → node → its last value before ``at``
     first: dict[str, Any] = {}  # fact → its first value, if it had none before ``at``
     for t, node in samples.replay(events, nodes):
-        has_any_value = bool(latest or first)
-        # Before ``at``, keep each node's latest values. If there were none, take the first ones after it.
-        if "facts" in node.entry and (t < at or not has_any_value):
+        if "facts" not in node.entry:  # the entry lists only the facts that changed
+            continue
+        if t < at:
             for fact, value in _progress(node, counters).items():
-                if t < at:
-                    latest.setdefault(fact, {})[node.name] = value
-                else:
-                    first[fact] = value
-        # Also take the first value of a [height, hash] fact that only appears later.
-        elif t >= at and (changed_facts := node.entry.get("facts")):
+                latest.setdefault(fact, {})[node.name] = value
+        elif not latest and not first:
+            # No node had a progress fact before ``at``, so take the first ones after it.
+            first.update(_progress(node, counters))
+        elif changed_facts := node.entry["facts"]:
+            # Also take the first value of a [height, hash] fact that only appears later.
             for fact in changed_facts.keys() - latest.keys() - first.keys():
                 if isinstance(changed_facts[fact], list | tuple) and is_point(changed_facts[fact]):
                     first[fact] = changed_facts[fact]
-    return first | {fact: max(values.values(), key=_height_or_zero) for fact, values in latest.items()}
+    highest = {fact: max(values.values(), key=_height_or_zero) for fact, values in latest.items()}
+    return first | highest
 
 
 def _height_or_zero(value: Any) -> float:
@@ -68,20 +69,24 @@ def _with_blocks(entry: Entry, change: Callable[[str, Blocks, str], Blocks]) -> 
     without blocks are dropped.
     """
     for key in ("points", "confirmed"):
-        if key in entry:
-            blocks = {fact: new for fact, old in entry[key].items() if (new := change(fact, old, key))}
-            entry = (
-                {**entry, key: blocks}
-                if blocks
-                else {name: value for name, value in entry.items() if name != key}
-            )
+        if key not in entry:
+            continue
+        changed = {fact: change(fact, blocks, key) for fact, blocks in entry[key].items()}
+        nonempty = {fact: blocks for fact, blocks in changed.items() if blocks}
+        if nonempty:
+            entry = {**entry, key: nonempty}
+        else:
+            entry = {name: value for name, value in entry.items() if name != key}
     return entry
 
 
 def _with_audit(
     events: Events, nodes: Collection[str], at: float, change: Callable[[str, Blocks, str], Blocks]
 ) -> list[Event]:
-    """Apply ``change(fact, blocks, "audit")`` to the blocks that the final audit read at these nodes."""
+    """Return the events with the blocks changed that audits from the time ``at`` on read at these nodes.
+
+    ``change(fact, blocks, source)`` returns a node's new blocks; the source is always "audit" here.
+    """
     result = list(events)
     for i, event in enumerate(events):
         if event["event"] == "audit" and event["t"] >= at:
@@ -89,12 +94,11 @@ def _with_audit(
             for node in audits.keys() & nodes:
                 audit = audits[node]
                 blocks = change(event["fact"], audit["points"], "audit")
-                # Adjust the number of requested blocks, so that dropped ones do not look like missing
-                # responses.
-                requested = audit.get("asked", 0) - len(audit["points"]) + len(blocks)
-                audits[node] = (
-                    audit if blocks == audit["points"] else {**audit, "points": blocks, "asked": requested}
-                )
+                if blocks != audit["points"]:
+                    # Adjust the number of requested blocks (``asked``), so that dropped ones do not look like
+                    # missing responses.
+                    requested = audit.get("asked", 0) - len(audit["points"]) + len(blocks)
+                    audits[node] = {**audit, "points": blocks, "asked": requested}
             if audits != event["nodes"]:
                 result[i] = {**event, "nodes": audits}
     return result
@@ -187,12 +191,20 @@ class Rollback:
     """Takes each progress fact of one node back to an earlier value, at the fact's next poll."""
 
     def __init__(self, at: float, counters: Collection[str], *, is_permanent: bool) -> None:
+        """Prepare a rollback at the time ``at``, which lasts for one poll unless ``is_permanent``.
+
+        ``counters`` names the numeric facts, besides ``height``, that rise with the chain.
+        """
         self.ceiling = Ceiling({})
         self.began: float | None = None
+        """The time of the first sample that was rolled back."""
         self.is_observed = False
+        """Whether the node has reported any progress fact."""
         self._at, self._counters, self._is_permanent = at, counters, is_permanent
         self._reported: dict[str, list[Any]] = {}
+        """Fact → its values so far, without consecutive repeats."""
         self._previous: dict[str, Any] = {}
+        """The progress facts in the previous sample."""
         self._rolled_back_facts: set[str] = set()
 
     def apply(self, t: float, node: RecordedNode) -> tuple[Mapping[str, Any], Entry]:
@@ -201,33 +213,33 @@ class Rollback:
         A fact is rolled back by capping it in ``ceiling.limits``. Return the facts to overwrite and the
         node's entry in the sample. Only a permanent rollback removes the higher blocks from that entry.
         """
-        limits = self.ceiling.limits
         # Roll back only facts that the node also reported in the previous sample: its first value after an
         # outage may be lower anyway, because its disk may have been wiped.
         previous_facts = self._previous if node.answered_before else {}
-        self._previous = _progress(node, self._counters)
-        for fact, value in self._previous.items():
+        self._previous = current_facts = _progress(node, self._counters)
+        for fact, value in current_facts.items():
             self.is_observed = True
             reported = self._reported.setdefault(fact, [])
-            # At its first poll from ``_at`` on, cap a fact at an earlier value. Unless the rollback is
-            # permanent, lift the cap at the next poll.
             if t >= self._at and node.was_polled(fact):
-                if fact in self._rolled_back_facts and not self._is_permanent:
-                    limits.pop(fact, None)
-                elif (
-                    fact not in self._rolled_back_facts
-                    and fact in previous_facts
-                    and (lower := _rollback_value(reported, value)) is not None
-                ):
-                    limits[fact] = lower
-                    self.began = self.began or t
-                    self._rolled_back_facts.add(fact)
+                if fact in self._rolled_back_facts:
+                    if not self._is_permanent:  # the node catches up by this poll
+                        self.ceiling.limits.pop(fact, None)
+                elif fact in previous_facts:
+                    self._roll_back_fact(t, fact, value)
             if not reported or reported[-1] != value:
                 reported.append(value)
-        if not limits:
+        if not self.ceiling.limits:
             return {}, node.entry
         limited, entry = self.ceiling.apply(t, node)
         return limited, (entry if self._is_permanent else node.entry)
+
+    def _roll_back_fact(self, t: float, fact: str, value: Any) -> None:
+        """Cap a fact below its current ``value``, from the sample at ``t`` on, if there is a lower value."""
+        lower = _rollback_value(self._reported[fact], value)
+        if lower is not None:
+            self.ceiling.limits[fact] = lower
+            self.began = self.began or t
+            self._rolled_back_facts.add(fact)
 
 
 def _rollback_value(reported: list[Any], current: Any) -> Any | None:
@@ -270,7 +282,10 @@ def fork(events: Events, node: str, at: float) -> Planted | NotPlanted:
     forked_facts: set[str] = set()
 
     def fork_blocks(fact: str, old: Blocks, _key: str = "") -> Blocks:
-        """Return the blocks with other hashes above the fact's tip; the same list if none changes."""
+        """Return the blocks with other hashes above the fact's tip; the same list if none changes.
+
+        ``_key`` says where the blocks were reported, which does not matter for a fork.
+        """
         if fact not in tip_heights:
             return old
         new = [

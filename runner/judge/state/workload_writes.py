@@ -90,12 +90,7 @@ def record_outcomes(loads: WorkloadHistories, event: LoadEvent) -> None:
         if late_s >= LATE_S:
             stream.late.append((stream.last_report_at, t, late_s))
         if float(event.get("busy") or 0.0) > BUSY:
-            since = stream.last_report_at
-            if stream.busy:
-                _, previous_end = stream.busy[-1]
-                if previous_end == since:  # Merge adjacent periods to save memory.
-                    since, _ = stream.busy.pop()
-            stream.busy.append((since, t))
+            _record_cpu_shortage(stream, until=t)
         stream.last_report_at = t
         check_due(stream, int(report["sent"]) - 1, t)
         stream.sent = max(stream.sent, int(report["sent"]))
@@ -106,6 +101,16 @@ def record_outcomes(loads: WorkloadHistories, event: LoadEvent) -> None:
             _record_failures(load, stream, report)
         if load.register and "operations" in report:
             load.register.record(node, stream.number, report["operations"], event["clock"])
+
+
+def _record_cpu_shortage(stream: Stream, until: float) -> None:
+    """Record that the load generator's host has been short of CPU since the stream's previous report."""
+    since = stream.last_report_at
+    if stream.busy:
+        _, previous_end = stream.busy[-1]
+        if previous_end == since:  # Merge adjacent periods to save memory.
+            since, _ = stream.busy.pop()
+    stream.busy.append((since, until))
 
 
 def _record_failures(load: WorkloadHistory, stream: Stream, outcomes: Outcomes) -> None:
@@ -119,20 +124,22 @@ def _record_failures(load: WorkloadHistory, stream: Stream, outcomes: Outcomes) 
     client_failures = list(parse_ranges(causes.get("client_failed", ""))) if load.has_final_audit else []
     client_starts = {first for first, _ in client_failures}
     for code, reasons in ((REFUSED, outcomes.get("refused")), (UNKNOWN, outcomes.get("unknown"))):
-        for reason, numbers in (reasons or {}).items():
-            for first, last in parse_ranges(numbers):
+        for reason, request_numbers in (reasons or {}).items():
+            for first, last in parse_ranges(request_numbers):
                 check_due(stream, last, stream.last_report_at)
                 stream.failure_reasons[reason] += last - first + 1
                 _store_outcomes(stream, first, bytes([code]) * (last - first + 1))
                 if first in client_starts:
                     load.client_failure = reason  # keep the reason of the client's latest failure
-    for code, ranges in (
-        (ERROR, parse_ranges(causes.get("error_response", ""))),
-        (CLIENT_FAILED, client_failures),
-    ):
-        for first, last in ranges:
-            check_due(stream, last, stream.last_report_at)
-            _store_outcomes(stream, first, bytes([code]) * (last - first + 1))
+    _store_code(stream, ERROR, parse_ranges(causes.get("error_response", "")))
+    _store_code(stream, CLIENT_FAILED, client_failures)
+
+
+def _store_code(stream: Stream, code: int, ranges: Iterable[tuple[int, int]]) -> None:
+    """Store one outcome code for all requests in ``ranges``, given as (first, last) request numbers."""
+    for first, last in ranges:
+        check_due(stream, last, stream.last_report_at)
+        _store_outcomes(stream, first, bytes([code]) * (last - first + 1))
 
 
 def _acknowledge(load: WorkloadHistory, stream: Stream, ranges_text: str, ms: Sequence[float]) -> None:
@@ -146,7 +153,9 @@ def _acknowledge(load: WorkloadHistory, stream: Stream, ranges_text: str, ms: Se
             raise ValueError(
                 f"the acknowledgement of request {first} is later than the event that reports it"
             )
-        _store_outcomes(stream, first, bytes(map(_code_by_latency.__getitem__, latencies)))
+        # An acknowledged request's outcome is one byte that encodes its latency.
+        outcome_codes = bytes(map(_code_by_latency.__getitem__, latencies))
+        _store_outcomes(stream, first, outcome_codes)
         # Mark the time slots in which the node served requests.
         stream.serve(load.started_at, first, latencies)
         stream.acknowledged.add(first, last)

@@ -19,6 +19,7 @@ from runner.plan.render.estimate import Estimate, estimate
 from runner.plan.render.svg_timeline import svg
 from runner.plan.validate.unchecked_faults import all_warnings
 from runner.plan.windows import PlannedWindow, occurrence_windows
+from runner.scenario.model import Step
 
 __all__ = ["as_json", "svg", "text"]
 
@@ -80,32 +81,40 @@ def _fault_lines(plan: Plan, estimated: Estimate, width: int) -> Iterator[str]:
             if occurrence.step == step.name
         ]
         yield from _wrapped(f"{step.name}: {descriptions.describe_fault(step.fault)}", "  ", width)
-        modifiers = descriptions.describe_modifiers(step)
         if step.name in plan.open_steps:
-            yield from _wrapped(
-                f"scheduled at run time: waits for {planner.why_open(plan, step.name)}", "      ", width
-            )
-            for line in descriptions.describe_ranges(step.fault):
+            for line in _open_step_details(step, plan, estimated):
                 yield from _wrapped(line, "      ", width)
-            if rejection := estimated.rejected.get(step.name):
-                yield from _wrapped(
-                    f"at its estimated time, the run would stop: {rejection}", "      ", width
-                )
-        # Modifiers get their own line if several occurrences share them; otherwise they follow the times.
-        if modifiers and len(occurrences) > 1:
-            yield from _wrapped("; ".join(modifiers), "      ", width)
-        # List the targets only once, unless they are chosen again for each occurrence.
-        targets_vary = step.repeat is not None and step.repeat.redraw
-        for number, occurrence in enumerate(occurrences):
-            prefix = f"{occurrence.name} " if step.repeat is not None else ""
-            prefix += "estimated: " if is_estimate else ""
-            times = descriptions.describe_duration(occurrence)
-            if modifiers and len(occurrences) == 1:
-                times += "; " + "; ".join(modifiers)
-            yield from _wrapped(prefix + times, "      ", width)
-            if number == 0 or targets_vary:
-                for line in descriptions.describe_targets(occurrence, plan):
-                    yield from _wrapped(line, "      ", width)
+        for line in _occurrence_details(step, occurrences, plan, is_estimate=is_estimate):
+            yield from _wrapped(line, "      ", width)
+
+
+def _open_step_details(step: Step, plan: Plan, estimated: Estimate) -> Iterator[str]:
+    """Describe a step that is scheduled at run time: what it waits for, and whether it may stop the run."""
+    yield f"scheduled at run time: waits for {planner.why_open(plan, step.name)}"
+    yield from descriptions.describe_ranges(step.fault)
+    if rejection := estimated.rejected.get(step.name):
+        yield f"at its estimated time, the run would stop: {rejection}"
+
+
+def _occurrence_details(
+    step: Step, occurrences: Sequence[PlannedOccurrence], plan: Plan, *, is_estimate: bool
+) -> Iterator[str]:
+    """Describe the times and targets of a step's occurrences, and its modifiers, such as ``flap``."""
+    modifiers = descriptions.describe_modifiers(step)
+    # Modifiers get their own line if several occurrences share them; otherwise they follow the times.
+    if modifiers and len(occurrences) > 1:
+        yield "; ".join(modifiers)
+    # List the targets only once, unless they are chosen again for each occurrence.
+    targets_vary = step.repeat is not None and step.repeat.redraw
+    for number, occurrence in enumerate(occurrences):
+        prefix = f"{occurrence.name} " if step.repeat is not None else ""
+        prefix += "estimated: " if is_estimate else ""
+        times = descriptions.describe_duration(occurrence)
+        if modifiers and len(occurrences) == 1:
+            times += "; " + "; ".join(modifiers)
+        yield prefix + times
+        if number == 0 or targets_vary:
+            yield from descriptions.describe_targets(occurrence, plan)
 
 
 def _workload_lines(plan: Plan, width: int) -> Iterator[str]:
@@ -233,49 +242,45 @@ def _axis(scale: _Scale) -> str:
 def _draw_occurrence(bar: list[str], occurrence: PlannedOccurrence, scale: _Scale) -> None:
     """Draw a fault occurrence into the characters of ``bar``, one per column of the time axis.
 
-    ``█`` means active on all the fault's nodes or links, ``▒`` on some, ``▌`` only briefly, and ``·`` not at
-    present. ``▲`` marks a momentary fault. Each of the occurrence's ``spans`` is a period in which it is
-    active on some nodes or links (``units``; None means all).
+    The occurrence's whole duration is dotted, and the columns in which it acts then get a symbol.
     """
     end = scale.end_s if occurrence.end_s is None else occurrence.end_s
     # ``beside`` marks a fault that runs outside the agents, such as a request, and reports its own end.
     if not occurrence.fault.momentary or occurrence.fault.beside:
         for column in range(scale.column(occurrence.start_s), scale.column(end)):
             bar[column] = "·"
-    # The number of the fault's nodes or links; 0 if every span covers all of them.
-    unit_count = (
-        len(occurrence.fault.units(occurrence.chosen))
-        if any(span.units is not None for span in occurrence.spans)
-        else 0
-    )
+    # A span's ``units`` are the nodes or links that it covers, or None for all. Count them only if needed.
+    has_partial_span = any(span.units is not None for span in occurrence.spans)
+    unit_count = max(len(occurrence.fault.units(occurrence.chosen)), 1) if has_partial_span else 1
     for column in range(scale.columns):
         column_start_s = column / scale.columns * scale.end_s
         column_end_s = (column + 1) / scale.columns * scale.end_s
-        middle_s = (column_start_s + column_end_s) / 2
-        # The spans that touch this column. The last clause keeps a span of zero length at its left edge.
-        overlapping = [
-            span
-            for span in occurrence.spans
-            if span.start_s < column_end_s
-            and (span.end_s is None or span.end_s > column_start_s or span.start_s >= column_start_s)
-        ]
-        has_start = any(column_start_s <= span.start_s < column_end_s for span in overlapping)
-        if occurrence.fault.momentary:
-            if has_start:
-                bar[column] = "▲"
-            continue
-        # The column shows the state at its middle.
-        active = [
-            span
-            for span in overlapping
-            if span.start_s <= middle_s and (span.end_s is None or span.end_s > middle_s)
-        ]
-        full_count = max(unit_count, 1)
-        active_count = sum(full_count if span.units is None else len(span.units) for span in active)
-        if active_count:
-            bar[column] = "█" if active_count >= full_count else "▒"
-        elif has_start:
-            bar[column] = "▌"
+        if symbol := _activity_symbol(occurrence, column_start_s, column_end_s, unit_count):
+            bar[column] = symbol
+
+
+def _activity_symbol(occurrence: PlannedOccurrence, start_s: float, end_s: float, unit_count: int) -> str:
+    """Return the symbol for a fault in the column from ``start_s`` to ``end_s``, or "" if it has none.
+
+    ``unit_count`` is the number of the fault's nodes or links. Each of its ``spans`` is a period in which it
+    is active on some of them (``units``; None means all).
+    """
+    starts_here = any(start_s <= span.start_s < end_s for span in occurrence.spans)
+    if occurrence.fault.momentary:
+        return "▲" if starts_here else ""
+    # The column shows the state at its middle.
+    middle_s = (start_s + end_s) / 2
+    active_spans = [
+        span
+        for span in occurrence.spans
+        if span.start_s <= middle_s and (span.end_s is None or span.end_s > middle_s)
+    ]
+    active_count = sum(unit_count if span.units is None else len(span.units) for span in active_spans)
+    if active_count >= unit_count:
+        return "█"  # active on all its nodes or links
+    if active_count:
+        return "▒"  # active on some
+    return "▌" if starts_here else ""  # the fault starts in this column, but is not active at its middle
 
 
 def _draw_window(bar: list[str], window: PlannedWindow, scale: _Scale) -> None:
