@@ -101,12 +101,14 @@ def median_interval(values: Sequence[float], *, confidence: float = 0.95) -> tup
     ordered, n = sorted(values), len(values)
     if not n:
         return math.nan, math.nan, 0.0
-    # ``below / 2**n`` is the probability that the true median is less than ``ordered[rank]``.
-    rank, below = 0, 1
+    # Each value is equally likely to lie below or above the true median, which gives 2**n outcomes. In
+    # ``tail_outcomes`` of them, at most ``rank`` values lie below it, so that ``ordered[rank]`` is too high.
+    rank, tail_outcomes = 0, 1
     # Narrow the interval while its two tails together stay within the allowed error probability.
-    while 2 * (next_below := below + math.comb(n, rank + 1)) / 2**n <= 1 - confidence:
-        rank, below = rank + 1, next_below
-    return ordered[rank], ordered[n - 1 - rank], max(1 - 2 * below / 2**n, 0.0)
+    while 2 * (wider_tail := tail_outcomes + math.comb(n, rank + 1)) / 2**n <= 1 - confidence:
+        rank, tail_outcomes = rank + 1, wider_tail
+    error_probability = 2 * tail_outcomes / 2**n
+    return ordered[rank], ordered[n - 1 - rank], max(1 - error_probability, 0.0)
 
 
 def mann_whitney(now: Sequence[float], before: Sequence[float]) -> float:
@@ -118,16 +120,28 @@ def mann_whitney(now: Sequence[float], before: Sequence[float]) -> float:
     n, m = len(now), len(before)
     if not n or not m:
         return 1.0
-    ordered = sorted([(v, True) for v in now] + [(v, False) for v in before])
-    rank_sum = 0.0  # of the values in ``now``
-    ties = 0
-    ranked = 0
-    for _, group in groupby(ordered, key=lambda pair: pair[0]):
-        tied = [is_new for _, is_new in group]
-        mean_rank = ranked + (len(tied) + 1) / 2  # equal values share it
-        rank_sum += sum(tied) * mean_rank
-        ties += len(tied) ** 3 - len(tied)
-        ranked += len(tied)
-    u_excess = rank_sum - n * (n + 1) / 2 - n * m / 2  # U minus its mean under the null hypothesis
+    rank_sum, ties = _rank_sum_and_ties(now, before)
+    u_statistic = rank_sum - n * (n + 1) / 2
+    u_excess = u_statistic - n * m / 2  # above its mean under the null hypothesis
     sigma = math.sqrt(n * m / 12 * ((n + m + 1) - ties / ((n + m) * (n + m - 1))))
-    return 1 - NormalDist().cdf((u_excess - 0.5) / sigma) if sigma else 1.0
+    if not sigma:  # all values are equal
+        return 1.0
+    z_score = (u_excess - 0.5) / sigma  # 0.5 is the continuity correction
+    return 1 - NormalDist().cdf(z_score)
+
+
+def _rank_sum_and_ties(now: Sequence[float], before: Sequence[float]) -> tuple[float, int]:
+    """Rank both samples together from 1, and return the sum of the ranks of ``now`` and the tie correction.
+
+    The tie correction is the sum of t³ - t over all groups of t equal values.
+    """
+    ordered = sorted([(value, True) for value in now] + [(value, False) for value in before])
+    rank_sum, ties, ranked_count = 0.0, 0, 0
+    for _, equal_values in groupby(ordered, key=lambda pair: pair[0]):
+        from_now = [is_from_now for _, is_from_now in equal_values]
+        group_size = len(from_now)
+        mean_rank = ranked_count + (group_size + 1) / 2  # equal values share it
+        rank_sum += from_now.count(True) * mean_rank
+        ties += group_size**3 - group_size
+        ranked_count += group_size
+    return rank_sum, ties

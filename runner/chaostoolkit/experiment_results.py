@@ -160,16 +160,8 @@ def merge_outcome(
         }
     if outcome.get("verdict") != "held" or not results:
         return dict(outcome)
-    reasons_by_verdict = {
-        result_verdict: [
-            f"{label}: {result['reason']}"
-            for label, result in results.items()
-            if result["verdict"] == result_verdict
-        ]
-        for result_verdict in CODES
-    }
     for result_verdict, run_verdict in (("violated", "violated"), ("unknown", "inconclusive")):
-        if failures := reasons_by_verdict[result_verdict]:
+        if failures := _labelled_reasons(results, result_verdict):
             return {
                 **outcome,
                 "verdict": run_verdict,
@@ -178,4 +170,11 @@ def merge_outcome(
             }
     # Everything held. List the probes' reasons, then the run's own reasons or its summary of faults.
     reasons = outcome["reasons"] if faults is None else [", ".join(faults)]
-    return {**outcome, "reasons": [*reasons_by_verdict["held"], *filter(None, reasons)]}
+    return {**outcome, "reasons": [*_labelled_reasons(results, "held"), *filter(None, reasons)]}
+
+
+def _labelled_reasons(results: Mapping[str, Answer], verdict: str) -> list[str]:
+    """Return "LABEL: REASON" for each probe result with this verdict. ``results`` is keyed by label."""
+    return [
+        f"{label}: {result['reason']}" for label, result in results.items() if result["verdict"] == verdict
+    ]

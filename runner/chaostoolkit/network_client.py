@@ -363,29 +363,27 @@ class LiveNetwork:
             scenario = load(response["scenario"], file="the experiment").scenario
             assert scenario is not None  # the network has already validated it
             closes_in_s = None if response["closes_s"] is None else response["closes_s"] - response["now_s"]
-            if closes_in_s is not None and closes_in_s <= 0:
+            pause_s = POLL_INTERVAL_S
+            if closes_in_s is None:
+                pass  # the end of the window is not known yet
+            elif closes_in_s <= 0:
                 # The window has closed, but late measurements may still change the verdict.
                 verdict = self._verdict(scenario)
                 if is_final(verdict) or closes_in_s < -MEASURED_WITHIN_S or response["over"]:
                     return verdict
-            elif (
-                closes_in_s is not None
-                and closes_in_s <= _longest_deadline_s(scenario)
-                and time.monotonic() >= next_check_at
-            ):
-                # The window is open, but the expectation may already have held. Judging costs CPU, so the
-                # next check waits for a multiple of the time that this one takes.
-                started_at = time.monotonic()
-                if early_verdict := held_early(scenario, self._events()):
-                    return early_verdict
-                next_check_at = time.monotonic() + POLL_BACKOFF_FACTOR * (time.monotonic() - started_at)
+            else:
+                # The window is open, but the expectation may already have held.
+                if closes_in_s <= _longest_deadline_s(scenario) and time.monotonic() >= next_check_at:
+                    started_at = time.monotonic()
+                    if early_verdict := held_early(scenario, self._events()):
+                        return early_verdict
+                    # Judging costs CPU, so the next check waits for a multiple of this one's duration.
+                    next_check_at = time.monotonic() + POLL_BACKOFF_FACTOR * (time.monotonic() - started_at)
+                pause_s = min(closes_in_s, POLL_INTERVAL_S)
             if not has_logged and (closes_in_s is None or closes_in_s > PROGRESS_THRESHOLD_S):
                 _log_wait(expectation, closes_in_s)
                 has_logged = True
-            if closes_in_s is not None and closes_in_s > 0:
-                time.sleep(min(closes_in_s, POLL_INTERVAL_S))
-            else:
-                time.sleep(POLL_INTERVAL_S)
+            time.sleep(pause_s)
 
     def _events(self) -> Sequence[Mapping[str, Any]]:
         """Read the run's journal. For an existing network, leave out the events of its earlier shutdown."""

@@ -84,7 +84,7 @@ def _describe(result: HealReport) -> list[str]:
         lines.append(error or f"removed cgroup {group}, left by an agent that has exited")
     for folder, folder_result in result.folders.items():
         lines += _describe_state_folder(folder, folder_result)
-    nothing_remains = bool(result)
+    nothing_remains = bool(result)  # a report is true if no leftover remains
     undid_changes = any(healed.undone for healed in result.folders.values())
     if nothing_remains and not (result.ended or result.groups or undid_changes):
         lines.append("nothing to heal: no orphaned agents or leftover faults found")

@@ -55,15 +55,16 @@ class Metrics:
                 self._gate_event = event
             case "stopped":
                 self._waiting_event = {}
-            case kind:
+            case kind:  # any other event belongs to a run
                 if kind == "run":
                     self._waiting_event = {}
                 elif kind == "verdict":
                     scenario = str(event["scenario"]["name"])
                     self._verdict_counts.setdefault(scenario, Counter())[event["verdict"]] += 1
-                self._runs.setdefault(str(event.get(RUN_KEY, "")), RunMetrics()).feed(event)
+                run_key = str(event.get(RUN_KEY, ""))  # empty unless the trials run concurrently
+                self._runs.setdefault(run_key, RunMetrics()).feed(event)
                 if kind in ("run", "exit"):
-                    self._forget(_unix_time(event) - RETENTION_S)
+                    self._forget(cutoff=_unix_time(event) - RETENTION_S)
 
     def families(self) -> list[Family]:
         """Return every metric that has a sample, in a fixed order."""
@@ -263,30 +264,8 @@ class RunMetrics:
         )
         yield _gauge("seatrial_exit_code", verdict["exit_code"])
         yield from _expectation_metrics(verdict["expectations"])
-        evidence: Counter[tuple[str, str]] = Counter()
-        for fault in verdict["faults"]:
-            # occurrences such as 'split' and 'split.2' count as one fault
-            step = str(fault["name"]).partition(".")[0]
-            for measurement in fault["evidence"]:
-                evidence[step, {True: "yes", False: "no", None: "unknown"}[measurement["agrees"]]] += 1
-        yield _family(
-            "seatrial_fault_evidence",
-            tuple(({"fault": step, "agrees": agrees}, count) for (step, agrees), count in evidence.items()),
-        )
-        loads = (verdict.get("workload") or {}).items()
-        yield _family(
-            "seatrial_load_latency_seconds",
-            tuple(
-                ({"load": name, "phase": phase, "percentile": percentile}, latency[key] / 1000)
-                for name, load in loads
-                for phase, latency in load["latency"].items()
-                for key, percentile in PERCENTILES.items()
-            ),
-        )
-        yield _family(
-            "seatrial_load_lost",
-            tuple(({"load": name}, load["lost"]) for name, load in loads if load["lost"] is not None),
-        )
+        yield _evidence_metric(verdict["faults"])
+        yield from _workload_metrics(verdict.get("workload") or {})
 
 
 def _expectation_metrics(expectations: Iterable[Mapping[str, Any]]) -> Iterable[Family]:
@@ -306,6 +285,38 @@ def _expectation_metrics(expectations: Iterable[Mapping[str, Any]]) -> Iterable[
     yield _family(
         "seatrial_recovery_seconds",
         tuple(({"expectation": name}, seconds) for name, seconds in slowest.items()),
+    )
+
+
+def _evidence_metric(faults: Iterable[Mapping[str, Any]]) -> Family:
+    """Count each fault's measurements in a verdict, by whether they confirm the fault."""
+    agreement_labels = {True: "yes", False: "no", None: "unknown"}
+    counts: Counter[tuple[str, str]] = Counter()
+    for fault in faults:
+        # Occurrences such as 'split' and 'split.2' count as one fault.
+        step = str(fault["name"]).partition(".")[0]
+        for measurement in fault["evidence"]:
+            counts[step, agreement_labels[measurement["agrees"]]] += 1
+    return _family(
+        "seatrial_fault_evidence",
+        tuple(({"fault": step, "agrees": agrees}, count) for (step, agrees), count in counts.items()),
+    )
+
+
+def _workload_metrics(loads: Mapping[str, Any]) -> Iterable[Family]:
+    """Yield the latency percentiles and the lost writes of a verdict's workloads, which are keyed by name."""
+    yield _family(
+        "seatrial_load_latency_seconds",
+        tuple(
+            ({"load": name, "phase": phase, "percentile": percentile}, latency_ms[key] / 1000)
+            for name, load in loads.items()
+            for phase, latency_ms in load["latency"].items()
+            for key, percentile in PERCENTILES.items()
+        ),
+    )
+    yield _family(
+        "seatrial_load_lost",
+        tuple(({"load": name}, load["lost"]) for name, load in loads.items() if load["lost"] is not None),
     )
 
 

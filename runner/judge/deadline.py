@@ -31,24 +31,39 @@ def resolve_deadline(window: Window, track: Track) -> Resolution:
     # The last sample may lie beyond the window's end, if an undecided recovery was followed further.
     watched_until = max(window.end, samples[-1].t) if samples else window.end
     span = frame.opens, watched_until
+    # Leave out the gaps that are brief, or that the expectation's ``missing`` allows.
     counted_samples = rules.without_excused_gaps(samples, [span], window.expectation.missing, frame.sample_s)
     hold = follow(frame.new_hold(), counted_samples)
-    # The recovery lasted. It holds unless a gap or a later fault could have hidden a failure.
     if hold.complete and hold.start is not None:
+        # The recovery lasted. The first three checks return unknown if a gap or a later fault could have
+        # hidden a failure, and otherwise None.
         return (
             _not_seen_to_last(frame, counted_samples, hold.start)
             or _events_missed(frame, track)
             or _masked_by_later_fault(window, hold.start)
             or _recovered(window, track, counted_samples, hold)
         )
-    failures = [sample for sample in samples if sample.answer is Answer.VIOLATED]
-    # It is violated only if it failed even on the best reading of the gaps, or was still failing at the end.
-    best_case = follow(frame.new_hold(), _best_case(samples, frame))
-    if failures and (
-        best_case.start is None or (not frame.cut_short and _fails_at_the_end(frame, counted_samples))
-    ):
+    if _certainly_failed(frame, samples, counted_samples):
         return _relapsed(window, samples, hold.relapse) if hold.relapse else _missed(window, samples)
     return _undecided_recovery(window, hold, samples, counted_samples)
+
+
+def _certainly_failed(
+    frame: Frame, samples: Sequence[SampleResult], counted_samples: Sequence[SampleResult]
+) -> bool:
+    """Return whether a condition failed to recover, whatever happened while it was unobserved.
+
+    ``counted_samples`` are the ``samples`` without the gaps that are brief or that the expectation allows.
+    """
+    has_failure = any(sample.answer is Answer.VIOLATED for sample in samples)
+    # Assume that the condition was met in the gaps, and look for the start of a recovery.
+    best_case = follow(frame.new_hold(), _best_case(samples, frame))
+    if not has_failure:
+        return False
+    if best_case.start is None:
+        return True
+    # A failure at the end is decisive too, unless the run ended early.
+    return not frame.cut_short and _fails_at_the_end(frame, counted_samples)
 
 
 def _undecided_recovery(
@@ -185,10 +200,11 @@ def _corrected_for_poll_times(samples: Sequence[SampleResult], frame: Frame) -> 
     # Go backwards in time, so that the failure that follows each result is already known.
     for t, finding in reversed(samples):
         if finding.early and following_failure is not None:
-            finding = following_failure
+            finding = following_failure  # too early to have a result of its own
         elif finding.answer is not Answer.VIOLATED:
             following_failure = None
         elif following_failure is None and _is_outdated(t, finding, frame):
+            # This failure rests on an old poll, and the next result does not confirm it.
             polled_at = finding.polled or t
             reason = f"{finding.reason} (last polled at {polled_at - frame.zero:.1f} s)"
             finding = Finding(Answer.UNKNOWN, reason, remedy=POLL_MORE)
@@ -214,6 +230,7 @@ def _best_case(samples: Sequence[SampleResult], frame: Frame) -> list[SampleResu
     A brief gap between two failures is not filled. A deadline that is missed even so was certainly missed.
     """
     assumed: list[SampleResult] = []
+    # The last known result. ``_ASSUMED`` is a finding that held.
     previous = SampleResult(frame.opens, _ASSUMED)
     had_gap = False
     for sample in samples:
@@ -229,7 +246,8 @@ def _best_case(samples: Sequence[SampleResult], frame: Frame) -> list[SampleResu
             assumed.append(SampleResult(earliest_recovery, sample.finding))
         # Assume that the condition was met throughout a long gap.
         elif is_long_gap:
-            assumed += [SampleResult(t, _ASSUMED) for t in (previous.t + EPSILON * 2, sample.t)]
+            just_after_previous = previous.t + EPSILON * 2
+            assumed += [SampleResult(just_after_previous, _ASSUMED), SampleResult(sample.t, _ASSUMED)]
         # Assume that the condition was met from the start of a brief gap that ends with a pass.
         elif had_gap and sample.answer is Answer.HELD:
             assumed.append(SampleResult(previous.t + frame.sample_s, sample.finding))
@@ -315,22 +333,22 @@ def _missed(window: Window, samples: Sequence[SampleResult]) -> Resolution:
         (period[-1].t - period[0].t for period in met_periods if period[0].t <= frame.limit + EPSILON),
         default=0.0,
     )
-    hold_note = (
-        f" (it held for {longest_met_s:.1f} s at most, {frame.hold_s:g} s wanted)"
-        if longest_met_s > 0
-        else ""
-    )
-    # A period as long as the hold is rejected only for a lack of the required progress.
     if longest_met_s >= frame.hold_s > 0:
+        # A period as long as the hold is rejected only for a lack of the required progress.
         hold_note = " (progress did not last)"
+    elif longest_met_s > 0:
+        hold_note = f" (it held for {longest_met_s:.1f} s at most, {frame.hold_s:g} s wanted)"
+    else:
+        hold_note = ""
     text = f"not met within {frame.limit - frame.opens:g} s of {_origin(frame)}{hold_note}"
     return _violated(f"{text}: {failure.finding.reason}{_late_recovery_text(window)}", failure)
 
 
 def _relapsed(window: Window, samples: Sequence[SampleResult], lost: Relapse) -> Resolution:
-    """Return the result of a recovery that did not last (``lost``), and was not repeated by the deadline.
+    """Return the result of a recovery that did not last, and was not repeated by the deadline.
 
-    It is a violation, or unknown if another fault may have caused the relapse.
+    It is a violation, or unknown if another fault may have caused the relapse. ``lost`` has the times at
+    which the condition was met and lost again. The message counts times from the window's opening.
     """
     frame = window.frame
     since_relapse = [sample for sample in samples if sample.t >= lost.lost_at]
@@ -342,14 +360,12 @@ def _relapsed(window: Window, samples: Sequence[SampleResult], lost: Relapse) ->
         f"{failure.finding.reason}"
     )
     last_failure_at = max(sample.t for sample in since_relapse if sample.answer is Answer.VIOLATED)
-    if suspected_fault := next(
-        (
-            disturbance.fault
-            for disturbance in frame.others.disturbances
-            if disturbance.explains(lost.lost_at, last_failure_at)
-        ),
-        "",
-    ):
+    suspects = (
+        disturbance.fault
+        for disturbance in frame.others.disturbances
+        if disturbance.explains(lost.lost_at, last_failure_at)
+    )
+    if suspected_fault := next(suspects, ""):
         return unknown(
             f"{text}; '{suspected_fault}' may have caused that", f"add '{suspected_fault}' to 'despite'"
         )

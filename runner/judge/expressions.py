@@ -36,7 +36,7 @@ def evaluate(that: That, view: View) -> Finding:
         finding.silent_since if finding.answer is Answer.UNKNOWN and view.phase == "after" else None
     )
     if silent_since is not None and soundness.is_overdue(view, silent_since):
-        # A silent node misses a recovery deadline whose condition needs it.
+        # A silent node misses a recovery deadline whose condition needs it. Blame each unresponsive node.
         nodes = dict(finding.nodes)
         for node, (_, reason) in finding.nodes.items():
             if view.node(node).answers is False:
@@ -272,12 +272,13 @@ def is_clean(that: That, view: View) -> bool:
     # In a plain network, the layers of clients (such as consensus and execution) can be ignored.
     if view.memory.layers.is_plain or not _is_per_layer(check):
         return check.is_clean(view)
-    # Check each layer, with the fact both as declared and in the unit of ``head``, such as slots. Targets
-    # that are selected by their facts (``where``) need the full evaluation.
-    views = (part.view for part in _parts(view, check, check.needs()))
-    return not has_where(that) and all(
+    layer_views = (part.view for part in _parts(view, check, check.needs()))
+    if has_where(that):  # targets that are selected by their facts need the full evaluation
+        return False
+    # Check each layer, with the fact both as declared and in the unit of ``head``, such as slots.
+    return all(
         check.is_clean(layer_view) and _in_head_units(layer_view, check).is_clean(layer_view)
-        for layer_view in views
+        for layer_view in layer_views
     )
 
 
@@ -325,10 +326,12 @@ def required_facts(scenario: Scenario) -> frozenset[str]:
             # Any string field of a predicate may name a fact.
             values = vars(leaf.predicate).values() if isinstance(leaf, Named) else [leaf.bound.fact]
             facts.update(value for value in values if isinstance(value, str))
-            facts.update(leaf.predicate.declared_facts() if isinstance(leaf, Named) else ())
+            if isinstance(leaf, Named):
+                facts.update(leaf.predicate.declared_facts())
             graph = vars(_subject(leaf)).get("graph")
             facts.update(graph_needs(graph).facts)
-    # Add the facts with which each group of nodes numbers the same blocks as ``head`` does.
+    # Add each fact's counterpart in the unit of a group's ``head``: where ``head`` counts slots,
+    # ``finalized`` also needs ``finalized_slot``.
     groups = declarations(scenario.network).values()
     return frozenset(facts).union(group.in_head_units(fact) for group in groups for fact in facts)
 

@@ -82,7 +82,10 @@ class Observer:
         reused. Raises only InvalidResponse, whatever the node sends.
         """
         try:
-            parsed = self.read(body) if asked is None or self.read_at is None else self.read_at(body, asked)
+            if asked is not None and self.read_at is not None:
+                parsed = self.read_at(body, asked)
+            else:
+                parsed = self.read(body)
             if before is None or (
                 parsed.facts != before.facts or parsed.points != before.points or parsed.why != before.why
             ):

@@ -57,11 +57,17 @@ class ExpectedService:
 
 
 def expected_service(baseline: Baseline, recent_by_node: Mapping[str, Tally]) -> ExpectedService | None:
-    """Weight the baseline by the nodes' recent requests. Return None if these cannot be compared yet."""
+    """Return the outcomes and latencies that the recent requests would have had before the first fault.
+
+    Nodes may differ, as a leader does from its followers, so each node's baseline is weighted by the number
+    of recent requests. Return None if these cannot be compared yet.
+    """
     if not baseline.by_node:
         return ExpectedService()
+    # Before the fault: the nodes with recorded outcomes, and those of them that acknowledged a request.
     measured = {node: requests for node, requests in baseline.by_node.items() if requests.codes}
     serving = {node: requests for node, requests in measured.items() if requests.acknowledged}
+    # Recently: the nodes for which a request was due.
     requested = {node: requests for node, requests in recent_by_node.items() if requests.due}
     # If only some nodes accept requests, a node without a recent request may be one of those.
     if len(serving) < len(measured) and len(requested) < len(recent_by_node):

@@ -279,27 +279,18 @@ class Verdict:
         for workload in plain["workload"].values():
             # Each renamed key is written under both its names.
             workload.update({key: workload[old_key] for key, old_key in WORKLOAD_KEYS.items()})
-            # Here and below, optional keys are left out if they are empty or false.
-            for part, key in (
-                (workload, "unserved"),
-                (workload["outage"], "ongoing"),
-                (workload["node_outage"], "ongoing"),
-            ):
-                if part and not part[key]:
-                    del part[key]
+            _drop_if_empty(workload, "unserved")
+            for outage in (workload["outage"], workload["node_outage"]):
+                if outage:
+                    _drop_if_empty(outage, "ongoing")
         for fault in plain["faults"]:
-            if not fault["remedy"]:
-                del fault["remedy"]
+            _drop_if_empty(fault, "remedy")
         for expectation in plain["expectations"]:
             for optional in ("window_s", "failed_s", "causes", "late_recovery_s", "progress_limits"):
-                if expectation[optional] in (None, []):
+                if expectation[optional] in (None, []):  # a time of 0 is kept
                     del expectation[optional]
-        for optional in ("undisturbed", "workload", "remedies", "reported_peers", "propagation", "plugins"):
-            if not plain[optional]:
-                del plain[optional]
-        for optional in ("gaps", "incidents", "containers", "blind_spot_analysis"):
-            if not plain[optional]:
-                del plain[optional]
+        _drop_if_empty(plain, "undisturbed", "workload", "remedies", "reported_peers", "propagation")
+        _drop_if_empty(plain, "plugins", "gaps", "incidents", "containers", "blind_spot_analysis")
         if self.blind_spot_analysis != "complete":
             del plain["blind_spots"], plain["would_have_caught"]
         order = ("seatrial", "schema", "run", "scenario", "seed", "verdict", "exit_code", "reasons")
@@ -403,3 +394,10 @@ def _rounded(value: Any) -> Any:
     if isinstance(value, Mapping):
         return {k: _rounded(v) for k, v in value.items()}
     return [_rounded(v) for v in value] if isinstance(value, list | tuple) else value
+
+
+def _drop_if_empty(data: dict[str, Any], *optional_keys: str) -> None:
+    """Delete each of the keys whose value is empty or false."""
+    for key in optional_keys:
+        if not data[key]:
+            del data[key]

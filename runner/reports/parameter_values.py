@@ -61,7 +61,10 @@ class Factor:
 
 
 def factor(name: str, texts: Iterable[str]) -> Factor:
-    """Build a factor from a parameter's distinct values; an empty string means unset."""
+    """Describe a parameter by its distinct values, sorted as numbers if possible and otherwise as text.
+
+    An empty string in ``texts`` means that the parameter is unset.
+    """
     distinct = dict.fromkeys(texts)
     parsed = {text: _parse_number(text) for text in distinct if text}
     units = {value_unit for _, value_unit in filter(None, parsed.values())}
@@ -70,7 +73,8 @@ def factor(name: str, texts: Iterable[str]) -> Factor:
         numbers = {text: number[0] for text, number in parsed.items() if number}
         unit = units.pop()
         # Without a unit, two spellings of one number, such as 1.1 and 1.10, are labels (versions).
-        if unit or len(set(numbers.values())) == len(numbers):
+        has_unique_spellings = len(set(numbers.values())) == len(numbers)
+        if unit or has_unique_spellings:
             # The unset value has no number, and sorts first.
             ordered = sorted(distinct, key=lambda value: numbers.get(value, -1e300))
             return Factor(name, tuple(ordered), numbers, unit)

@@ -138,20 +138,11 @@ def draw(
     # Censored trials get a strip above the y scale. ``row.top`` is a fixed axis maximum, if any.
     top = frame_top + (STRIP if row.has_censored else 0)
     scale = Scale(0.0, row.top, bottom, top) if row.top else y_axis(row.uncensored(), bottom, top)
-    on.text((left + right) / 2, y + 11, truncate(panel.title, int((right - left) / CHAR_WIDTH)))
-    # If every value is censored, the y axis has no meaningful scale and gets no ticks.
-    ticks = scale.ticks() if row.uncensored() else ()
-    label_x, baseline_shift = left - 5, 3.5  # the shift centres a label's text vertically
-    for tick in ticks:
-        tick_y = scale.at(tick)
-        on.line(left, tick_y, right, tick_y, FAINT, 'stroke-width=".6"')
-        label = f"{tick:g}" if tick < 1e5 else f"{tick / 1000:g}k"
-        on.text(label_x, tick_y + baseline_shift, label, anchor="end")
-    if row.has_censored:
-        on.line(left, top, right, top, SOFT, 'stroke-dasharray="2 2" stroke-width=".8"')
-        on.text(label_x, top - STRIP / 2 + baseline_shift, row.censored_label(), anchor="end")
-    on.line(left, bottom, right, bottom)
-    on.line(left, frame_top, left, bottom)
+    max_title_length = int((right - left) / CHAR_WIDTH)
+    on.text((left + right) / 2, y + 11, truncate(panel.title, max_title_length))
+    _draw_y_grid(on, row, scale, left=left, right=right, top=top)
+    on.line(left, bottom, right, bottom)  # the x axis
+    on.line(left, frame_top, left, bottom)  # the y axis
     _draw_y_title(on, row.measured, x, frame_top, bottom)
     _draw_x_axis(on, axis, bottom, (left + right) / 2, rotate_labels=turn)
     # Shift the series sideways around each x value, so that their markers do not overlap.
@@ -159,6 +150,24 @@ def draw(
     for position, (style, cells) in enumerate(panel.series):
         x_offset = series_spacing * (position - (len(panel.series) - 1) / 2)
         _draw_series(on, axis, scale, style, cells, x_offset, censored_y=top - STRIP / 2)
+
+
+def _draw_y_grid(drawing: Drawing, row: Row, scale: Scale, *, left: float, right: float, top: float) -> None:
+    """Draw a labelled grid line from ``left`` to ``right`` for each tick of the y axis.
+
+    If the row has censored trials, also label their strip, and separate it from the scale at ``top``.
+    """
+    # If every value is censored, the y axis has no meaningful scale and gets no ticks.
+    ticks = scale.ticks() if row.uncensored() else ()
+    label_x, baseline_shift = left - 5, 3.5  # the shift centres a label's text vertically
+    for tick in ticks:
+        tick_y = scale.at(tick)
+        drawing.line(left, tick_y, right, tick_y, FAINT, 'stroke-width=".6"')
+        label = f"{tick:g}" if tick < 1e5 else f"{tick / 1000:g}k"
+        drawing.text(label_x, tick_y + baseline_shift, label, anchor="end")
+    if row.has_censored:
+        drawing.line(left, top, right, top, SOFT, 'stroke-dasharray="2 2" stroke-width=".8"')
+        drawing.text(label_x, top - STRIP / 2 + baseline_shift, row.censored_label(), anchor="end")
 
 
 def _draw_y_title(drawing: Drawing, title: str, x: float, top: float, bottom: float) -> None:
@@ -198,7 +207,10 @@ def _draw_series(
     x_offset: float,
     censored_y: float,
 ) -> None:
-    """Draw one series, shifted by ``x_offset``. Censored values are drawn at ``censored_y``."""
+    """Draw the trials, confidence interval and median of each cell of a series, shifted by ``x_offset``.
+
+    ``style`` is the index of the series' colour and marker. Censored values (None) appear at ``censored_y``.
+    """
 
     def height(value: float | None) -> float:
         return censored_y if value is None else scale.at(value)
@@ -210,6 +222,7 @@ def _draw_series(
         x = axis.positions[cell.at] + x_offset
         _draw_trials(drawing, cell, x, scale, colour, censored_y)
         if cell.has_interval:
+            # Draw an error bar, with a cap at each end that is not censored.
             drawing.line(x, height(cell.low), x, height(cell.high), colour, 'stroke-width="1.3"')
             for end in (cell.low, cell.high):
                 if end is not None:
@@ -248,15 +261,18 @@ def _draw_trials(
         return
     # Draw the trials to the right of the median, staggered in three columns so that equal values show.
     x += 0 if is_single else 7
+    # Each shape is an unclosed SVG element, to which the common style is appended below.
     shapes = [
         f'<circle cx="{x + (number % 3) * 1.6:.1f}" cy="{scale.at(value):.1f}" r="1.9"'
         for number, value in enumerate(cell.each)
         if value is not None
     ]
-    if censored := len(cell.each) - len(shapes):
-        shapes.append(f'<path d="M{x:.1f} {censored_y - 3:.1f}l3 5.4h-6z"')
-    if censored > 1:
-        drawing.text(x + 4, censored_y + 3, f"×{censored}", "start", colour)
+    censored_count = len(cell.each) - len(shapes)
+    if censored_count:
+        triangle = f'<path d="M{x:.1f} {censored_y - 3:.1f}l3 5.4h-6z"'
+        shapes.append(triangle)
+    if censored_count > 1:
+        drawing.text(x + 4, censored_y + 3, f"×{censored_count}", anchor="start", colour=colour)
     for shape in shapes:
         drawing.parts.append(
             f'{shape} fill="#ffffff" fill-opacity=".6" stroke="{colour}" stroke-width=".8"/>'

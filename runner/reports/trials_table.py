@@ -21,17 +21,7 @@ def render_text(
     """Format the tables as text, followed by notes and unreadable runs. Raises QuantityError."""
     paint = paint or Paint()
     table = rows(summary)
-
-    def longest_cell(column: int) -> int:
-        return max(len(cells[column]) for cells in [HEADING, *table])
-
-    label_column, held_column, name_column = 0, 1, 3
-    held_width = max(8, longest_cell(held_column))
-    # The fixed columns and the gaps take about 48 characters. The group's label gets up to three fifths of
-    # the rest, and the expectation's name what remains, or up to 12 if that is more.
-    free_width = width - 48 - held_width
-    label_width = min(longest_cell(label_column), free_width * 3 // 5)
-    name_width = min(longest_cell(name_column), free_width, max(free_width - label_width, 12))
+    label_width, held_width, name_width = _column_widths(table, width)
 
     def format_row(row: Sequence[str]) -> str:
         name, held, pass_rate, expectation, recovered, never = row
@@ -46,15 +36,38 @@ def render_text(
         heading, *figures = _align([("", *quantity_table.HEADING), *body], width)
         lines += ["", f"  {paint(title, 'bold')}", paint(heading, "dim"), *figures]
     footnotes = notes(summary, quantities=quantities)
-    unread = [f"skipped: {clean(entry['path'])}: {clean(entry['why'])}" for entry in summary["unread"]]
-    if len(unread) > MAX_SKIPPED:
-        unread = [
-            *unread[: MAX_SKIPPED - 1],
-            f"… and {len(unread) - MAX_SKIPPED + 1} more; use --json to list all",
-        ]
+    unread = _skipped_runs(summary["unread"])
     if table and (footnotes or unread):
         lines.append("")
     return "\n".join([*lines, *footnotes, *unread]) + "\n"
+
+
+def _column_widths(table: Sequence[Sequence[str]], width: int) -> tuple[int, int, int]:
+    """Return the widths of the group's label, the held count and the expectation's name in the main table.
+
+    ``width`` is that of the whole line. The table's other columns have a fixed width.
+    """
+
+    def longest_cell(column: int) -> int:
+        return max(len(cells[column]) for cells in [HEADING, *table])
+
+    label_column, held_column, name_column = 0, 1, 3
+    held_width = max(8, longest_cell(held_column))
+    # The fixed columns and the gaps take about 48 characters. The group's label gets up to three fifths of
+    # the rest, and the expectation's name what remains, or up to 12 if that is more.
+    free_width = width - 48 - held_width
+    label_width = min(longest_cell(label_column), free_width * 3 // 5)
+    name_width = min(longest_cell(name_column), free_width, max(free_width - label_width, 12))
+    return label_width, held_width, name_width
+
+
+def _skipped_runs(unread: Sequence[Mapping[str, Any]]) -> list[str]:
+    """List the runs that could not be read, with the reasons, in at most ``MAX_SKIPPED`` lines."""
+    lines = [f"skipped: {clean(entry['path'])}: {clean(entry['why'])}" for entry in unread]
+    if len(lines) <= MAX_SKIPPED:
+        return lines
+    shown = lines[: MAX_SKIPPED - 1]
+    return [*shown, f"… and {len(lines) - len(shown)} more; use --json to list all"]
 
 
 def _align(table: Sequence[Sequence[str]], width: int) -> list[str]:

@@ -54,30 +54,50 @@ def _rows(text: str, names: Collection[str]) -> Iterator[_Row]:
     for line_number, line in enumerate(text.split("\n"), 1):
         # Mask quoted text, so that delimiters and comment marks inside it are not seen.
         masked = _QUOTED.sub(lambda quoted: "_" * len(quoted[0]), line)
-        if (error := _SPREADSHEET_ERROR.search(masked)) and error.start(1) == masked.index("#"):
-            # It would pass for a comment, and the rest of the line would be lost.
-            raise ValueError(
-                f"line {line_number} of the file has the spreadsheet error {error[1]}: correct that cell"
-            )
-        masked = re.split("[#{]", masked, maxsplit=1)[0].rstrip()  # networkx writes attributes in braces
+        _reject_spreadsheet_error(masked, line_number)
+        # Cut off a comment, or the attributes that networkx writes in braces.
+        masked = re.split("[#{]", masked, maxsplit=1)[0].rstrip()
         # Skip other styles of comment, and the "sep=" line of Excel.
         if masked.lstrip().startswith(("%", "//")) or re.fullmatch("sep=.?", masked):
             continue
-        # In "VERTEX: NEIGHBOURS", the vertex is split off and becomes the first cell.
-        vertex_prefix = re.match(r"\s*[^\s,;]+ ?:(?=\s|$)", masked)
-        start = vertex_prefix.end() if vertex_prefix else 0
-        try:
-            cells = _split(line[start : len(masked)], masked[start:], names)
-        except csv.Error:
-            raise ValueError(f"line {line_number} of the file has an unclosed or misplaced quote") from None
-        if vertex_prefix:
-            cells = [line[: start - 1].strip().strip('"'), *cells]
-        while cells and not cells[-1]:
-            cells.pop()
+        cells, has_colon = _cells(line, masked, names, line_number)
         if vertices := [cell for cell in cells if cell not in _ARROWS]:
-            yield _Row(line_number, vertices, bool(vertex_prefix))
-        elif cells:
+            yield _Row(line_number, vertices, has_colon)
+        elif cells:  # the line has only arrows
             raise _not_an_edge(line_number)
+
+
+def _reject_spreadsheet_error(masked: str, line_number: int) -> None:
+    """Raise ValueError if a line's first ``#`` begins a spreadsheet error, such as ``#N/A``.
+
+    The error would pass for a comment, and the rest of the line would be lost. ``masked`` is the line with
+    its quoted text masked.
+    """
+    error = _SPREADSHEET_ERROR.search(masked)
+    if error and error.start(1) == masked.index("#"):
+        raise ValueError(
+            f"line {line_number} of the file has the spreadsheet error {error[1]}: correct that cell"
+        )
+
+
+def _cells(line: str, masked: str, names: Collection[str], line_number: int) -> tuple[list[str], bool]:
+    """Return a line's cells, without trailing empty ones, and whether its form is "VERTEX: NEIGHBOURS".
+
+    ``masked`` is the line with its quoted text masked and its comment cut off; ``line`` is read only that
+    far. ``names`` are the node names. Raises ValueError.
+    """
+    vertex_prefix = re.match(r"\s*[^\s,;]+ ?:(?=\s|$)", masked)  # "VERTEX:"
+    start = vertex_prefix.end() if vertex_prefix else 0
+    try:
+        cells = _split(line[start : len(masked)], masked[start:], names)
+    except csv.Error:
+        raise ValueError(f"line {line_number} of the file has an unclosed or misplaced quote") from None
+    if vertex_prefix:
+        before_colon = line[: start - 1]
+        cells = [before_colon.strip().strip('"'), *cells]
+    while cells and not cells[-1]:
+        cells.pop()
+    return cells, bool(vertex_prefix)
 
 
 def _split(line: str, masked: str, names: Collection[str]) -> list[str]:
@@ -109,18 +129,30 @@ def _header_columns(rows: Sequence[_Row], names: Collection[str]) -> tuple[int, 
         return source + shift, target + shift
     if not header[0] and len(header) == 3:  # the index column of pandas and R
         return 1, 2
+    return (0, 1) if _is_unknown_header(rows[0], body, endpoints, names) else None
+
+
+def _is_unknown_header(
+    first_row: _Row, body: Sequence[Sequence[str]], endpoints: Collection[str], names: Collection[str]
+) -> bool:
+    """Return whether a first row without known column titles is a header rather than an edge.
+
+    It is a header if it has two cells, and they differ in kind from the vertices, as text does from integers.
+    ``body`` has the other rows, ``endpoints`` the cells of their first two columns, and ``names`` the node
+    names. Raises ValueError if the row could be either.
+    """
+    leading_cells = first_row.cells[:2]
     body_cells = {cell for cells in body for cell in cells}
     # A first row that names a vertex or a node is an edge.
-    if not body or any(cell in body_cells or cell in names for cell in header[:2]):
-        return None
-    # Without known titles, the first row is a header only if its cells differ in kind from the vertices.
-    kinds = {_cell_kind(cell, names) for cell in header[:2]}
+    if not body or any(cell in body_cells or cell in names for cell in leading_cells):
+        return False
+    kinds = {_cell_kind(cell, names) for cell in leading_cells}
     has_same_kind = not kinds.isdisjoint(_cell_kind(cell, names) for cell in endpoints)
-    if has_same_kind and kinds != {"text"}:
-        return None
-    if has_same_kind or len(header) != 2:
-        raise ValueError(f"cannot tell whether line {rows[0].line} of the file is an edge: {_NAME_COLUMNS}")
-    return 0, 1
+    if has_same_kind and kinds != {"text"}:  # text could be a title as well as a vertex
+        return False
+    if has_same_kind or len(first_row.cells) != 2:
+        raise ValueError(f"cannot tell whether line {first_row.line} of the file is an edge: {_NAME_COLUMNS}")
+    return True
 
 
 def _other_layout(rows: Sequence[Sequence[str]], names: Collection[str]) -> str:
@@ -135,16 +167,25 @@ def _other_layout(rows: Sequence[Sequence[str]], names: Collection[str]) -> str:
     vertex_and_edge_counts = [str(len(vertices)), str(len(rows) - 1)]
     if len(rows) > 2 and list(rows[0]) == vertex_and_edge_counts:
         return "the first line may count the vertices and edges; remove it or, if it is an edge"
-    if rows and all(len(cells) > 2 for cells in rows):
-        # Lines of the form "SOURCE RELATION TARGET", in which a few words recur in the middle column.
-        first = {cells[0] for cells in rows}
-        middle = {cells[1] for cells in rows}
-        last = {cells[2] for cells in rows}
-        middle_kinds = {_cell_kind(cell, names) for cell in middle}
-        is_relation = middle.isdisjoint(first | last) and middle_kinds == {"text"}
-        if is_relation and len(middle) < len(rows) and not first.isdisjoint(last):
-            return "the second column looks like a relation, as in SIF; to name the columns"
+    if _has_relation_column(rows, names):
+        return "the second column looks like a relation, as in SIF; to name the columns"
     return ""
+
+
+def _has_relation_column(rows: Sequence[Sequence[str]], names: Collection[str]) -> bool:
+    """Return whether the rows look like "SOURCE RELATION TARGET". ``names`` are the node names.
+
+    The middle column must have recurring words that are not vertices, and the outer columns a common vertex.
+    """
+    if not rows or any(len(cells) <= 2 for cells in rows):
+        return False
+    sources = {cells[0] for cells in rows}
+    relations = {cells[1] for cells in rows}
+    targets = {cells[2] for cells in rows}
+    relation_kinds = {_cell_kind(cell, names) for cell in relations}
+    are_words = relations.isdisjoint(sources | targets) and relation_kinds == {"text"}
+    words_recur = len(relations) < len(rows)
+    return are_words and words_recur and not sources.isdisjoint(targets)
 
 
 def _is_matrix(rows: Sequence[Sequence[str]]) -> bool:
@@ -157,7 +198,9 @@ def _cell_kind(cell: str, names: Collection[str]) -> str:
     """Classify a cell as a node name, an integer, another number or text."""
     if cell in names:
         return "node"
-    return "integer" if cell.isdecimal() else "number" if NUMBER.fullmatch(cell) else "text"
+    if cell.isdecimal():
+        return "integer"
+    return "number" if NUMBER.fullmatch(cell) else "text"
 
 
 def _is_adjacency_list(rows: Sequence[_Row], names: Collection[str]) -> bool:
@@ -189,13 +232,25 @@ def _is_adjacency_list(rows: Sequence[_Row], names: Collection[str]) -> bool:
     # An adjacency list has one row per vertex, and repeats no vertex within a row.
     if not has_unique_first_cells or any(len(set(row.cells)) < len(row.cells) for row in rows):
         return False
-    pairs = {(vertex, peer) for vertex, peers in neighbours_by_vertex.items() for peer in peers}
-    # Symmetric lists of neighbours are unlikely to be weights.
-    if all((peer, vertex) in pairs for vertex, peer in pairs):
+    if _is_symmetric(neighbours_by_vertex):  # weights are unlikely to be symmetric by coincidence
         return True
-    # As a last resort, choose the reading that gives as many vertices as there are nodes.
-    fits_lists = len(endpoints | extra_cells) == len(names)
-    fits_edges = len(endpoints) == len(names)
+    return _node_count_fits_lists(endpoints, extra_cells, len(names))
+
+
+def _is_symmetric(neighbours_by_vertex: Edges) -> bool:
+    """Return whether every vertex is also listed as a neighbour of each of its neighbours."""
+    pairs = {(vertex, peer) for vertex, peers in neighbours_by_vertex.items() for peer in peers}
+    return all((peer, vertex) in pairs for vertex, peer in pairs)
+
+
+def _node_count_fits_lists(endpoints: set[str], extra_cells: set[str], node_count: int) -> bool:
+    """Return whether an adjacency list, rather than an edge list, would have exactly ``node_count`` vertices.
+
+    ``endpoints`` are the cells of the first two columns. The ``extra_cells`` of the other columns are
+    vertices only in an adjacency list. Raises ValueError if both layouts fit, or neither does.
+    """
+    fits_lists = len(endpoints | extra_cells) == node_count
+    fits_edges = len(endpoints) == node_count
     if fits_lists == fits_edges:
         raise ValueError(
             f"cannot tell whether the third column of the file has neighbours or weights: {_NAME_COLUMNS}, "

@@ -83,9 +83,12 @@ def _unsupported_reason(predicate: WorkloadPredicate, workloads: Sequence[Worklo
     for workload in workloads:
         if workload.find is None:
             return f"the writes of workload '{workload.name}' cannot be read back: give it a 'find'"
-        program_could_count = predicate.name == "nothing_twice" and workload.find.program
         needs_blocks = predicate.name in ("included", "nothing_twice")
-        if needs_blocks and not (workload.find.by_height or (program_could_count and workload.find.counts)):
+        if not needs_blocks or workload.find.by_height:
+            continue
+        program_could_count = predicate.name == "nothing_twice" and bool(workload.find.program)
+        program_counts = program_could_count and workload.find.counts
+        if not program_counts:
             remedy = "which is read back by key: use a 'find' that reads blocks by their '$height'"
             if program_could_count:
                 remedy += ", or whose program reports 'KEY twice' ('counts: true')"

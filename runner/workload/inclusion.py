@@ -26,7 +26,8 @@ def inclusion(load: WorkloadHistory, within_s: float) -> Inclusion:
         columns = [[0] * (seconds + 1) for _ in range(4)]
         for stream in load.streams.values():
             _count_stream(load, stream, within_s, columns)
-        load.included[within_s] = Inclusion(*(list(accumulate(column)) for column in columns))
+        running_totals = [list(accumulate(column)) for column in columns]
+        load.included[within_s] = Inclusion(*running_totals)
     return load.included[within_s]
 
 
@@ -40,19 +41,9 @@ def _count_stream(load: WorkloadHistory, stream: Stream, within_s: float, column
     (``seen_ms``). The write was certainly in time if the block was seen by the deadline, and possibly in time
     if the block was last absent by then.
     """
-
-    def padded(times_ms: array[int]) -> array[int]:
-        """Pad with zeros of 4 bytes each, which mean "never found", to one entry per request."""
-        return times_ms + array("I", bytes(4 * max(stream.sent - len(times_ms), 0)))
-
-    seen_ms = padded(load.block_seen_ms.get(stream.number, array("I")))
-    absent_ms = padded(load.block_absent_ms.get(stream.number, array("I")))
-    read_back_completed = any(result is True for result in (load.read_back or {}).values())
-    # The read-back searches the nodes for the writes. It may take ``load.within``, and a block becomes known
-    # with a delay of ``SEEN_S``. Another node may have delayed the end of the read-back beyond that deadline.
-    read_back_end = (
-        min(load.until, load.stopped + load.within + SEEN_S) if load.has_final_audit else load.until
-    )
+    seen_ms = _padded(load.block_seen_ms.get(stream.number, array("I")), stream.sent)
+    absent_ms = _padded(load.block_absent_ms.get(stream.number, array("I")), stream.sent)
+    read_back_end = _completed_read_back_end(load)
     for second in range(len(columns[0]) - 1):
         # The requests numbered from ``first`` up to, but excluding, ``stop`` were scheduled in this second.
         first = stream.from_(load.started_at + second)
@@ -64,15 +55,34 @@ def _count_stream(load: WorkloadHistory, stream: Stream, within_s: float, column
         seen_slice_ms = seen_ms[first:stop]
         first_deadline_ms = (stream.due(first) - load.started_at + within_s) * 1000
         interval_ms = stream.every * 1000
+
         # Iterators keep these loops in C: ``count`` yields each write's deadline, and ``compress`` keeps the
-        # acknowledged writes. A write that was never found has the time 0, so it is subtracted.
+        # acknowledged writes. A write that was never found has the time 0, which precedes every deadline.
         not_found = sum(compress(map((0).__eq__, seen_slice_ms), is_acknowledged))
         seen_by_deadline = map(le, seen_slice_ms, count(first_deadline_ms, interval_ms))
         certain = sum(compress(seen_by_deadline, is_acknowledged)) - not_found
         last_absent_by_deadline = map(le, absent_ms[first:stop], count(first_deadline_ms, interval_ms))
         possible = sum(compress(last_absent_by_deadline, is_acknowledged))
-        if read_back_completed and stream.due(stop - 1) + within_s + SEEN_S < read_back_end:
+        if read_back_end is not None and stream.due(stop - 1) + within_s + SEEN_S < read_back_end:
             possible -= not_found  # The read-back lasted long enough to have found these writes.
+
         amounts = (sum(is_acknowledged), certain, possible, unrecorded)
         for column, amount in zip(columns, amounts, strict=True):
             column[second + 1] += amount
+
+
+def _padded(times_ms: array[int], length: int) -> array[int]:
+    """Return the times of a stream's writes, extended to ``length`` with zeros, which mean "never found"."""
+    missing_count = max(length - len(times_ms), 0)
+    return times_ms + array("I", bytes(4 * missing_count))  # each entry has 4 bytes
+
+
+def _completed_read_back_end(load: WorkloadHistory) -> float | None:
+    """Return until when the nodes were searched for the writes, or None if no read-back was completed."""
+    if not any(result is True for result in (load.read_back or {}).values()):
+        return None
+    if not load.has_final_audit:
+        return load.until
+    # The read-back may take ``load.within``, and a block becomes known with a delay of ``SEEN_S``. Another
+    # node may have delayed the end of the read-back (``load.until``) beyond that deadline.
+    return min(load.until, load.stopped + load.within + SEEN_S)

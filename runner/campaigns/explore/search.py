@@ -141,8 +141,8 @@ class Search(TrialRunner):
     ) -> Trial | None:
         """Run the simulation's candidates, then random schedules, and return the first trial that fails.
 
-        Each finished trial updates the coverage, the pace and the skipped faults, and the search is saved.
-        Schedules that were not reached are queued again.
+        A trial runs several schedules, its *rounds*, in sequence on one network. Rounds that were not
+        reached are queued again.
         """
         unfinished: list[Schedule] = []  # taken from the queue, but without a result so far
 
@@ -159,20 +159,28 @@ class Search(TrialRunner):
                 rounds_reached = len(rounds_of(trial.executed_schedule))
                 if trial.schedule in unfinished:
                     unfinished.remove(trial.schedule)
-                    queue.put_back(rounds_of(trial.schedule)[rounds_reached:])
-                self.coverage.add(rounds_reached, trial.faults)
-                self._skip_useless_faults(trial, queue)
-                self._measure_pace(trial)
-                self._rerun_if_a_node_lagged(trial)
-                if trial.unexplained_outage:
-                    self.unresolved.append(f"trial {trial.result.trial.number}: {trial.unexplained_outage}")
-                    self.note(f"possible finding in {self.unresolved[-1]}; {MORE_CPU}")
-                self._save()
+                    unreached_rounds = rounds_of(trial.schedule)[rounds_reached:]
+                    queue.put_back(unreached_rounds)
+                self._learn_from(trial, rounds_reached, queue)
                 # A failure is "uncounted" if it is not a violation, because a fault was unverified.
                 if trial.failed or trial.uncounted_failure:
                     queue.put_back([steps for schedule in unfinished for steps in rounds_of(schedule)])
                     return trial
         return None
+
+    def _learn_from(self, trial: Trial, rounds_reached: int, queue: ScheduleQueue) -> None:
+        """Update the search's coverage and plans from a finished trial, and save the search.
+
+        ``rounds_reached`` is the number of schedules that the trial ran.
+        """
+        self.coverage.add(rounds_reached, trial.faults)
+        self._skip_useless_faults(trial, queue)
+        self._measure_pace(trial)
+        self._rerun_if_a_node_lagged(trial)
+        if trial.unexplained_outage:
+            self.unresolved.append(f"trial {trial.result.trial.number}: {trial.unexplained_outage}")
+            self.note(f"possible finding in {self.unresolved[-1]}; {MORE_CPU}")
+        self._save()
 
     def _retry_with_verified_faults(self, trial: Trial) -> Trial | None:
         """Rerun a failed recovery without the unverified faults, and return a violated trial if any."""
@@ -196,7 +204,11 @@ class Search(TrialRunner):
         return in_rounds(rounds_of(tuple(step for step in steps if self.space.name(step) not in unverified)))
 
     def _skip_useless_faults(self, trial: Trial, queue: ScheduleQueue) -> None:
-        """Drop the default faults that a host refuses, and the kinds of fault that have no effect."""
+        """Drop the default faults that a host refuses, and the kinds of fault that have no effect.
+
+        A template is the index of a step from which schedules are generated. The default ones
+        (``space.defaults``) are those that the user did not request. Each reason is reported once.
+        """
         skip_reasons = dict(trial.unsupported)
         for template, step in enumerate(self.space.templates):
             if reason := self.coverage.why_useless(
@@ -263,19 +275,13 @@ class Search(TrialRunner):
         """Record a failure as a finding, then shrink and confirm it.
 
         A duplicate is only recorded. So is a failure that needs a *hazard*, a fault that a system need not
-        survive, if the search uses faults that the user did not request (``space.defaults``). ``queue`` then
-        uses that hazard rarely. It also uses power losses rarely once they have reproduced a failure.
+        survive, if the search uses faults that the user did not request (``space.defaults``).
         """
         self._failures[failure.executed_schedule] = failure
         counterexample = self._finding(failure.executed_schedule, broke=0, tried=0, after_s=self._clock.now())
         earlier_findings = self.findings
         self._record(earlier_findings, counterexample)  # an interrupted search must not lose its finding
-        # Skip a duplicate, unless the earlier finding was rerun and never reproduced.
-        if any(
-            (finding.reproductions or not finding.confirmation_runs)
-            and self._is_duplicate(finding, counterexample)
-            for finding in earlier_findings
-        ):
+        if self._is_known(counterexample, earlier_findings):
             self.note("the failure has the symptom of an earlier finding; continuing the search")
             return
         if counterexample.hazards and self.space.defaults:
@@ -296,8 +302,21 @@ class Search(TrialRunner):
             # Nodes that sync lazily fail after most power losses, which would use up the budget.
             queue.rare |= power_loss_defaults(self.space)
 
+    def _is_known(self, counterexample: Counterexample, earlier_findings: Sequence[Counterexample]) -> bool:
+        """Return whether a counterexample duplicates an earlier finding.
+
+        A finding that was rerun and never reproduced does not count.
+        """
+        return any(
+            (finding.reproductions or not finding.confirmation_runs)
+            and self._is_duplicate(finding, counterexample)
+            for finding in earlier_findings
+        )
+
     def _without_hazards(self, failure: Trial) -> Trial | None:
-        """Rerun a failure without its steps beyond the fault model, and return that trial if it fails too.
+        """Rerun a failure without its hazards, and return that trial if it fails too.
+
+        A hazard is a step that a system need not survive, such as a disk wipe.
 
         If the failure ended its trial, only the last round is rerun, because the earlier rounds had passed.
         A violation in the workload's data (a cause with a request's ``key``) may stem from any round.
@@ -309,6 +328,7 @@ class Search(TrialRunner):
             else failure.executed_schedule
         )
         steps = tuple(step for step in suspects if not hazards([self.space.written(step)]))
+        # Forget the attempts to shrink an earlier failure, and accept any kind of violation.
         self._outcomes.clear()
         self._must_not_recover = False
         failing_schedule = self._first_failure([in_rounds(rounds_of(steps))] if steps else [])
@@ -326,16 +346,14 @@ class Search(TrialRunner):
 
         If the shrunk schedule fails once or never, return a less shrunk one that fails more often, if any.
         """
-        self._outcomes.clear()
+        self._outcomes.clear()  # the attempts to shrink an earlier failure
+        # If the network failed to recover, only trials that also fail to recover show the same bug.
         self._must_not_recover = failure.recovered is False
         original = failure.executed_schedule
         failing_round = self._retry_suspect_round(failure)
         smallest = shrink_schedule(failing_round or original, self._first_failure, self.parallel)
         reproductions = self._confirm(smallest)
-        # Shrinking removes steps and then simplifies their values, which can make a certain failure rare.
-        # So the first failing schedule with as few steps as the smallest still has its original values.
-        failing_schedules = filter(None, (original, *self._outcomes.values()))
-        unsimplified = next(schedule for schedule in failing_schedules if len(schedule) == len(smallest))
+        unsimplified = self._before_simplification(original, smallest)
         if reproductions == 1 and self.space.timeline(unsimplified) != self.space.timeline(smallest):
             self.note("the shrunk schedule rarely fails; retrying it with its original values")
             if (unsimplified_reproductions := self._confirm(unsimplified)) > reproductions:
@@ -345,6 +363,15 @@ class Search(TrialRunner):
             if reproductions := self._confirm(original):
                 return original, reproductions
         return smallest, reproductions
+
+    def _before_simplification(self, original: Schedule, smallest: Schedule) -> Schedule:
+        """Return a failing schedule with as few steps as ``smallest``, but with the ``original`` values.
+
+        Shrinking removes steps and then simplifies their values, which can make a certain failure rare. So
+        the first failure of that length among its attempts (``_outcomes``) has not been simplified yet.
+        """
+        failing_schedules = filter(None, (original, *self._outcomes.values()))
+        return next(schedule for schedule in failing_schedules if len(schedule) == len(smallest))
 
     def _retry_suspect_round(self, failure: Trial) -> Schedule | None:
         """Rerun only the round of a trial that probably caused its failure; return it if it fails again.
@@ -368,9 +395,10 @@ class Search(TrialRunner):
         return sum(trial.failed for trial in self._run_schedules(iter([schedule] * CONFIRMATION_RUNS)))
 
     def _first_failure(self, schedules: Sequence[Schedule]) -> Schedule | None:
-        """Run schedules until one breaks the network; return the rounds that it reached, or None.
+        """Run schedules until one breaks the network; return the part of it that was executed, or None.
 
-        Results are cached in ``_outcomes``, which also counts towards ``MAX_SHRINKING_TRIALS``.
+        ``_outcomes`` caches each result by the text of the schedule's timeline, so that none runs twice. No
+        more trials start once it has ``MAX_SHRINKING_TRIALS`` entries.
         """
         by_timeline = {repr(self.space.timeline(schedule)): schedule for schedule in schedules}
         for timeline in by_timeline:
@@ -387,9 +415,8 @@ class Search(TrialRunner):
                 # When shrinking a failed recovery, a violated trial that recovered shows a different bug.
                 is_other_bug = self._must_not_recover and trial.recovered
                 failed = trial.failed and not is_other_bug
-                self._outcomes[repr(self.space.timeline(trial.schedule))] = (
-                    trial.executed_schedule if failed else None
-                )
+                timeline = repr(self.space.timeline(trial.schedule))
+                self._outcomes[timeline] = trial.executed_schedule if failed else None
                 if failed:
                     self._failures[trial.executed_schedule] = trial
                     return trial.executed_schedule
@@ -446,19 +473,7 @@ class Search(TrialRunner):
 
     def _record(self, earlier: Sequence[Counterexample], counterexample: Counterexample) -> None:
         """Set the findings to ``earlier`` and ``counterexample``, and write a scenario for each."""
-        duplicate = next(
-            (finding for finding in earlier if self._is_duplicate(finding, counterexample)), None
-        )
-        if duplicate:  # keep the one that was reproduced more often
-            counterexample = replace(
-                counterexample if counterexample.reproductions > duplicate.reproductions else duplicate,
-                duplicates=duplicate.duplicates + 1,
-            )
-        # Rank reproduced findings first, then those within the fault model, then the earliest.
-        ranked = sorted(
-            [*(finding for finding in earlier if finding is not duplicate), counterexample],
-            key=lambda finding: (not finding.reproductions, bool(finding.hazards), finding.after_s),
-        )
+        ranked = self._ranked_findings(earlier, counterexample)
         for stale in self.findings[len(ranked) :]:
             stale.file.unlink(missing_ok=True)
             stale.report.unlink(missing_ok=True)
@@ -467,12 +482,34 @@ class Search(TrialRunner):
             for number, finding in enumerate(ranked, 1)
         ]
         for finding in self.findings:
-            summary = f"{finding.reason} ({finding.status})"
-            scenario = with_aged_volumes(self.scenario) if finding.is_aged else self.scenario
-            text = finding_text(scenario, finding.timeline, self.seed, summary, self.folder)
-            RunDirectory(self.folder).write(finding.file, text)
-            RunDirectory(self.folder).write(finding.report, upstream_report(finding, text, finding.run))
+            self._write_finding(finding)
         self._save()
+
+    def _ranked_findings(
+        self, earlier: Sequence[Counterexample], new: Counterexample
+    ) -> list[Counterexample]:
+        """Return the ``earlier`` findings and the ``new`` one, the most convincing first.
+
+        If the new finding duplicates an earlier one, only the one that was reproduced more often is kept.
+        """
+        duplicate = next((finding for finding in earlier if self._is_duplicate(finding, new)), None)
+        if duplicate:
+            better = new if new.reproductions > duplicate.reproductions else duplicate
+            new = replace(better, duplicates=duplicate.duplicates + 1)
+        others = [finding for finding in earlier if finding is not duplicate]
+        # Rank reproduced findings first, then those within the fault model, then the earliest.
+        return sorted(
+            [*others, new],
+            key=lambda finding: (not finding.reproductions, bool(finding.hazards), finding.after_s),
+        )
+
+    def _write_finding(self, finding: Counterexample) -> None:
+        """Write the scenario that reproduces a finding, and its bug report."""
+        summary = f"{finding.reason} ({finding.status})"
+        scenario = with_aged_volumes(self.scenario) if finding.is_aged else self.scenario
+        text = finding_text(scenario, finding.timeline, self.seed, summary, self.folder)
+        RunDirectory(self.folder).write(finding.file, text)
+        RunDirectory(self.folder).write(finding.report, upstream_report(finding, text, finding.run))
 
     def _save(self) -> None:
         data = {"schema": 0, "seed": self.seed, **self.to_json()}
@@ -483,21 +520,17 @@ class Search(TrialRunner):
     def _simulated_failures(self, limit: int) -> Iterator[Schedule | None]:
         """Yield shrunk schedules that break the simulation, as candidates for live trials.
 
-        Yield None after a simulation without a new failure, so that the caller can attend to its trials.
+        At most ``limit`` random schedules are simulated. Yield None after each one without a new failure, so
+        that the caller can attend to its trials.
         """
         rng, yielded, spent_s = random.Random(self.seed), set[Schedule](), 0.0
-        postponed = hazardous_defaults(self.space, HAZARDS_FROM)
+        # Leave out the default faults that a system need not survive, such as a disk wipe.
+        excluded_templates = hazardous_defaults(self.space, HAZARDS_FROM)
         for number in range(1, limit + 1):
             if spent_s > SIMULATION_BUDGET_S:
                 return
             began_s = self._clock.now()
-            schedule: Schedule | None = self.space.generate(rng, postponed)
-            if schedule and self._breaks_simulation(schedule):
-                schedule = shrink_schedule(
-                    schedule, lambda candidates: next(filter(self._breaks_simulation, candidates), None)
-                )
-            else:
-                schedule = None
+            schedule = self._shrink_in_simulation(self.space.generate(rng, without=excluded_templates))
             spent_s += self._clock.now() - began_s
             if schedule is None or schedule in yielded:
                 yield None
@@ -505,6 +538,14 @@ class Search(TrialRunner):
             yielded.add(schedule)
             self.note(f"simulated {number} fault schedules and found a failing one; trying it on live nodes")
             yield schedule
+
+    def _shrink_in_simulation(self, schedule: Schedule | None) -> Schedule | None:
+        """Return a shrunk version of a schedule that breaks the simulation, or None if it does not."""
+        if not schedule or not self._breaks_simulation(schedule):
+            return None
+        return shrink_schedule(
+            schedule, lambda candidates: next(filter(self._breaks_simulation, candidates), None)
+        )
 
     def _breaks_simulation(self, schedule: Schedule) -> bool:
         """Return whether a schedule breaks the simulation; False once interrupted, to stop quickly."""

@@ -261,18 +261,37 @@ def read_gate(
     fields = validate_model(GateFields, document.data, (), report, what="a gate")
     if fields is None or report.found:
         return LoadedGate(None, sort_problems(report.found, str(path)))
+
     network_path = str(network.absolute()) if network else ""
     reader = _Reader(path.parent, fields, document, report, survey, network_path, allow_exec=allow_exec)
     series = reader.series()
     notes = tuple(dict.fromkeys(report.notes))
     _check_never(fields.rules.never, reader.scenarios, report)
-    for index, name in enumerate(fields.rules.covers):
-        if name not in DEFECTS:
-            report.add(("pass", "covers", index), f"unknown defect '{name}'{nearest_or_all(name, DEFECTS)}")
+    _check_covers(fields.rules.covers, report)
     if report.found:
         return LoadedGate(None, sort_problems(report.found, str(path)), notes=notes)
+
+    gate = _build_gate(path, raw, fields, series, network_path)
+    gate_warnings = list(warnings(gate, reader.scenarios, has_network=bool(fields.network)))
+    return LoadedGate(
+        gate,
+        problems=(),
+        warnings=gate_warnings,
+        scenarios=reader.scenarios,
+        missing=_reset_problems(gate, report),
+        notes=notes,
+    )
+
+
+def _build_gate(
+    path: Path, raw: bytes, fields: GateFields, series: Sequence[Series], network_path: str
+) -> Gate:
+    """Build a gate from the validated ``fields`` of the file at ``path``, whose content is ``raw``.
+
+    ``network_path``, unless empty, is a file that overrides every scenario's network.
+    """
     limits, rules = fields.limits, fields.rules
-    gate = Gate(
+    return Gate(
         name=fields.gate,
         series=tuple(series),
         rules=Rules(rules.held, rules.never, rules.inconclusive, rules.slower, rules.covers),
@@ -287,15 +306,6 @@ def read_gate(
         file=str(path.absolute()),
         sha256=hashlib.sha256(raw).hexdigest(),
         folder=str(path.parent.absolute()),
-    )
-    gate_warnings = list(warnings(gate, reader.scenarios, has_network=bool(fields.network)))
-    return LoadedGate(
-        gate,
-        problems=(),
-        warnings=gate_warnings,
-        scenarios=reader.scenarios,
-        missing=_reset_problems(gate, report),
-        notes=notes,
     )
 
 
@@ -363,22 +373,29 @@ class _Reader:
                 )
                 break
             entry_series = expand_sweep(plain_series, scenario.sweep) if item.sweep else [plain_series]
-            for series in entry_series:
-                if series.name in self.scenarios:
-                    text = f"duplicate scenario name '{series.name}': give this entry a unique 'name'"
-                    self._report.add(loc, text)
-                    break
-                self.scenarios[series.name] = scenario
-                expanded.append(series)
+            expanded += self._register_series(entry_series, scenario, loc)
         return expanded
+
+    def _register_series(self, entry_series: Sequence[Series], scenario: Scenario, loc: Loc) -> list[Series]:
+        """Record ``scenario`` in ``scenarios`` under the name of each series, and return those series.
+
+        Stop at the first name that is already taken, and report it at ``loc``.
+        """
+        registered = []
+        for series in entry_series:
+            if series.name in self.scenarios:
+                text = f"duplicate scenario name '{series.name}': give this entry a unique 'name'"
+                self._report.add(loc, text)
+                break
+            self.scenarios[series.name] = scenario
+            registered.append(series)
+        return registered
 
     def _load_series(self, item: SeriesFields, loc: Loc) -> tuple[Scenario, Series] | None:
         """Return the scenario and series of a ``scenarios`` entry, or report its errors and return None."""
         file = _absolute_path(self._folder, item.file)
         raw_scenario = _raw_scenario(file)
-        # Precedence: ``--network``, the entry's network, the scenario's own, then the gate's default.
-        network = item.network or ("" if "network" in raw_scenario else self._fields.network)
-        network_path = self._network or (_absolute_path(self._folder, network) if network else "")
+        network_path = self._network_path(item, raw_scenario)
         overrides = {
             name: self._format_argument(value, (*loc, "set", name)) for name, value in item.set.items()
         }
@@ -397,20 +414,13 @@ class _Reader:
             allow_exec=self._allow_exec,
         )
         self._report.notes += loaded.notes
-        # If the scenario loads without the entry's overrides, then they are the cause.
-        if (
-            loaded.problems
-            and overrides
-            and load(Path(file), network=network_path or None, file=file).scenario
-        ):
-            self._report.add((*loc, "set"), f"{item.file}: {loaded.problems[0].message}")
-            return None
-        for load_problem in loaded.problems:
-            # A problem without a position of its own is reported at the gate file's entry.
-            if load_problem.line:
-                self._report.found.append(load_problem)
-            else:
-                self._report.add((*loc, "file"), f"{load_problem.file}: {load_problem.message}")
+        if loaded.problems and overrides:
+            # If the scenario loads without the entry's overrides, then they are the cause.
+            without_overrides = load(Path(file), network=network_path or None, file=file)
+            if without_overrides.scenario:
+                self._report.add((*loc, "set"), f"{item.file}: {loaded.problems[0].message}")
+                return None
+        self._report_scenario_problems(loaded.problems, loc)
         if loaded.scenario is None:
             return None
         scenario = loaded.scenario
@@ -430,6 +440,22 @@ class _Reader:
             has_faults=bool(scenario.timeline),
         )
         return scenario, series
+
+    def _network_path(self, item: SeriesFields, raw_scenario: Mapping[str, Any]) -> str:
+        """Return the path of the network file for a ``scenarios`` entry, or "" if it uses none.
+
+        The precedence is ``--network``, the entry's network, the scenario's own, then the gate's default.
+        """
+        network = item.network or ("" if "network" in raw_scenario else self._fields.network)
+        return self._network or (_absolute_path(self._folder, network) if network else "")
+
+    def _report_scenario_problems(self, problems: Sequence[Problem], entry_loc: Loc) -> None:
+        """Report a scenario's problems at their own lines or, lacking one, at its entry in the gate file."""
+        for load_problem in problems:
+            if load_problem.line:
+                self._report.found.append(load_problem)
+            else:
+                self._report.add((*entry_loc, "file"), f"{load_problem.file}: {load_problem.message}")
 
     def _format_argument(self, value: Any, loc: Loc) -> str:
         """Format a value as a command-line argument. A scalar keeps its text in the gate file, if known."""
@@ -490,6 +516,13 @@ def _check_never(names: Sequence[str], scenarios: Mapping[str, Scenario], report
                 f"add {{always: {{{name}: …}}}} to one"
             )
             report.add(loc, text)
+
+
+def _check_covers(names: Sequence[str], report: Report) -> None:
+    """Report each defect in the ``covers`` rule that is unknown."""
+    for index, name in enumerate(names):
+        if name not in DEFECTS:
+            report.add(("pass", "covers", index), f"unknown defect '{name}'{nearest_or_all(name, DEFECTS)}")
 
 
 def _reset_problems(gate: Gate, report: Report) -> list[Problem]:

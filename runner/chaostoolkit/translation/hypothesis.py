@@ -140,11 +140,17 @@ class Hypothesis:
         # Without timeline steps, the probes can be checked only before the faults.
         checks_before = not steps or strategy not in ("after-method-only", "during-method-only")
         if checks_before:
+            # ``STEADY`` is the condition that stands for all of these probes. A deadline is needed only if
+            # they may block for longer than the default one.
             deadline_field = {"within": seconds(self.blocking_s)} if self.blocking_s > BEFORE_WITHIN_S else {}
             self.expect.insert(0, {"before": "faults", **deadline_field, "that": STEADY})
-        if steps and strategy not in ("before-method-only", "during-method-only"):
+        if not steps:
+            return
+        checks_after = strategy not in ("before-method-only", "during-method-only")
+        if checks_after:
             self.expect.append({"after": "faults", "within": self._deadline(pause_s), "that": STEADY})
-        if steps and strategy in ("during-method-only", "continuously"):
+        checks_throughout = strategy in ("during-method-only", "continuously")
+        if checks_throughout:
             self.expect.append({"always": STEADY})
 
     def _deadline(self, pause_s: float) -> str:

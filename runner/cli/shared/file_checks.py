@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json as jsonlib
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import asdict
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -33,21 +33,8 @@ def check_files(
     gates = [file for file in files if inputs.is_gate(file)]
     scenario_files = [file for file in files if file not in gates]
     scenarios, problems = inputs.read(scenario_files, network=network, params=param, sets=sets)
-    # Plan each scenario. The result for each file is (problems, warnings).
-    plan_findings = {str(file): inputs.plan_problems(file, scenario) for file, scenario in scenarios.items()}
-    problems += [problem for file_problems, _ in plan_findings.values() for problem in file_problems]
-    # Check a scenario's sweep values only if the scenario itself can be planned.
-    for file, scenario in scenarios.items():
-        planning_problems, _ = plan_findings[str(file)]
-        if scenario.sweep and not planning_problems:
-            problems += sweep_problems(
-                file, scenario.sweep, network, inputs.parse_pairs("--param", param), sets
-            )
-    warnings = [
-        {"file": file, "text": text}
-        for file, (_, file_warnings) in plan_findings.items()
-        for text in file_warnings
-    ]
+    planning_problems, warnings = _check_plans(scenarios, network, param, sets)
+    problems += planning_problems
     sizes = {str(file): _describe_size(scenario) for file, scenario in scenarios.items()}
     for file in gates:
         file_problems, file_warnings, size = _check_gate(file, network)
@@ -61,6 +48,30 @@ def check_files(
     else:
         _print_results(problems, warnings, sizes)
     return exit_codes.BAD_INPUT if problems else exit_codes.HELD
+
+
+def _check_plans(
+    scenarios: Mapping[Path, Scenario], network: Path | None, param: Sequence[str], sets: Sequence[str]
+) -> tuple[list[Problem], list[dict[str, str]]]:
+    """Plan each scenario and its sweep, and return the problems and the warnings.
+
+    ``network``, ``param`` and ``sets`` are the values of ``--network``, ``--param`` and ``--set``.
+    """
+    problems: list[Problem] = []
+    warnings: list[dict[str, str]] = []
+    plannable: dict[Path, Scenario] = {}
+    for file, scenario in scenarios.items():
+        file_problems, file_warnings = inputs.plan_problems(file, scenario)
+        problems += file_problems
+        warnings += [{"file": str(file), "text": text} for text in file_warnings]
+        if not file_problems:
+            plannable[file] = scenario
+    for file, scenario in plannable.items():
+        if scenario.sweep:
+            problems += sweep_problems(
+                file, scenario.sweep, network, inputs.parse_pairs("--param", param), sets
+            )
+    return problems, warnings
 
 
 def _print_results(

@@ -46,24 +46,33 @@ def audit(
                 f"{node}/{fact}": _NodeAudit(chain, common_heights, records[node].why)
                 for node, chain in layer.items()
             }
-    # Each round requests one height per node and fact, until no audit has a height left.
-    while heights := {
-        key: next_height
-        for key, node_audit in audits.items()
-        if (next_height := node_audit.next_height()) is not None
-    }:
+    _read_heights(audits, requests, fetch)
+    return {
+        fact: {node: audits[f"{node}/{fact}"].result() for node in chains} for fact, chains in by_fact.items()
+    }
+
+
+def _read_heights(
+    audits: Mapping[str, _NodeAudit], requests: Mapping[str, Mapping[str, Any]], fetch: Fetch
+) -> None:
+    """Read one height per audit in each round, until none has a height left or ``fetch`` returns None.
+
+    An audit's key identifies its request and its response. ``requests`` has each query's request by its key.
+    """
+    while True:
+        next_heights = {key: node_audit.next_height() for key, node_audit in audits.items()}
+        heights = {key: height for key, height in next_heights.items() if height is not None}
+        if not heights:
+            return
         round_requests = [
             {**audits[key].request(requests, height), "key": key} for key, height in heights.items()
         ]
         timeout_s = max(TIMEOUT_S, *(request.get("timeout", 0.0) for request in round_requests))
         responses = fetch(round_requests, timeout_s)
         if responses is None:
-            break
+            return
         for key, height in heights.items():
             audits[key].add_response(height, responses.get(key, {"status": 0, "why": "unreachable"}))
-    return {
-        fact: {node: audits[f"{node}/{fact}"].result() for node in chains} for fact, chains in by_fact.items()
-    }
 
 
 def shared_heights(chains: Sequence[NodeChain]) -> list[int]:
@@ -132,23 +141,12 @@ class _NodeAudit:
         A failed request is queued for one retry. A height without a block is recorded as ``EMPTY`` once
         control queries at other heights have proved that it is an empty slot.
         """
-        key, status = self._query.key, response["status"]
-        query = QueryState(self._query, max_missed_samples=1)
-        # ``QueryState`` parses only samples, so wrap the response in a minimal one.
-        failure = f"status {status}" if status else response.get("why", "")
-        # In a sample, an outcome is True for a success, and otherwise the text of the failure.
-        outcome = True if 200 <= status < 300 else failure
-        sample = {
-            "answers": {key: outcome},
-            "bodies": {key: response.get("body", "")},
-            "asked": {key: height},
-        }
-        query.update(sample, t=0.0, wall_of=lambda node, at: at)  # times do not matter in an audit
+        query = self._parse_response(height, response)
         result = query.result(self._fact)
         if result == "found":
             self._hashes[height] = dict(query.points(self._fact))[height]
         else:
-            if not status:  # the node did not respond at all
+            if not response["status"]:  # the node did not respond at all
                 self._failures += 1
             if result == "failed" and height not in self._reasons:
                 self._queue.append(height)  # one retry
@@ -156,6 +154,22 @@ class _NodeAudit:
         # This response may complete the proof that an earlier height is an empty slot.
         if (empty_height := self._slots.add_result(height, result)) is not None:
             self._hashes[empty_height] = EMPTY
+
+    def _parse_response(self, height: int, response: Mapping[str, Any]) -> QueryState:
+        """Return a new query state that has seen only this response to the request for ``height``."""
+        key, status = self._query.key, response["status"]
+        query = QueryState(self._query, max_missed_samples=1)
+        # ``QueryState`` parses only samples, so wrap the response in a minimal one. In a sample, an outcome
+        # is True for a success, and otherwise the text of the failure.
+        failure = f"status {status}" if status else response.get("why", "")
+        outcome = True if 200 <= status < 300 else failure
+        sample = {
+            "answers": {key: outcome},
+            "bodies": {key: response.get("body", "")},
+            "asked": {key: height},
+        }
+        query.update(sample, t=0.0, wall_of=lambda node, at: at)  # times do not matter in an audit
+        return query
 
     def result(self) -> NodeAudit:
         """Return the blocks that were read, the number of heights requested, and why one is missing.

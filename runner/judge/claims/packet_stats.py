@@ -229,16 +229,21 @@ def _expected_fraction_range(parameter: str, link: LinkCondition, case: Measured
         return link.duplicate * (1 - link.loss) ** 2, link.duplicate
     if parameter == "corrupt":
         return link.corrupt * (1 - HEADER_FRACTION), link.corrupt
-    # The remaining parameter is reordering. Jitter above half the packet interval can reorder any fraction.
-    jitter_reorders = link.jitter_s > case.stats.gap_s / 2
+    return _expected_reordering(link, packet_interval_s=case.stats.gap_s)
+
+
+def _expected_reordering(link: LinkCondition, packet_interval_s: float) -> tuple[float, float]:
+    """Return the lowest and highest fraction of packets that should arrive out of order under ``link``."""
+    # Jitter above half the packet interval can reorder any fraction.
+    jitter_reorders = link.jitter_s > packet_interval_s / 2
     if not link.reorder:
         return 0.0, (1.0 if jitter_reorders else 0.0)
-    packets_in_flight = int(link.delay_s / case.stats.gap_s) if case.stats.gap_s else 1
+    packets_in_flight = int(link.delay_s / packet_interval_s) if packet_interval_s else 1
     # A reordered packet skips the delay, which shows only if it overtakes a delayed packet. There is none
     # if each earlier packet that would be in flight was itself reordered or lost.
     reordered_or_lost = link.reorder + link.loss * (1 - link.reorder)
-    invisible = reordered_or_lost ** max(1, packets_in_flight)
-    return link.reorder * (1 - invisible), (1.0 if jitter_reorders else link.reorder)
+    invisible_fraction = reordered_or_lost ** max(1, packets_in_flight)
+    return link.reorder * (1 - invisible_fraction), (1.0 if jitter_reorders else link.reorder)
 
 
 def _compare_probability(parameter: str, case: MeasuredPair, level: float) -> Match:
@@ -283,8 +288,7 @@ def _compare_delay_or_jitter(parameter: str, case: MeasuredPair) -> Match:
     The result is inconclusive unless the measurement is closer to the expected increase than to that of the
     alternative condition.
 
-    ``parameter`` is "delay_s" or "jitter_s". The tolerance is a fraction of the expected increase, but at
-    least ``DELAY_S``.
+    ``parameter`` is "delay_s" or "jitter_s".
     """
     stats, baseline = case.stats, case.base
     if stats.median is None or stats.p90 is None:
@@ -293,17 +297,11 @@ def _compare_delay_or_jitter(parameter: str, case: MeasuredPair) -> Match:
         return Match(None, _ms(stats.median), "no measurement without the fault to compare with")
     if parameter == "delay_s":
         measured = stats.median - baseline.median
-        expected = quantile(case.expected, 0.5) - quantile(case.base_condition, 0.5)
-        alternative = quantile(case.alternative, 0.5) - quantile(case.base_condition, 0.5)
-        # Under jitter, the median has a standard error of jitter / sqrt(packets). Allow three of those.
-        sampling_error_s = 3 * case.expected.jitter_s / stats.sent**0.5
-        tolerance_s = max(DELAY_S, DELAY_SHARE * abs(expected)) + sampling_error_s
+        expected, alternative, tolerance_s = _predicted_delay_increase(case)
     else:
         # Jitter is measured as the spread between the median and the 90th percentile.
         measured = stats.p90 - stats.median - (baseline.p90 - baseline.median)
-        expected = _spread(case.expected) - _spread(case.base_condition)
-        alternative = _spread(case.alternative) - _spread(case.base_condition)
-        tolerance_s = max(DELAY_S, JITTER_SHARE * abs(expected))
+        expected, alternative, tolerance_s = _predicted_spread_increase(case)
     tolerance_s += stats.late_s  # the scheduling delay of the measurement itself
     # A bandwidth limit adds queueing delay, which does not disprove the fault.
     max_queueing_s = float("inf") if case.expected.rate_bit_s else 0.0
@@ -322,6 +320,32 @@ def _compare_delay_or_jitter(parameter: str, case: MeasuredPair) -> Match:
     return Match(True, text)
 
 
+def _predicted_delay_increase(case: MeasuredPair) -> tuple[float, float, float]:
+    """Predict by how many seconds the median delay exceeds that of the baseline.
+
+    Return the increase under the expected condition, the increase under the alternative, and the tolerance.
+    """
+    expected = quantile(case.expected, 0.5) - quantile(case.base_condition, 0.5)
+    alternative = quantile(case.alternative, 0.5) - quantile(case.base_condition, 0.5)
+    # Under jitter, the median has a standard error of jitter / sqrt(packets). Allow three of those.
+    sampling_error_s = 3 * case.expected.jitter_s / case.stats.sent**0.5
+    # The tolerance is a fraction of the expected increase, but at least ``DELAY_S``.
+    tolerance_s = max(DELAY_S, DELAY_SHARE * abs(expected)) + sampling_error_s
+    return expected, alternative, tolerance_s
+
+
+def _predicted_spread_increase(case: MeasuredPair) -> tuple[float, float, float]:
+    """Predict by how many seconds the spread between p50 and p90 of the delay exceeds that of the baseline.
+
+    Return the increase under the expected condition, the increase under the alternative, and the tolerance.
+    """
+    expected = _spread(case.expected) - _spread(case.base_condition)
+    alternative = _spread(case.alternative) - _spread(case.base_condition)
+    # The tolerance is a fraction of the expected increase, but at least ``DELAY_S``.
+    tolerance_s = max(DELAY_S, JITTER_SHARE * abs(expected))
+    return expected, alternative, tolerance_s
+
+
 def _spread(link: LinkCondition) -> float:
     """Return the expected difference between the p90 and the median delay, in seconds."""
     return quantile(link, 0.9) - quantile(link, 0.5)
@@ -334,47 +358,55 @@ def _compare_throughput(case: MeasuredPair) -> Match:
     """Check that the throughput matches the bandwidth limit or, without one, exceeds the former limit.
 
     The result is inconclusive if the link or the test traffic was too slow to show the limit.
-    ``RATE_SHARE`` is the relative tolerance. A rate above ``RATE_FREE`` times a limit clearly exceeds it.
+    ``RATE_SHARE`` is the relative tolerance.
     """
     stats = case.stats
     limit, former_limit = case.expected.rate_bit_s, case.alternative.rate_bit_s
     if stats.rate is None:
         return Match(None, "no test traffic arrived", "throughput was not measured")
     text = f"{_bits(stats.rate)} throughput"
-    # No limit is expected, as after a heal: the throughput must clearly exceed the former limit.
-    if limit is None:
+    if limit is None:  # as after a heal
         assert former_limit is not None
-        if stats.rate > RATE_FREE * former_limit:
-            return Match(True, text)
-        if stats.rate <= (1 + RATE_SHARE) * former_limit:
-            return Match(False, f"only {text}")
-        return Match(
-            None,
-            text,
-            f"{text}, too close to the former limit of {format_bit_rate(former_limit)} to verify its removal",
-        )
+        return _compare_with_former_limit(stats.rate, former_limit, text)
     if stats.rate > (1 + RATE_SHARE) * limit:
         return Match(False, text)
-    # The throughput is within the limit. That is evidence only if the test offered clearly more, the limit
-    # was nearly reached, and the link is faster without it.
-    delivery_ratio = (1 - case.expected.loss) * (1 - HEADER_FRACTION * case.expected.corrupt)
-    if stats.offered is not None and stats.offered * delivery_ratio < RATE_FREE * limit:
-        return Match(
-            None,
-            text,
-            f"the test could send only {_bits(stats.offered)}, too little to exceed the bandwidth limit",
-        )
-    if stats.rate < (1 - RATE_SHARE) * limit * delivery_ratio:
-        reason = f"only {text}: the nodes' own traffic used the rest, or the link is slower than the limit"
+    if reason := _limit_unproven_reason(case, stats.rate, limit, text):
         return Match(None, text, reason)
-    baseline = case.base
-    if baseline is not None and baseline.rate is not None and baseline.rate < (1 + RATE_SHARE) * limit:
-        return Match(
-            None,
-            text,
-            f"throughput was only {_bits(baseline.rate)} without the limit, so the limit has no effect",
-        )
     return Match(True, text)
+
+
+def _compare_with_former_limit(rate: float, former_limit: float, rate_text: str) -> Match:
+    """Check that a measured ``rate`` (bit/s) clearly exceeds a bandwidth limit that should have been removed.
+
+    A rate above ``RATE_FREE`` times the limit confirms the removal, and one within the limit's relative
+    tolerance (``RATE_SHARE``) disproves it. ``rate_text`` describes the rate in the result.
+    """
+    if rate > RATE_FREE * former_limit:
+        return Match(True, rate_text)
+    if rate <= (1 + RATE_SHARE) * former_limit:
+        return Match(False, f"only {rate_text}")
+    reason = (
+        f"{rate_text}, too close to the former limit of {format_bit_rate(former_limit)} to verify its removal"
+    )
+    return Match(None, rate_text, reason)
+
+
+def _limit_unproven_reason(case: MeasuredPair, rate: float, limit: float, rate_text: str) -> str:
+    """Return why a measured ``rate`` within the bandwidth ``limit`` does not prove that limit, or "".
+
+    It is evidence only if the test offered clearly more, the limit was nearly reached, and the link is faster
+    without the limit. Both values are in bit/s, and ``rate_text`` describes the rate in a message.
+    """
+    # The fraction of packets that are neither lost nor dropped for a corrupted header.
+    delivery_ratio = (1 - case.expected.loss) * (1 - HEADER_FRACTION * case.expected.corrupt)
+    offered, baseline = case.stats.offered, case.base
+    if offered is not None and offered * delivery_ratio < RATE_FREE * limit:
+        return f"the test could send only {_bits(offered)}, too little to exceed the bandwidth limit"
+    if rate < (1 - RATE_SHARE) * limit * delivery_ratio:
+        return f"only {rate_text}: the nodes' own traffic used the rest, or the link is slower than the limit"
+    if baseline is not None and baseline.rate is not None and baseline.rate < (1 + RATE_SHARE) * limit:
+        return f"throughput was only {_bits(baseline.rate)} without the limit, so the limit has no effect"
+    return ""
 
 
 def _bits(rate: float) -> str:

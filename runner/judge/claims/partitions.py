@@ -14,7 +14,7 @@ from runner.judge.claims.result import TOLERANCE_S, ClaimResult, format_span, th
 from runner.judge.claims.stream_measurement import StreamMeasurement
 from runner.judge.state.index import JournalIndex
 from runner.judge.state.occurrences import Interval, Occurrence
-from runner.predicates.graph_algorithms import block_of
+from runner.predicates.graph_algorithms import Reach, block_of
 from runner.predicates.share import names
 from runner.records.verdict import Evidence
 
@@ -36,23 +36,10 @@ def cut_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -
     end = index.closed if interval.end is None else interval.end
     fault_midpoint = active_midpoint(index, occurrence, interval, end)
     monitored = _pairs(index, occurrence, interval.start, end, fault_midpoint)
-    # The heartbeats of a step that is scheduled at run time may begin after the step was due.
-    # So a pair is usable if its heartbeats passed at any time before the partition was actually injected.
-    change = index.model_timeline.near(interval.start)
-    injected_at = max(interval.start, change.at) if change else interval.start
-    usable = [heartbeats for heartbeats in monitored if heartbeats.passed_before(injected_at)]
+    usable = _passed_before_injection(index, interval, monitored)
     excluded = [heartbeats for heartbeats in monitored if heartbeats not in usable]
-    evidence: list[Evidence] = []
-    if excluded:
-        text = names([heartbeats.name for heartbeats in excluded], 5)
-        evidence.append(
-            Evidence(
-                "excluded node pairs",
-                "reachable before the fault",
-                f"unreachable before the fault: {text}",
-                interval.start,
-            )
-        )
+    evidence = [_exclusion_evidence(excluded, interval.start)] if excluded else []
+
     # Look for counterexamples: heartbeats, scans and connections that crossed the partition.
     leaks = [
         item for heartbeats in usable for item in heartbeats.passed(occurrence.name, interval.start, end)
@@ -60,45 +47,44 @@ def cut_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -
     scan_times, scan_leaks = _scan_evidence(index, occurrence, interval.start, end)
     traffic, saw_connections = traffic_across(index, occurrence, interval.start, end)
     evidence += leaks + scan_leaks + traffic
+
     # Look for confirmation: heartbeats that stopped. Their ``state`` is False while they are dropped.
-    cut_at_start = _cut_at_once(index, interval, usable)
-    first_drops = (
-        heartbeats.first(through=False, start=interval.start, end=end) for heartbeats in cut_at_start
-    )
-    stop_times = [t for t in first_drops if t is not None]
+    stop_times = _stop_times(index, interval, usable, end)
     stopped = [heartbeats for heartbeats in usable if heartbeats.state(fault_midpoint) is False]
     if stopped:
         text = f"heartbeats stopped on {len(stopped)} of {len(usable)} monitored node pairs"
         first_stop = min(stop_times, default=None)
         evidence.append(Evidence("heartbeats", "none pass", text, at_s=first_stop, agrees=not leaks))
+
     healed, healed_at, heal_problem = verify_heal(index, usable, end)
     if heal_problem:
         agrees = False if healed is False else None
         evidence.append(
             Evidence("heartbeats after the heal", "all pass", heal_problem, at_s=end, agrees=agrees)
         )
-    if not usable and not scan_times and not saw_connections:
+
+    was_tested = usable or scan_times or saw_connections
+    if not was_tested:
         reason = (
-            "no heartbeat, reachability scan or connection tested the partition"
-            if not monitored
-            else "the node pairs were already unreachable before the fault"
+            "the node pairs were already unreachable before the fault"
+            if monitored
+            else "no heartbeat, reachability scan or connection tested the partition"
         )
         return ClaimResult(
             effective=None, healed=healed, evidence=tuple(evidence), why=reason, why_left=heal_problem
         )
+
     is_disproved = bool(leaks or scan_leaks or traffic)
     # Without a counterexample, one stopped pair or one scan confirms the partition, unless there is a gap in
     # the coverage.
     is_unobserved = bool(usable) and not stopped and not scan_times
     effective = three_valued(disproved=is_disproved, unverified=is_unobserved)
     observed_pairs = {heartbeats.pair for heartbeats in (*stopped, *excluded)}
+    unmonitored_link = ""
+    if not scan_times and not is_disproved:  # a scan covers every link
+        unmonitored_link = _unmonitored_link(index, occurrence, fault_midpoint, observed_pairs)
     coverage_gap = (
-        ""
-        if scan_times or is_disproved
-        else _unmonitored_link(index, occurrence, fault_midpoint, observed_pairs)
-    )
-    coverage_gap = (
-        coverage_gap
+        unmonitored_link
         or _never_reachable(index, occurrence, fault_midpoint, monitored)
         or monitoring_gap(index, interval.start, end)
         or bypass_reason(index, occurrence)
@@ -116,6 +102,42 @@ def cut_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -
         why=unverified_reason if effective is None else "",
         why_left=heal_problem,
     )
+
+
+def _passed_before_injection(
+    index: JournalIndex, interval: Interval, pairs: list[Heartbeats]
+) -> list[Heartbeats]:
+    """Return the heartbeats, out of ``pairs``, that passed at any time before the partition was injected.
+
+    The actual time of the injection counts, because the heartbeats of a step that is scheduled at run time
+    may begin after the step was due.
+    """
+    injection = index.model_timeline.near(interval.start)
+    injected_at = max(interval.start, injection.at) if injection else interval.start
+    return [heartbeats for heartbeats in pairs if heartbeats.passed_before(injected_at)]
+
+
+def _exclusion_evidence(excluded: list[Heartbeats], at_s: float) -> Evidence:
+    """Name the node pairs that cannot verify a partition, because they were unreachable before it."""
+    text = names([heartbeats.name for heartbeats in excluded], 5)
+    return Evidence(
+        what="excluded node pairs",
+        expected="reachable before the fault",
+        seen=f"unreachable before the fault: {text}",
+        at_s=at_s,
+    )
+
+
+def _stop_times(index: JournalIndex, interval: Interval, pairs: list[Heartbeats], end: float) -> list[float]:
+    """Return when heartbeats stopped on each of the ``pairs`` that the partition cuts from its start.
+
+    A pair whose heartbeats did not stop by ``end`` is left out.
+    """
+    cut_at_start = _cut_at_once(index, interval, pairs)
+    first_drops = (
+        heartbeats.first(through=False, start=interval.start, end=end) for heartbeats in cut_at_start
+    )
+    return [t for t in first_drops if t is not None]
 
 
 def _cut_at_once(index: JournalIndex, interval: Interval, pairs: list[Heartbeats]) -> list[Heartbeats]:
@@ -238,16 +260,13 @@ def _scan_evidence(
     involved = occurrence.involved_nodes
     node_names = [node.name for node in index.nodes]
     margin_s = SCAN_MARGIN_S + 2 * longest_transit_s(index)
-    # Skip scans near a change of the model.
     for t, reach in index.reachability_scans:
-        if (
-            not start + margin_s <= t <= end - margin_s
-            or len(index.model_timeline.between(t - margin_s, t + margin_s)) > 1
-        ):
+        if not start + margin_s <= t <= end - margin_s:
             continue
-        # A scan groups nodes with equal reachability into blocks, and lists the unreachable pairs of blocks.
-        block_index = block_of(reach)
-        _, cut_blocks = reach
+        # A scan takes time, so it counts only if the active faults did not change around it.
+        states_around_scan = index.model_timeline.between(t - margin_s, t + margin_s)
+        if len(states_around_scan) > 1:
+            continue
         # Nodes that briefly escaped the partition are reported separately.
         not_escaped = [node for node in node_names if node not in escaped_at(index, t)]
         cut_pairs = [
@@ -259,12 +278,7 @@ def _scan_evidence(
         if not cut_pairs:
             continue
         scan_times.append(t)
-        leaking = [
-            (a, b)
-            for a, b in cut_pairs
-            if a in block_index and b in block_index and (block_index[a], block_index[b]) not in cut_blocks
-        ]
-        if leaking:
+        if leaking := _reachable_pairs(reach, cut_pairs):
             text = names([f"{a}→{b}" for a, b in leaking], 5)
             suffix = f"while '{occurrence.name}' should have been active"
             finding = f"at {t - index.start:.2f} s packets passed {text} {suffix}"
@@ -274,6 +288,18 @@ def _scan_evidence(
                 )
             )
     return scan_times, counterexamples[:3]
+
+
+def _reachable_pairs(scan: Reach, pairs: list[Pair]) -> list[Pair]:
+    """Return the (sender, receiver) ``pairs`` that a scan found reachable, ignoring nodes that it lacks."""
+    # A scan groups nodes with equal reachability into blocks, and lists the unreachable pairs of blocks.
+    block_index = block_of(scan)
+    _, cut_blocks = scan
+    return [
+        (a, b)
+        for a, b in pairs
+        if a in block_index and b in block_index and (block_index[a], block_index[b]) not in cut_blocks
+    ]
 
 
 def traffic_across(

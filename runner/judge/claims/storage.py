@@ -150,15 +150,18 @@ def _prove_crash(index: JournalIndex, occurrence: Occurrence, interval: Interval
     if "crash_pause" in occurrence.claims:
         return result
     for node, crashed_at, restarted_at in _crashes(index, occurrence, interval):
-        if result.effective and not any(
-            crashed_at <= t <= restarted_at for t in _lifecycle_times(index, "exited", node)
-        ):
+        if result.effective and not _has_exited(index, node, crashed_at, restarted_at):
             result = replace(result, effective=None, why=f"{node} was not seen to exit at its crash point")
         if restarted_at == inf:
             result = replace(result, healed=None, why_left=f"{node} was not restarted after its crash")
-        elif result.healed_at is not None:
+        elif result.healed_at is not None:  # the fault is healed only once every target runs again
             result = replace(result, healed_at=max(result.healed_at, restarted_at))
     return result
+
+
+def _has_exited(index: JournalIndex, node: str, start: float, end: float) -> bool:
+    """Return whether the node was seen to exit in the time range."""
+    return any(start <= t <= end for t in _lifecycle_times(index, "exited", node))
 
 
 def _prove_crash_power_loss(index: JournalIndex, occurrence: Occurrence, interval: Interval) -> ClaimResult:

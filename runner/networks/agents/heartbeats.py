@@ -19,6 +19,8 @@ _IN_FLIGHT_S = 0.5
 """The time allowed after a sending gap for the receiver to report that heartbeats resumed."""
 _FIRST_S = 0.1
 """The maximum delay from the end of a sending gap to the first heartbeat."""
+_NEVER_SENT = (0.0, float("-inf"))
+"""The sending interval of a host that has not reported one."""
 
 Event = Mapping[str, Any]
 _Pair = tuple[str, str, str | int | None, str | None]
@@ -57,32 +59,50 @@ class Heartbeats:
     def _pop_confirmed(self, pair: _Pair) -> list[dict[str, Any]]:
         """Pop a pair's confirmed events, and return those that change its reported reachability.
 
-        An event's ``through`` is false for a loss, which is confirmed once the sender is known to have been
-        sending at the time. Unconfirmed events stay queued.
+        An event's ``through`` is false for a loss of heartbeats, and true when they resume. A loss stays
+        queued, with all later events, until it is known whether the sender was sending at the time.
         """
         events, confirmed = self._unconfirmed[pair], list[dict[str, Any]]()
         while events:
-            event, next_events = events[0], events[1:2]
+            event = events[0]
             if not event["through"]:
-                never_sent = (0.0, float("-inf"))
-                sending_since, sending_until = self._sending_intervals.get(event["sender"], never_sent)
-                # Heartbeats can be lost only from the time that they were being sent.
-                loss_start = max(sending_since, event["since"])
-                has_sending_gap = sending_since > event["since"]
-                # If heartbeats resumed right after a gap in sending, that gap explains the loss.
-                if has_sending_gap and next_events and next_events[0]["since"] <= loss_start + _FIRST_S:
+                next_event = events[1] if len(events) > 1 else None
+                if self._is_due_to_sending_gap(event, next_event):
                     del events[0]
                     continue
-                # Keep the loss queued until the sender reports that it was sending for long enough.
-                # After a gap, the receiver also needs time to report that heartbeats resumed.
-                confirmed_at = loss_start + (_IN_FLIGHT_S if has_sending_gap else 0.0)
-                if sending_until < confirmed_at:
+                loss_start = self._confirmed_loss_start(event)
+                if loss_start is None:
                     break
                 event["since"] = loss_start
-            del events[0], event["sender"]
+            del events[0]
+            del event["sender"]  # ``beat`` added this key only for the confirmation
             if self._reported.get(pair) is not event["through"]:
                 self._reported[pair] = event["through"]
                 confirmed.append(event)
         if not events:
             del self._unconfirmed[pair]
         return confirmed
+
+    def _is_due_to_sending_gap(self, loss: Event, next_event: Event | None) -> bool:
+        """Return whether heartbeats were missed only because their sender had paused.
+
+        That is the case if the sender resumed after the ``loss`` began, and heartbeats arrived right away.
+        ``next_event`` is the pair's next report, if any, which says when they arrived again.
+        """
+        sending_since, _ = self._sending_intervals.get(loss["sender"], _NEVER_SENT)
+        has_sending_gap = sending_since > loss["since"]
+        if not has_sending_gap or next_event is None:
+            return False
+        resumed_at: float = next_event["since"]
+        return resumed_at <= sending_since + _FIRST_S
+
+    def _confirmed_loss_start(self, loss: Event) -> float | None:
+        """Return from when heartbeats were sent but lost, or None until the sender has confirmed sending."""
+        sending_since, sending_until = self._sending_intervals.get(loss["sender"], _NEVER_SENT)
+        missed_since: float = loss["since"]
+        # Heartbeats can be lost only from the time that they were being sent.
+        loss_start = max(sending_since, missed_since)
+        # After a gap in sending, the receiver needs time to report that heartbeats resumed.
+        has_sending_gap = sending_since > missed_since
+        confirmed_at = loss_start + (_IN_FLIGHT_S if has_sending_gap else 0.0)
+        return None if sending_until < confirmed_at else loss_start

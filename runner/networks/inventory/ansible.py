@@ -113,21 +113,15 @@ def _read_ini(text: str, inventory: _Inventory) -> None:
                 group_name, section_kind = section["name"].strip(), section["kind"]
                 inventory.groups.setdefault(group_name, Group())
                 continue
-            # A host pattern may begin with a bracket too: a range followed by more text, as in
-            # ``[1:3].example.com``, or an IPv6 address with a port, as in ``[::1]:22``.
-            is_host_pattern = not _RANGE.fullmatch(line) and (_RANGE.match(line) or _WITH_PORT.match(line))
-            if not is_host_pattern:
+            if not _is_bracketed_host(line):
                 raise InventoryError(
                     f"line {number}: '{line}' is not a valid section header: expected [NAME], "
                     "[NAME:children] or [NAME:vars]"
                 )
         group = inventory.groups[group_name]
         if section_kind == "vars":
-            key, _, value = line.partition("=")
-            # A comment is dropped only after a quoted string or an integer, as Ansible does.
-            literal = _LITERAL.fullmatch(value.strip())
-            without_comment = literal[1] if literal else value.strip()
-            group.variables[key.strip()] = without_comment.strip("'\"")
+            key, value = _read_ini_variable(line)
+            group.variables[key] = value
             continue
         try:
             member, *assignments = shlex.split(line, comments=True)
@@ -135,10 +129,28 @@ def _read_ini(text: str, inventory: _Inventory) -> None:
             raise InventoryError(f"line {number}: {error}") from None
         if section_kind == "children":
             group.children.append(member)
-            continue
-        split_assignments = (assignment.partition("=") for assignment in assignments)
-        host_variables = {variable: setting for variable, _, setting in split_assignments}
-        inventory.add_hosts(group, member, host_variables)
+        else:
+            split_assignments = (assignment.partition("=") for assignment in assignments)
+            host_variables = {variable: setting for variable, _, setting in split_assignments}
+            inventory.add_hosts(group, member, host_variables)
+
+
+def _is_bracketed_host(line: str) -> bool:
+    """Return whether an INI line that begins with a bracket is a host pattern.
+
+    That is a range followed by more text, as in ``[1:3].example.com``, or an IPv6 address with a port, as in
+    ``[::1]:22``.
+    """
+    return not _RANGE.fullmatch(line) and bool(_RANGE.match(line) or _WITH_PORT.match(line))
+
+
+def _read_ini_variable(line: str) -> tuple[str, str]:
+    """Split a ``KEY=VALUE`` line of a ``:vars`` section into the key and the unquoted value."""
+    key, _, value = line.partition("=")
+    # A comment is dropped only after a quoted string or an integer, as Ansible does.
+    literal = _LITERAL.fullmatch(value.strip())
+    without_comment = literal[1] if literal else value.strip()
+    return key.strip(), without_comment.strip("'\"")
 
 
 def _read_yaml(name: str, raw: Any, inventory: _Inventory) -> None:
@@ -153,18 +165,18 @@ def _read_yaml(name: str, raw: Any, inventory: _Inventory) -> None:
             raise InventoryError(f"'{key}' of group '{name}' must be a mapping: end each name with a colon")
     group.variables.update(raw.get("vars") or {})
     for key in raw:  # in file order, because a host's later variables override its earlier ones
-        if key not in ("hosts", "children"):
-            continue
-        for member, definition in (raw[key] or {}).items():
-            if key == "children":
-                group.children.append(str(member))
-                _read_yaml(str(member), definition, inventory)
-            elif isinstance(definition or {}, dict):
-                inventory.add_hosts(group, str(member), definition or {})
-            else:
-                raise InventoryError(
-                    f"host '{member}' needs a mapping of variables: {{ansible_host: ADDRESS}}"
-                )
+        if key == "children":
+            for child, definition in (raw[key] or {}).items():
+                group.children.append(str(child))
+                _read_yaml(str(child), definition, inventory)
+        elif key == "hosts":
+            for host, definition in (raw[key] or {}).items():
+                variables = definition or {}
+                if not isinstance(variables, dict):
+                    raise InventoryError(
+                        f"host '{host}' needs a mapping of variables: {{ansible_host: ADDRESS}}"
+                    )
+                inventory.add_hosts(group, str(host), variables)
 
 
 class _Inventory:

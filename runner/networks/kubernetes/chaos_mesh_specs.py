@@ -63,14 +63,15 @@ def _cuts(cuts: Mapping[str, Any]) -> Iterator[tuple[str, Sequence[str], Sequenc
     """
     blocks, cut = cuts["blocks"], {(i, j) for i, j in cuts["cut"]}
     for i, block in enumerate(blocks):
-        # A symmetric cut is listed only under the lower of its two blocks.
-        both_ways = [peer for j in range(i + 1, len(blocks)) if {(i, j), (j, i)} <= cut for peer in blocks[j]]
-        one_way = [
-            peer
-            for j in range(len(blocks))
-            if i != j and (i, j) in cut and (j, i) not in cut
-            for peer in blocks[j]
-        ]
+        both_ways: list[str] = []
+        one_way: list[str] = []
+        for j, other_block in enumerate(blocks):
+            if j == i or (i, j) not in cut:
+                continue
+            if (j, i) not in cut:
+                one_way += other_block
+            elif i < j:  # a symmetric cut is listed only under the lower of its two blocks
+                both_ways += other_block
         if both_ways:
             yield "both", block, both_ways
         if one_way:

@@ -45,29 +45,32 @@ def _problem(plan: Plan, occurrence: PlannedOccurrence, text: str) -> PlanProble
 
 def _dependency_cycles(plan: Plan) -> Iterator[PlanProblem]:
     """Report unscheduled steps whose start times form a dependency cycle."""
+    # Map each unscheduled step to the step whose start or end it waits for. ``split.2`` belongs to ``split``.
     waits_for = {
         step.name: step.at.name.split(".")[0]
         for step in plan.scenario.timeline
         if step.name in plan.open_steps and step.at is not None and step.at.anchor in ("start", "end")
     }
-    acyclic: set[str] = set()
+    outside_cycles: set[str] = set()  # a chain that reaches one of these steps need not be followed further
     for step in plan.scenario.timeline:
-        # Follow the chain of steps that this one waits for. ``path`` is an ordered set of those visited.
-        path = {step.name: None}
-        name = waits_for.get(step.name)
-        while name is not None and name not in path and name not in acyclic:
-            path[name] = None
-            name = waits_for.get(name)
-        if name == step.name:
-            chain = ", which waits for ".join(f"'{waiting}'" for waiting in [*list(path)[1:], name])
+        # Follow the chain of steps that this one waits for. ``visited`` serves as an ordered set.
+        visited = {step.name: None}
+        awaited = waits_for.get(step.name)
+        while awaited is not None and awaited not in visited and awaited not in outside_cycles:
+            visited[awaited] = None
+            awaited = waits_for.get(awaited)
+        if awaited == step.name:  # the chain leads back to this step
+            _, *intermediate_steps = visited
+            chain = ", which waits for ".join(f"'{name}'" for name in [*intermediate_steps, awaited])
             yield PlanProblem(
                 f"dependency cycle: this step waits for {chain}; give one of these steps a fixed 'at'",
                 step.name,
                 step.line,
             )
+        elif awaited in visited:  # the chain leads into a cycle of other steps
+            outside_cycles.add(step.name)
         else:
-            # If the chain leads into a cycle of other steps, only this step is known to be outside it.
-            acyclic.update([step.name] if name in path else path)
+            outside_cycles.update(visited)
 
 
 def _starts_after_time_limit(plan: Plan) -> Iterator[PlanProblem]:
@@ -112,11 +115,10 @@ def _conflict(first: PlannedOccurrence, second: PlannedOccurrence, shared: list[
 
 def _overlap(first: PlannedOccurrence, second: PlannedOccurrence) -> bool:
     """Return whether two fault occurrences start together or are active at the same time."""
-    starts_before_other_ends = (
-        first.end_s is None or second.start_s < first.end_s,
-        second.end_s is None or first.start_s < second.end_s,
-    )
-    return first.start_s == second.start_s or all(starts_before_other_ends)
+    second_starts_before_first_ends = first.end_s is None or second.start_s < first.end_s
+    first_starts_before_second_ends = second.end_s is None or first.start_s < second.end_s
+    start_together = first.start_s == second.start_s
+    return start_together or (second_starts_before_first_ends and first_starts_before_second_ends)
 
 
 def _unknown_versions(plan: Plan) -> Iterator[PlanProblem]:
@@ -130,16 +132,16 @@ def _unknown_versions(plan: Plan) -> Iterator[PlanProblem]:
     for occurrence in upgrades:
         # Apply the upgrade to a healthy network, to learn the version that each target gets.
         healthy = healthy_model(plan, occurrence.start_s)
-        versions = occurrence.fault.effect(healthy, Hit(occurrence.chosen, 0.0)).on_nodes(Version)
+        upgraded = occurrence.fault.effect(healthy, Hit(occurrence.chosen, 0.0))
+        versions = upgraded.on_nodes(Version)
         unknown = [
             node for node, version in versions.items() if version.name not in versions_by_node.get(node, ())
         ]
         if unknown:
-            defined = ", ".join(sorted(map(str, versions_by_node.get(unknown[0], ())))) or "none"
-            subject = (
-                f"{unknown[0]} and {len(unknown) - 1} more have" if len(unknown) > 1 else f"{unknown[0]} has"
-            )
-            text = f"{subject} no version '{versions[unknown[0]].name}' (the group defines: {defined})"
+            first_node, more_count = unknown[0], len(unknown) - 1
+            defined = ", ".join(sorted(map(str, versions_by_node.get(first_node, ())))) or "none"
+            subject = f"{first_node} and {more_count} more have" if more_count else f"{first_node} has"
+            text = f"{subject} no version '{versions[first_node].name}' (the group defines: {defined})"
             yield _problem(plan, occurrence, text)
 
 
@@ -198,6 +200,26 @@ def _blast_radius_exceeded(plan: Plan) -> Iterator[PlanProblem]:
     if limit is None:
         return
     members = {node.name for node in plan.nodes if not node.helper}
+    peak_count, peak_at, peak_occurrences = _peak_disruption(plan, members)
+    size = plan.participants.count(members)
+    if peak_count > limit * size + 1e-9:  # the margin absorbs float error
+        # Blame the last occurrence, and name the others.
+        together = _together_with(peak_occurrences[:-1])
+        percent = 100 * peak_count / size
+        noun = plan.participants.noun
+        text = f"at {peak_at:g}s this step{together} affects {peak_count} of {size} {noun} ({percent:.3g}%)"
+        yield _problem(
+            plan,
+            peak_occurrences[-1],
+            f"{text}, which exceeds the blast radius limit (limits: hit: {100 * limit:g}%)",
+        )
+
+
+def _peak_disruption(plan: Plan, members: set[str]) -> tuple[int, float, list[PlannedOccurrence]]:
+    """Find the first time at which faults disrupt the most participants, counting only the nodes ``members``.
+
+    Return the number of those participants, the time, and the fault occurrences that disrupt them.
+    """
     peak_count, peak_at = 0, 0.0
     peak_occurrences: list[PlannedOccurrence] = []
     for at in change_times(plan):
@@ -211,22 +233,12 @@ def _blast_radius_exceeded(plan: Plan) -> Iterator[PlanProblem]:
         count = plan.participants.count(disrupted)
         if count > peak_count:
             peak_count, peak_at, peak_occurrences = count, at, occurrences
-    size = plan.participants.count(members)
-    if peak_count > limit * size + 1e-9:  # the margin absorbs float error
-        # Blame the last occurrence, and name the others.
-        together = (
-            " together with " + ", ".join(other.name for other in peak_occurrences[:-1])
-            if len(peak_occurrences) > 1
-            else ""
-        )
-        percent = 100 * peak_count / size
-        noun = plan.participants.noun
-        text = f"at {peak_at:g}s this step{together} affects {peak_count} of {size} {noun} ({percent:.3g}%)"
-        yield _problem(
-            plan,
-            peak_occurrences[-1],
-            f"{text}, which exceeds the blast radius limit (limits: hit: {100 * limit:g}%)",
-        )
+    return peak_count, peak_at, peak_occurrences
+
+
+def _together_with(others: list[PlannedOccurrence]) -> str:
+    """Return " together with a, b" for a message, or an empty string if there are no other occurrences."""
+    return " together with " + ", ".join(other.name for other in others) if others else ""
 
 
 def _disrupted_nodes(occurrence: PlannedOccurrence, at: float) -> set[str]:
@@ -280,13 +292,10 @@ def _no_quorum(plan: Plan) -> Iterator[PlanProblem]:
             continue
         model = model_at(plan, at)
         surviving, total = surviving_stake(plan, model, at)
-        if 2 * surviving <= total:
+        lacks_majority = 2 * surviving <= total
+        if lacks_majority:
             reported.add(kills[-1].name)
-            together = (
-                " together with " + ", ".join(occurrence.name for occurrence in kills[:-1])
-                if len(kills) > 1
-                else ""
-            )
+            together = _together_with(kills[:-1])
             is_weighted = set(stake.values()) != {1.0}
             unit = "stake" if is_weighted else plan.participants.noun
             yield _problem(

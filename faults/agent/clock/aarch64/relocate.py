@@ -78,9 +78,13 @@ def syscall_stub(number: int) -> bytes:
 def choose_patch_site(image: bytes, entry: int, size: int) -> tuple[int, bytes, bytes]:
     """Choose the instruction to patch, keeping any landing pad at the function's entry.
 
-    Returns its offset, the instruction with which the stub undoes the pad, and the pad itself if the
-    trampoline must repeat it. The last two may be empty. Raises Refusal if the function branches back to the
-    patched instruction, which would re-enter the stub.
+    The function has ``size`` bytes from the offset ``entry`` of the vDSO image. Returns three values:
+
+    - the offset of the instruction to patch;
+    - the instruction with which the stub undoes the landing pad, if it needs undoing;
+    - in that case the landing pad itself, which the trampoline repeats.
+
+    Raises Refusal if the function branches back to the patched instruction, which would re-enter the stub.
     """
     # ``_PADS`` maps each landing pad (a BTI or PAC instruction) to the instruction that undoes it, or None.
     first_instruction = _word(image, entry)
@@ -111,35 +115,55 @@ def relocate_instruction(word: int, source: int, place: int) -> int:
             raise RelocationError(
                 "cannot relocate a bl instruction: it could return to the trampoline at any time"
             )
+        # Keep the target. The offset field counts instructions, which are 4 bytes long.
         target = source + 4 * _field(word, *offset_field)
         return _with_field(word, *offset_field, (target - place) >> 2)
     if word & 0x1F000000 == 0x10000000:  # adr, adrp
-        is_adrp = word >> 31
-        # The displacement is split: bits 5-23 hold its upper part, bits 29-30 its lowest two bits.
-        displacement = _field(word, 5, 19) << 2 | word >> 29 & 3
-        if is_adrp:  # adrp counts 4 KiB pages, adr counts bytes
-            displacement += (source >> 12) - (place >> 12)
-        else:
-            displacement += source - place
-        with_low_bits = word & ~(3 << 29) | (displacement & 3) << 29
-        return _with_field(with_low_bits, lowest_bit=5, width=19, value=displacement >> 2)
-    # The instructions accepted below do not depend on their address, so they move unchanged.
-    encoding_class = word >> 25 & 15  # bits 25-28
-    if encoding_class in (4, 6, 12, 14):  # loads and stores
-        return word
-    # Data processing (immediate), except autiasppc.
-    if encoding_class in (8, 9) and word & 0xFF800000 != 0xF3800000:
-        return word
-    # Data processing (register), except pointer authentication that depends on the PC.
-    if encoding_class in (5, 13) and word & 0xFFFF8000 != 0xDAC18000:
-        return word
-    if encoding_class in (7, 15):  # SIMD and floating point
-        return word
-    if word & 0xFFFFF01F == 0xD503201F or word & 0xFFFFF000 == 0xD5033000:  # hints, barriers
-        return word
-    if word & 0xFFF00000 == 0xD5300000:  # mrs
+        return _relocate_adr(word, source, place)
+    if _is_position_independent(word):
         return word
     raise RelocationError(f"unsupported instruction {word:08x}")
+
+
+def _relocate_adr(word: int, source: int, destination: int) -> int:
+    """Re-encode an ``adr`` or ``adrp`` instruction, so that it computes the same address after a move.
+
+    The instruction moves from the offset ``source`` to ``destination``. Raises RelocationError.
+    """
+    is_adrp = word >> 31
+    # The displacement is split: bits 5-23 hold its upper part, bits 29-30 its lowest two bits.
+    upper_part = _field(word, lowest_bit=5, width=19)
+    low_bits = (word >> 29) & 0b11
+    displacement = (upper_part << 2) | low_bits
+    if is_adrp:  # adrp counts 4 KiB pages, adr counts bytes
+        displacement += (source >> 12) - (destination >> 12)
+    else:
+        displacement += source - destination
+    without_low_bits = word & ~(0b11 << 29)
+    with_new_low_bits = without_low_bits | ((displacement & 0b11) << 29)
+    return _with_field(with_new_low_bits, lowest_bit=5, width=19, value=displacement >> 2)
+
+
+def _is_position_independent(word: int) -> bool:
+    """Return whether an instruction is known to behave the same at any address.
+
+    The caller must have ruled out PC-relative branches, literal loads, ``adr`` and ``adrp``.
+    """
+    encoding_class = (word >> 25) & 0b1111  # bits 25-28, the field op0 of the A64 encoding
+    if encoding_class in (4, 6, 12, 14):  # loads and stores
+        return True
+    if encoding_class in (8, 9):  # data processing (immediate)
+        is_autiasppc = word & 0xFF800000 == 0xF3800000
+        return not is_autiasppc
+    if encoding_class in (5, 13):  # data processing (register)
+        is_pc_based_authentication = word & 0xFFFF8000 == 0xDAC18000
+        return not is_pc_based_authentication
+    if encoding_class in (7, 15):  # SIMD and floating point
+        return True
+    is_hint = word & 0xFFFFF01F == 0xD503201F
+    is_barrier = word & 0xFFFFF000 == 0xD5033000
+    is_mrs = word & 0xFFF00000 == 0xD5300000
+    return is_hint or is_barrier or is_mrs
 
 
 def move(image: bytes, at: int, place: int, pad: bytes = b"") -> bytes:

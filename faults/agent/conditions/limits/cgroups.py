@@ -159,19 +159,25 @@ class Cgroup:
             newcomers = {
                 pid: (start_ticks(pid), group) for pid, group in outside.items() if pid not in moved_pids
             }
-            # The undo record must be rewritten only for a process that would return to the wrong cgroup.
-            default_cgroup, recorded_origins = self.default_origin, self.origins
-            needs_record = any(
-                origin != default_cgroup and pid not in recorded_origins
-                for pid, (_, origin) in newcomers.items()
-            )
-            if needs_record:
-                self.origins |= newcomers
-                self._write_undo_record(self.record)
+            self._record_origins(newcomers)
             for pid in outside:
                 self._move(pid)
             moved_pids += list(newcomers)
         return moved_pids
+
+    def _record_origins(self, newcomers: dict[int, tuple[int, str]]) -> None:
+        """Add processes to the undo record, unless all of them would return to the right cgroup anyway.
+
+        ``newcomers`` maps pid → (start time, original cgroup). A process without a record of its own returns
+        to ``default_origin``.
+        """
+        needs_record = any(
+            origin != self.default_origin and pid not in self.origins
+            for pid, (_, origin) in newcomers.items()
+        )
+        if needs_record:
+            self.origins |= newcomers
+            self._write_undo_record(self.record)
 
     def _move(self, pid: int) -> None:
         try:
@@ -187,10 +193,7 @@ class Cgroup:
         """Enable the controller in ``cgroup.subtree_control`` of all ancestors (cgroup v2 only)."""
         if self.tree.version == 1:
             return
-        ancestors = [self.tree.mount]
-        for part in os.path.relpath(self._parent, self.tree.mount).split("/"):
-            if part != ".":
-                ancestors.append(os.path.join(ancestors[-1], part))
+        ancestors = self._ancestors()
         disabled = [
             ancestor
             for ancestor in ancestors
@@ -216,6 +219,14 @@ class Cgroup:
                 f"the cgroup controller {controller} is not delegated to {self._parent} and cannot be enabled"
                 f" in {problem.filename}: {problem.strerror}"
             ) from None
+
+    def _ancestors(self) -> list[str]:
+        """Return the paths of this cgroup's ancestors, from the hierarchy's root down to its parent."""
+        ancestors = [self.tree.mount]
+        for part in os.path.relpath(self._parent, self.tree.mount).split("/"):
+            if part != ".":  # the relative path is "." if the parent is the root
+                ancestors.append(os.path.join(ancestors[-1], part))
+        return ancestors
 
     def put(self, file: str, value: str) -> None:
         """Write a cgroup control file. Raises CgroupError."""
@@ -258,16 +269,7 @@ def restore_and_remove(record: Mapping[str, Any], *, patience_s: float) -> str |
     while os.path.isdir(folder):
         try:
             _disable_controllers(folder)
-            for pid, (started, original_cgroup) in record["was"].items():
-                is_same_process = start_ticks(int(pid)) == started  # the pid may have been reused
-                if is_same_process and int(pid) in processes(folder):
-                    _move(int(pid), _nearest_existing(original_cgroup))
-            for _ in range(_PASSES):  # repeat, because the processes may fork meanwhile
-                pids = processes(folder)
-                for pid in pids:
-                    _move(pid, _nearest_existing(home))
-                if not pids:
-                    break
+            _move_out(folder, origins=record["was"], default_origin=home)
             os.rmdir(folder)
             return None
         except FileNotFoundError:
@@ -278,6 +280,23 @@ def restore_and_remove(record: Mapping[str, Any], *, patience_s: float) -> str |
             return error
         time.sleep(_PAUSE_S)
     return None
+
+
+def _move_out(folder: str, origins: Mapping[str, Any], default_origin: str) -> None:
+    """Move all processes out of the cgroup ``folder``. Raises OSError.
+
+    ``origins`` maps pid → (start time, original cgroup). The other processes move to ``default_origin``.
+    """
+    for pid, (started, original_cgroup) in origins.items():
+        is_same_process = start_ticks(int(pid)) == started  # the pid may have been reused
+        if is_same_process and int(pid) in processes(folder):
+            _move(int(pid), _nearest_existing(original_cgroup))
+    for _ in range(_PASSES):  # repeat, because the processes may fork meanwhile
+        remaining_pids = processes(folder)
+        if not remaining_pids:
+            return
+        for remaining_pid in remaining_pids:
+            _move(remaining_pid, _nearest_existing(default_origin))
 
 
 def undo_group(record: Mapping[str, Any]) -> str | None:

@@ -25,13 +25,20 @@ def crash_line(path: str, start: int = 0) -> str:
     size = container_logs.size(path)
     # If ``start`` lies outside the log, as after a truncation, the whole log counts as new.
     new_bytes = size - start if 0 <= start <= size else size
-    byte_budget, data = min(_TAIL_BYTES, new_bytes), b""
-    # The log may consist of several files. Collect its tail from the newest backwards.
-    for file in reversed(container_logs.files(path)):
-        if length := min(byte_budget - len(data), container_logs.size_of(file)):
-            data = _tail(file, length) + data
+    data = _log_tail(path, min(_TAIL_BYTES, new_bytes))
     entries = (container_logs.strip_escapes(container_logs.read(line).text) for line in data.split(b"\n"))
-    return excerpt(_last_fatal([entry.decode(errors="replace") for entry in entries]), _MAX_CHARS)
+    lines = [entry.decode(errors="replace") for entry in entries]
+    return excerpt(_last_fatal(lines), _MAX_CHARS)
+
+
+def _log_tail(path: str, size: int) -> bytes:
+    """Return up to ``size`` bytes from the end of a log, which may consist of several files."""
+    data = b""
+    for file in reversed(container_logs.files(path)):  # the newest first
+        length = min(size - len(data), container_logs.size_of(file))
+        if length:
+            data = _tail(file, length) + data
+    return data
 
 
 def _tail(path: str, size: int) -> bytes:
