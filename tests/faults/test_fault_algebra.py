@@ -76,7 +76,7 @@ def folded(faults):
     return model
 
 
-def test_every_fault_has_a_test_sample():
+def test_example_faults_of_the_property_tests_cover_every_fault_kind():
     assert {kind for kind, _ in WRITTEN} == set(catalogue())
 
 

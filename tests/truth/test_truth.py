@@ -145,7 +145,7 @@ def test_a_log_truncation_long_after_a_restart_causes_no_wrong_verdict():
     assert_correct(script, Visibility(Queries("log"), outages), expectation)
 
 
-def test_simulation_can_generate_test_cases_for_every_check_of_the_reference_judge():
+def test_simulation_has_a_test_case_generator_for_each_covered_predicate_and_computed_fact():
     assert not set(CHECKS) - {generator.name for generator in GENERATORS}
 
 
