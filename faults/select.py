@@ -28,27 +28,12 @@ def select(wanted: Targets, pool: Pool, *, avoid_busy: bool = True) -> tuple[str
     ChoiceError (no match, too few nodes, an unknown name) and Undecided (facts or a graph are needed).
     """
     measure, _graph = graph_criterion(wanted.by) or (None, None)
-    ranks_nodes = measure not in (None, "cut_vertex")
+    ranks_nodes = measure not in (None, "cut_vertex")  # ``cut_vertex`` filters, so it needs no ``pick``
     if ranks_nodes and wanted.pick is None:
         raise ChoiceError(f"'by: {wanted.by}' ranks the nodes: add 'pick' to set how many to target")
     named_explicitly, candidates = _resolve_names(wanted.of or ("nodes",), pool)
-    nodes = [n for n in pool.nodes if n.name in candidates and _matches(n, wanted)]
-    if wanted.where is not None:
-        if not pool.facts:
-            raise Undecided(str(wanted.where))
-        nodes = _filter_by_bound(wanted.where, nodes, pool)
-    if wanted.but:
-        _, excluded = _resolve_names(wanted.but, pool)
-        nodes = [n for n in nodes if n.name not in excluded]
-    if not nodes:
-        raise ChoiceError(f"{describe(wanted)}: no node matches")
-    # Nodes that have not started or have left are selected only by name.
-    nodes = [n for n in nodes if n.name in named_explicitly or n.name not in pool.absent]
-    if not nodes:
-        departed = pool.left or frozenset()
-        all_left = bool(departed) and pool.absent <= departed
-        reason = "have left the network permanently" if all_left else "are still waiting to be started"
-        raise ChoiceError(f"{describe(wanted)}: all matching nodes {reason}")
+    matching = _apply_filters(wanted, candidates, pool)
+    nodes = _without_absent(wanted, matching, named_explicitly, pool)
     # Busy nodes are the targets of an overlapping step of the same kind.
     busy = pool.busy if avoid_busy else frozenset()
     if wanted.pick is None:
@@ -59,6 +44,40 @@ def select(wanted: Targets, pool: Pool, *, avoid_busy: bool = True) -> tuple[str
             )
         return tuple(_take(wanted, available, count=None, pool=pool))
     return _pick(wanted, nodes, named_explicitly, busy, pool)
+
+
+def _apply_filters(wanted: Targets, candidates: frozenset[str], pool: Pool) -> list[NodeInfo]:
+    """Return the ``candidates`` that pass all of the selector's filters, in network order.
+
+    Raises ChoiceError if none does, and Undecided if ``where`` needs facts that have not been observed yet.
+    """
+    nodes = [n for n in pool.nodes if n.name in candidates and _matches(n, wanted)]
+    if wanted.where is not None:
+        if not pool.facts:
+            raise Undecided(str(wanted.where))
+        nodes = _filter_by_bound(wanted.where, nodes, pool)
+    if wanted.but:
+        _, excluded = _resolve_names(wanted.but, pool)
+        nodes = [n for n in nodes if n.name not in excluded]
+    if not nodes:
+        raise ChoiceError(f"{describe(wanted)}: no node matches")
+    return nodes
+
+
+def _without_absent(
+    wanted: Targets, nodes: Sequence[NodeInfo], named: frozenset[str], pool: Pool
+) -> list[NodeInfo]:
+    """Drop the nodes that have not started or have left, except those that the selector ``named`` explicitly.
+
+    Raises ChoiceError if no node remains.
+    """
+    remaining = [n for n in nodes if n.name in named or n.name not in pool.absent]
+    if not remaining:
+        departed = pool.left or frozenset()
+        all_left = bool(departed) and pool.absent <= departed
+        reason = "have left the network permanently" if all_left else "are still waiting to be started"
+        raise ChoiceError(f"{describe(wanted)}: all matching nodes {reason}")
+    return remaining
 
 
 def _pick(
@@ -75,40 +94,48 @@ def _pick(
     matching = {n.name: n for n in nodes}
     # From here on, one node represents each participant. ``clients`` maps it to all its matching nodes.
     clients = {participants.representatives(names)[0]: names for names in participants.split(matching)}
-    nodes = [matching[name] for name in clients]
+    representatives = [matching[name] for name in clients]
+    total = len(representatives)
     busy_clients = {name: busy.intersection(names) for name, names in clients.items()}
-    free = [n for n in nodes if not busy_clients[n.name]]
-    busy_but_named = [n for n in nodes if busy_clients[n.name] and busy_clients[n.name] <= named]
+    free = [n for n in representatives if not busy_clients[n.name]]
+    busy_but_named = [n for n in representatives if busy_clients[n.name] and busy_clients[n.name] <= named]
     pool.rng.shuffle(free)
     pool.rng.shuffle(busy_but_named)
     candidates = free + busy_but_named
     if selector.by == "stake" and selector.pick.kind != "count":
-        chosen = by_stake(selector.pick, candidates, sum(n.stake for n in nodes), pool.quorum)
+        chosen = by_stake(selector.pick, candidates, sum(n.stake for n in representatives), pool.quorum)
     else:
-        count = amount_to_count(selector.pick, len(nodes), pool.quorum)
-        if count > len(nodes):
-            raise ChoiceError(f"{describe(selector)}: there are only {len(nodes)} {noun} to pick from")
-        if count > len(candidates):
-            raise ChoiceError(
-                f"{describe(selector)}: only {len(candidates)} of {len(nodes)} {noun} are not already "
-                "targeted by an overlapping step of the same kind"
-            )
-        # ``_take`` may need a live graph. Skip it for a count that is rejected below anyway.
-        selects_all_of_several = count == len(nodes) and len(nodes) > 1
-        if count == 0 or selects_all_of_several:
-            chosen = [n.name for n in candidates[:count]]
-        else:
-            chosen = _take(selector, candidates, count, pool)
+        chosen = _pick_by_count(selector, candidates, total, pool)
     if not chosen:
+        raise ChoiceError(f"{describe(selector)}: {selector.pick} of {total} {noun} rounds to zero {noun}")
+    if total > 1 and len(chosen) == total:
         raise ChoiceError(
-            f"{describe(selector)}: {selector.pick} of {len(nodes)} {noun} rounds to zero {noun}"
-        )
-    if len(chosen) == len(nodes) > 1:
-        raise ChoiceError(
-            f"{describe(selector)}: 'pick' selects all {len(nodes)} {noun}: omit 'pick' to target all nodes"
+            f"{describe(selector)}: 'pick' selects all {total} {noun}: omit 'pick' to target all nodes"
         )
     chosen_clients = {client for name in chosen for client in clients[name]}
     return tuple(name for name in matching if name in chosen_clients)
+
+
+def _pick_by_count(selector: Targets, candidates: Sequence[NodeInfo], total: int, pool: Pool) -> list[str]:
+    """Return as many of the ``candidates`` as ``selector.pick`` amounts to, out of ``total`` participants.
+
+    ``candidates`` has one node of each available participant. Raises ChoiceError if there are too few.
+    """
+    assert selector.pick is not None
+    noun = pool.participants.noun
+    count = amount_to_count(selector.pick, total, pool.quorum)
+    if count > total:
+        raise ChoiceError(f"{describe(selector)}: there are only {total} {noun} to pick from")
+    if count > len(candidates):
+        raise ChoiceError(
+            f"{describe(selector)}: only {len(candidates)} of {total} {noun} are not already "
+            "targeted by an overlapping step of the same kind"
+        )
+    # The caller rejects these two counts, so skip ``_take``, which may need a live graph.
+    selects_all_of_several = count == total and total > 1
+    if count == 0 or selects_all_of_several:
+        return [n.name for n in candidates[:count]]
+    return _take(selector, candidates, count, pool)
 
 
 def _take(selector: Targets, candidates: Sequence[NodeInfo], count: int | None, pool: Pool) -> list[str]:
@@ -159,20 +186,25 @@ def by_stake(amount: Amount, order: Sequence[NodeInfo], total: float, quorum: fl
     exact_total, quorum_fraction = _exact(total), _quorum_fraction(quorum)
     if amount.kind == "percent":
         return _nearest_subset(stakes, exact_total * Fraction(str(amount.value)) / 100)
-    if amount.kind in ("minority", "f"):
-        limit = exact_total / 2 if amount.kind == "minority" else exact_total * (1 - quorum_fraction)
-        taken, weight = [], Fraction(0)
-        for name, stake in stakes:
-            if weight + stake < limit:
-                taken.append(name)
-                weight += stake
-        return taken
-    threshold = exact_total / 2 if amount.kind == "majority" else exact_total * (1 - quorum_fraction)
+    half = exact_total / 2
+    quorum_breaking_stake = exact_total * (1 - quorum_fraction)
+    if amount.kind == "minority":
+        return _subset_below(stakes, half)
+    if amount.kind == "f":
+        return _subset_below(stakes, quorum_breaking_stake)
+    if amount.kind == "majority":
+        return _minimal_subset(stakes, is_enough=lambda weight: weight > half)
+    return _minimal_subset(stakes, is_enough=lambda weight: weight >= quorum_breaking_stake)
 
-    def is_enough(weight: Fraction) -> bool:
-        return weight > threshold if amount.kind == "majority" else weight >= threshold
 
-    return _minimal_subset(stakes, is_enough)
+def _subset_below(stakes: Sequence[tuple[str, Fraction]], limit: Fraction) -> list[str]:
+    """Take nodes in order, skipping each one that would bring their total stake to ``limit`` or above."""
+    taken, weight = [], Fraction(0)
+    for name, stake in stakes:
+        if weight + stake < limit:
+            taken.append(name)
+            weight += stake
+    return taken
 
 
 def _nearest_subset(stakes: Sequence[tuple[str, Fraction]], target: Fraction) -> list[str]:
@@ -225,23 +257,41 @@ def split_proportionally(
     """
     shuffled = list(names)
     rng.shuffle(shuffled)
-    sides: list[list[str]] = [[] for _ in parts]
     if weights is None:
-        exact_counts = [part * len(shuffled) for part in parts]
-        counts = [math.floor(exact_count) for exact_count in exact_counts]
-        by_largest_remainder = sorted(range(len(parts)), key=lambda i: counts[i] - exact_counts[i])
-        unassigned_count = len(shuffled) - sum(counts)
-        for i in by_largest_remainder[:unassigned_count]:
-            counts[i] += 1
-        for i, count in enumerate(counts):
-            sides[i], shuffled = shuffled[:count], shuffled[count:]
-        return sides
-    total = sum(_exact(weights[n]) for n in shuffled)
+        return _split_by_count(shuffled, parts)
+    return _split_by_weight(shuffled, parts, weights)
+
+
+def _split_by_count(names: list[str], parts: Sequence[Fraction]) -> list[list[str]]:
+    """Cut ``names`` into consecutive sides with the proportions ``parts``.
+
+    Each side's size is rounded down, and the sides with the largest remainders then get one more name.
+    """
+    exact_counts = [part * len(names) for part in parts]
+    counts = [math.floor(exact_count) for exact_count in exact_counts]
+    by_largest_remainder = sorted(range(len(parts)), key=lambda side: counts[side] - exact_counts[side])
+    unassigned_count = len(names) - sum(counts)
+    for side in by_largest_remainder[:unassigned_count]:
+        counts[side] += 1
+    sides = []
+    remaining = names
+    for count in counts:
+        sides.append(remaining[:count])
+        remaining = remaining[count:]
+    return sides
+
+
+def _split_by_weight(
+    names: list[str], parts: Sequence[Fraction], weights: Mapping[str, float]
+) -> list[list[str]]:
+    """Assign each name, heaviest first, to the side that is furthest below its part of the total weight."""
+    sides: list[list[str]] = [[] for _ in parts]
+    total = sum(_exact(weights[n]) for n in names)
     side_weights = [Fraction(0)] * len(parts)
-    for name in sorted(shuffled, key=lambda n: -weights[n]):
-        i = max(range(len(parts)), key=lambda i: parts[i] * total - side_weights[i])
-        sides[i].append(name)
-        side_weights[i] += _exact(weights[name])
+    for name in sorted(names, key=lambda n: -weights[n]):
+        furthest_below = max(range(len(parts)), key=lambda side: parts[side] * total - side_weights[side])
+        sides[furthest_below].append(name)
+        side_weights[furthest_below] += _exact(weights[name])
     return sides
 
 

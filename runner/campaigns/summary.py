@@ -26,13 +26,8 @@ def summarize(found: FoundRuns) -> dict[str, Any]:
     values: dict[Hashable, dict[str, str]] = {}  # each group's labels
     # A run's labels are its parameters, and the other settings that vary between the runs.
     labelled = list(zip(found.records, _group_labels(found.records), strict=True))
-    scenarios: dict[str, list[tuple[RunRecord, dict[str, str]]]] = {}
-    for record, labels in labelled:
-        scenarios.setdefault(record.scenario, []).append((record, labels))
-    # ``_label_inputs`` can add labels in place, so it must run before the records are grouped.
-    warnings = [f"{name}: {text}" for name, runs in scenarios.items() for text in _label_inputs(runs)]
-    for name, runs in scenarios.items():
-        warnings += [f"{name}: {text}" for text in _measurement_warnings([run for run, _ in runs])]
+    # This can add labels in place, so it must run before the records are grouped.
+    warnings = _label_inputs_and_warn(labelled)
     for record, labels in labelled:
         key = record.scenario, tuple(labels.items()), record.undisturbed
         groups.setdefault(key, []).append(record)
@@ -58,11 +53,26 @@ def summarize(found: FoundRuns) -> dict[str, Any]:
     }
 
 
+def _label_inputs_and_warn(labelled: Sequence[tuple[RunRecord, dict[str, str]]]) -> list[str]:
+    """Label the runs of each scenario whose programs or files differ, and return all scenarios' warnings.
+
+    ``labelled`` pairs each run with its group labels, which are modified in place.
+    """
+    scenarios: dict[str, list[tuple[RunRecord, dict[str, str]]]] = {}
+    for record, labels in labelled:
+        scenarios.setdefault(record.scenario, []).append((record, labels))
+    warnings = [f"{name}: {text}" for name, runs in scenarios.items() for text in _label_inputs(runs)]
+    for name, runs in scenarios.items():
+        warnings += [f"{name}: {text}" for text in _measurement_warnings([run for run, _ in runs])]
+    return warnings
+
+
 def _label_inputs(runs: Sequence[tuple[RunRecord, dict[str, str]]]) -> list[str]:
     """Label one scenario's runs ``inputs=#N`` if their programs or files differ, and return warnings.
 
     ``runs`` pairs each run with its group labels, which are modified in place.
     """
+    # A variant is one version of the inputs. ``assign`` appends any new one, and returns the run's variant.
     variants: list[Variant] = []
     indexes = [
         assign(variants, (tuple(values.items()), run.undisturbed), run.identity) for run, values in runs
@@ -77,6 +87,12 @@ def _label_inputs(runs: Sequence[tuple[RunRecord, dict[str, str]]]) -> list[str]
         for (_, values), index in zip(runs, indexes, strict=True):
             values[label] = f"#{index + 1}"
     conclusive = [run for run, _ in runs if run.outcome != "inconclusive"]
+    return warnings + _comparability_warnings(conclusive)
+
+
+def _comparability_warnings(conclusive: Sequence[RunRecord]) -> list[str]:
+    """Return warnings if one scenario's conclusive trials may differ in their programs or scenario file."""
+    warnings = []
     unidentified = sum(not run.identity.programs for run in conclusive)
     if 0 < unidentified < len(conclusive):
         warnings.append(

@@ -39,23 +39,11 @@ def journal(
     """Build the journal from a run's events and the content of its ``verdict.json``."""
     experiment = export(replace(scenario, resolved=without_secrets(scenario.resolved))).experiment
     clock = _Clock.of(events)
-    probes = {probe["name"]: probe for probe in experiment["steady-state-hypothesis"]["probes"]}
-    before = [result for result in verdict.get("expectations", ()) if result.get("phase") == "before"]
-    after = [result for result in verdict.get("expectations", ()) if result.get("phase") != "before"]
     faults = verdict.get("faults", ())
     # ``zero`` is the time at which the steady state was reached and the timeline started.
     steady_at = next((e["zero"] for e in events if e["event"] == "steady"), None)
     end = events[-1]["t"] if events else 0.0
-    # Without a steady state, the whole run counts as the period before the faults.
-    timeline_start = end if steady_at is None else steady_at
-    entries_before = [
-        _expectation_entry(result, probes, clock.span(0.0, timeline_start)) for result in before
-    ]
-    timeline_span = clock.span(timeline_start, end)
-    entries_after = [
-        *(_expectation_entry(result, probes, timeline_span) for result in after),
-        _verification_entry(faults, probes[PROVED], timeline_span),
-    ]
+    steady_states = _steady_states(experiment, verdict, clock, steady_at, end)
     return {
         "chaoslib-version": FORMAT,
         "platform": platform.platform(),
@@ -64,11 +52,7 @@ def journal(
         "start": clock.at(0.0),
         "status": _status(events, verdict),
         "deviated": verdict.get("verdict") == "violated",
-        "steady_states": {
-            "before": _state(entries_before),
-            "after": None if steady_at is None else _state(entries_after),
-            "during": [],
-        },
+        "steady_states": steady_states,
         "run": [
             entry
             for fault in faults
@@ -77,6 +61,37 @@ def journal(
         "rollbacks": _rollbacks(events, experiment["rollbacks"], clock),
         "end": clock.at(end),
         "duration": float(end),
+    }
+
+
+def _steady_states(
+    experiment: Mapping[str, Any],
+    verdict: Mapping[str, Any],
+    clock: _Clock,
+    steady_at: float | None,
+    end: float,
+) -> dict[str, Any]:
+    """Build the ``steady_states`` section: the pre-fault expectations in ``before``, all others in ``after``.
+
+    ``steady_at`` is when the steady state was reached, or None if it never was. ``end`` is the run's end.
+    """
+    probes = {probe["name"]: probe for probe in experiment["steady-state-hypothesis"]["probes"]}
+    before = [result for result in verdict.get("expectations", ()) if result.get("phase") == "before"]
+    after = [result for result in verdict.get("expectations", ()) if result.get("phase") != "before"]
+    # Without a steady state, the whole run counts as the period before the faults.
+    timeline_start = end if steady_at is None else steady_at
+    entries_before = [
+        _expectation_entry(result, probes, clock.span(0.0, timeline_start)) for result in before
+    ]
+    timeline_span = clock.span(timeline_start, end)
+    entries_after = [
+        *(_expectation_entry(result, probes, timeline_span) for result in after),
+        _verification_entry(verdict.get("faults", ()), probes[PROVED], timeline_span),
+    ]
+    return {
+        "before": _state(entries_before),
+        "after": None if steady_at is None else _state(entries_after),
+        "during": [],
     }
 
 
@@ -182,7 +197,11 @@ def _occurrence_entry(
     clock: _Clock,
     steady_at: float | None,
 ) -> dict[str, Any] | None:
-    """Build the action entry for one occurrence of a step; return None if it never started."""
+    """Build the action entry for one occurrence of a step; return None if it never started.
+
+    ``fault`` is the occurrence's item in ``verdict.json``. Its activity is taken from the experiment's
+    ``method``, or generated if it is not there. ``steady_at`` is when the steady state was reached.
+    """
     name = str(fault["name"])
     # An occurrence of a repeated step is named STEP.NUMBER.
     step, _, number = name.partition(".")
@@ -194,6 +213,20 @@ def _occurrence_entry(
     # A Chaos Toolkit activity has an event of its own; a fault is described by its intervals.
     if (event := next((e for e in events if _is_activity(e, name)), None)) is not None:
         return _activity_entry(event, activity, clock)
+    return _fault_entry(fault, activity, events, clock, steady_at)
+
+
+def _fault_entry(
+    fault: Mapping[str, Any],
+    activity: Mapping[str, Any],
+    events: Sequence[Mapping[str, Any]],
+    clock: _Clock,
+    steady_at: float | None,
+) -> dict[str, Any] | None:
+    """Build the entry for a fault, from its first start to its last end; return None if it never started.
+
+    ``fault`` is its item in ``verdict.json``. ``steady_at`` is when the steady state was reached, if it was.
+    """
     starts = [
         interval["started_s"]
         for interval in fault.get("intervals", ())

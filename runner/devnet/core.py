@@ -211,6 +211,16 @@ class Core(Consensus):
             return
         self.syncing = None
         from_height, self.sync_from = self.sync_from, 0
+        if self._accept_range(link, blocks, now):
+            self.sync_from = blocks[-1].height + 1
+        elif from_height <= self.ledger.finalized.height + 1:
+            link.head = None  # forget the peer's head, so that its chain is not requested again
+
+    def _accept_range(self, link: PeerLink, blocks: list[Block], now: Now) -> bool:
+        """Accept a peer's blocks in order until one fails, and log how many were new.
+
+        Return whether there were any blocks, and all of them were accepted.
+        """
         new_count = 0
         connects = bool(blocks)
         for block in blocks:
@@ -227,10 +237,7 @@ class Core(Consensus):
             self.out.append(
                 Log(f"synced {new_count} blocks up to height {blocks[-1].height} from {link.name}")
             )
-        if connects:
-            self.sync_from = blocks[-1].height + 1
-        elif from_height <= self.ledger.finalized.height + 1:
-            link.head = None
+        return connects
 
     def behind(self) -> list[PeerLink]:
         """Return the links to peers that this node is behind: their head is an unknown, unfinalized block.
@@ -311,6 +318,15 @@ class Core(Consensus):
         # A new peer also gets the votes that prove the latest finalized and justified blocks.
         if is_first_frame and not frame.votes:
             frame.votes = [vote for vote in (self.final_link, self.best_link) if vote is not None]
+        self._add_blocks_and_head(link, frame)
+        self._add_tallies(link, frame)
+
+    def _add_blocks_and_head(self, link: PeerLink, frame: Frame) -> None:
+        """Add as many recent blocks as fit, and announce the head if the peer still lacks it.
+
+        ``link.has`` holds the hashes of the blocks that the peer has. A ``link.version`` below this node's
+        version makes the next flush send blocks again.
+        """
         unsent_blocks = [block for block_hash, block in self.recent.items() if block_hash not in link.has]
         frame.blocks = portion(unsent_blocks)
         link.has.update(dict.fromkeys(block.hash for block in frame.blocks))
@@ -320,7 +336,6 @@ class Core(Consensus):
         if head.hash not in link.has and link.announced_head != head.hash:
             link.announced_head = head.hash
             frame.head = (head.height, head.hash)
-        self._add_tallies(link, frame)
 
     def _add_tallies(self, link: PeerLink, frame: Frame) -> None:
         """Add the recent acks and votes that the peer lacks, unless it already knows a quorum of them.
@@ -333,14 +348,16 @@ class Core(Consensus):
             for target, (acked, blank) in tally.acks.items():
                 # These are bitmaps: the nodes that acked, and those among them without a vote history.
                 peer_acked, peer_blank = link.known.get(("a", layer, target), (0, 0))
-                has_new_acks = acked & ~peer_acked and not self._is_quorum(peer_acked)
-                if has_new_acks or (blank & ~peer_blank and not self._is_quorum(peer_blank)):
+                new_acked, new_blank = acked & ~peer_acked, blank & ~peer_blank
+                needs_acks = new_acked and not self._is_quorum(peer_acked)
+                if needs_acks or (new_blank and not self._is_quorum(peer_blank)):
                     frame.acks.append(Ack(layer, target, acked, blank))
                     link.known["a", layer, target] = (peer_acked | acked, peer_blank | blank)
             for key, bits in tally.votes.items():
                 # ``key`` is (target, source layer, source). Votes do not use the second bitmap.
                 peer_bits, _ = link.known.get(("v", layer, *key), (0, 0))
-                if bits & ~peer_bits and not self._is_quorum(peer_bits):
+                new_voters = bits & ~peer_bits
+                if new_voters and not self._is_quorum(peer_bits):
                     frame.votes.append(Vote(layer, *key, bits))
                     link.known["v", layer, *key] = (peer_bits | bits, 0)
 

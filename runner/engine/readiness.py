@@ -153,7 +153,10 @@ class Readiness:
     def _on_check_result(
         self, ready: Ready, future: Future[tuple[float, Sequence[str]]], checked: dict[str, _Incarnation]
     ) -> None:
-        """Mark the nodes that passed a finished check as ready, and report those that timed out."""
+        """Mark the nodes that passed a finished check as ready, and report those that timed out.
+
+        ``ready`` is the check. ``checked`` has the process (incarnation) that each node had when it began.
+        """
         try:
             finished_at, not_ready = future.result()
         except LinkError:
@@ -164,16 +167,18 @@ class Readiness:
             if node not in not_ready:
                 incarnation.passed = True
                 self._set_up_or_report(node, incarnation, finished_at)
-            elif (
-                not incarnation.timeout_reported and finished_at - incarnation.since > ready.within.seconds()
-            ):
-                incarnation.timeout_reported = True
-                self._report(
-                    node, finished_at, False, f"not ready within {ready.within}: {describe_failure(ready)}"
-                )
+            elif not incarnation.timeout_reported:
+                waited_s = finished_at - incarnation.since
+                if waited_s > ready.within.seconds():
+                    incarnation.timeout_reported = True
+                    reason = f"not ready within {ready.within}: {describe_failure(ready)}"
+                    self._report(node, finished_at, up=False, why=reason)
 
     def _set_up_or_report(self, node: str, incarnation: _Incarnation, at: float | None = None) -> None:
-        """Set up a node whose check passed or is absent; if it needs no set-up, report it as ready."""
+        """Set up a node whose check passed or is absent; if it needs no set-up, report it as ready.
+
+        ``incarnation`` is the node's current process. ``at`` is when its check passed; the default is now.
+        """
         incarnation.done = True
         # Drivers written for the first release have no set_up_again.
         if node in self._needs_set_up and hasattr(self._driver, "set_up_again"):
@@ -182,9 +187,8 @@ class Readiness:
                 (node, incarnation, self._submit(partial(self._driver.set_up_again, node)))
             )
         elif node in self._checks:
-            self._report(
-                node, time.monotonic() if at is None else at, True, describe_success(self._checks[node])
-            )
+            ready_at = time.monotonic() if at is None else at
+            self._report(node, ready_at, up=True, why=describe_success(self._checks[node]))
 
     def _collect_setups(self) -> None:
         """Handle finished post-start set-ups: report the node as ready, fail the run, or retry later."""
@@ -201,7 +205,7 @@ class Readiness:
             elif error is not None:
                 raise error
             elif node in self._checks:
-                self._report(node, time.monotonic(), True, describe_success(self._checks[node]))
+                self._report(node, time.monotonic(), up=True, why=describe_success(self._checks[node]))
 
     def _report(self, node: str, at: float, up: bool, why: str) -> None:
         emit(self._write, ReadyEvent, t=self._clock.from_monotonic(at), node=node, up=up, why=why)

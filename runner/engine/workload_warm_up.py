@@ -45,29 +45,28 @@ class WarmUp:
     def handle_event(self, event: Mapping[str, Any]) -> None:
         """Update the warm-up state from a workload event.
 
-        ``load`` events show which senders get responses; a timeout is no response. ``found`` and
-        ``load_control`` events report the self-tests: a lookup must find a written key, and reject one that
-        was never sent.
+        ``load`` events show which senders get responses. ``found`` and ``load_control`` events report the
+        self-tests: a lookup must find a written key, and reject one that was never sent.
         """
         if event["event"] == "load" and self.ready is None:
-            for node, update in event["nodes"].items():
-                self._acknowledged |= bool(update.get("acked"))
-                # ``unknown`` is keyed by the reason for the unknown outcome.
-                has_responded = (
-                    update.get("acked")
-                    or update.get("refused")
-                    or set(update.get("unknown", ())) - {"timeout"}
-                )
-                if has_responded:
-                    self._silent_senders.discard(node)
+            for node, outcomes in event["nodes"].items():
+                self._note_responses(node, outcomes)
         elif event["event"] == "found" and event.get("of"):  # ``of`` has the keys that were found
             self._awaiting_written_key.discard("find")
         elif event["event"] == "load_control":
-            # ``request`` names the lookup. ``rejects_unsent`` is None until that self-test has a result.
+            lookup = event["request"]
             if event["finds_written"]:
-                self._awaiting_written_key.discard(event["request"])
-            if event["rejects_unsent"] is not None:
-                self._awaiting_rejection[event["request"]].discard(event["node"])
+                self._awaiting_written_key.discard(lookup)
+            if event["rejects_unsent"] is not None:  # None until that self-test has a result
+                self._awaiting_rejection[lookup].discard(event["node"])
+
+    def _note_responses(self, node: str, outcomes: Mapping[str, Any]) -> None:
+        """Record whether a node's request outcomes include an acknowledgement, or any response at all."""
+        self._acknowledged |= bool(outcomes.get("acked"))
+        # ``unknown`` is keyed by the reason for the unknown outcome. Only a timeout is no response.
+        other_reasons = set(outcomes.get("unknown", ())) - {"timeout"}
+        if outcomes.get("acked") or outcomes.get("refused") or other_reasons:
+            self._silent_senders.discard(node)
 
     def awaited_client(self, now: float) -> str:
         """Describe what the clients have yet to do; empty once they are ready or the wait is over."""

@@ -45,30 +45,41 @@ class RunTrace:
         A span is emitted when it ends. The run's root span gets its end time from the ``end`` event, but is
         emitted only with the verdict.
         """
-        # Each document is in Elastic Common Schema, with Seatrial's own fields under ``seatrial``.
         for document in self._documents.of(event):
-            self._last_time_ns = nanoseconds(document["@timestamp"])
-            fields, action = document["seatrial"], document["event"]["action"]
-            details = {
-                f"seatrial.{name}": value for name, value in fields.items() if name != "data" and value != ""
-            }
-            if action == "run" and fields["run"] != self._name:
-                self.finish()
-                # Clear the old root span first, or the new one would become its child.
-                self._name, self._root_span, self._ended = fields["run"], None, False
-                self._root_span = self._start_span(f"seatrial {fields['scenario']}", details)
-            elif action == "fault-began":
-                self._fault_spans[fields["trial"]] = self._start_span(f"fault {fields['trial']}", details)
-            # Link the log record to its fault occurrence's (``trial``) span if that is open, else the root.
-            span = self._fault_spans.get(fields.get("trial", "")) or self._root_span
-            self._add_log_record(document, details, span if fields["run"] else None)
-            # ``finish`` may already have closed the fault's span.
-            if action == "fault-ended" and fields["trial"] in self._fault_spans:
-                self._end_span(self._fault_spans.pop(fields["trial"]))
-            elif action == "end" and self._root_span:
-                self._root_span["endTimeUnixNano"] = self._last_time_ns
-            elif action == "verdict":
-                self.finish(event)
+            self._feed_document(document, event)
+
+    def _feed_document(self, document: Mapping[str, Any], event: Event) -> None:
+        """Emit one of an event's documents as a log record, and start or end the span that it concerns.
+
+        The document is in Elastic Common Schema, with Seatrial's own fields under ``seatrial``. Among those,
+        ``run`` names the run, and ``trial`` the fault occurrence.
+        """
+        self._last_time_ns = nanoseconds(document["@timestamp"])
+        fields, action = document["seatrial"], document["event"]["action"]
+        details = {
+            f"seatrial.{name}": value for name, value in fields.items() if name != "data" and value != ""
+        }
+        if action == "run" and fields["run"] != self._name:
+            self._start_run(fields, details)
+        elif action == "fault-began":
+            self._fault_spans[fields["trial"]] = self._start_span(f"fault {fields['trial']}", details)
+        # Link the log record to its fault's span if that is open, else the root.
+        span = self._fault_spans.get(fields.get("trial", "")) or self._root_span
+        self._add_log_record(document, details, span if fields["run"] else None)
+        # ``finish`` may already have closed the fault's span.
+        if action == "fault-ended" and fields["trial"] in self._fault_spans:
+            self._end_span(self._fault_spans.pop(fields["trial"]))
+        elif action == "end" and self._root_span:
+            self._root_span["endTimeUnixNano"] = self._last_time_ns
+        elif action == "verdict":
+            self.finish(event)
+
+    def _start_run(self, fields: Mapping[str, Any], details: Mapping[str, Any]) -> None:
+        """End the previous run's spans, and start a root span with the attributes ``details``."""
+        self.finish()
+        # Clear the old root span first, or the new one would become its child.
+        self._name, self._root_span, self._ended = fields["run"], None, False
+        self._root_span = self._start_span(f"seatrial {fields['scenario']}", details)
 
     def finish(self, verdict: Mapping[str, Any] | None = None) -> None:
         """End all open spans. Without a verdict, the root span's status is unset."""

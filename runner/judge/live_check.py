@@ -50,17 +50,22 @@ def check_status(scenario: Scenario, journal: Iterable[Event]) -> CheckStatus:
     remaining_s = observations_due_at - index.last_t
     if result.verdict == "held" and (gaps := evidence_gaps(index)):
         result = replace(result, verdict="unknown", reason="; ".join(gaps.values()), remedy=UNVERIFIED)
-    # A hold is the time for which a recovery must persist to count.
-    default_hold_s = float(index.learnt.get("hold_s") or HOLD_S)
-    allowance_s = max(LATE_EVIDENCE_S, EXTRA_HOLDS * default_hold_s)
     # An unknown result stays provisional for longer, because late evidence may still decide it.
+    allowance_s = _late_evidence_allowance_s(index)
     extra_wait_s = allowance_s if result.verdict == "unknown" else 0.0
     is_final = remaining_s <= -extra_wait_s
-    # A recovery counts only once the samples cover a whole hold after the call.
+    # A recovery counts only once the samples show it to persist for ``hold_s`` after the call.
     last_sample_at = index.samples[-1] if index.samples else called_at
     has_watched_hold = last_sample_at >= called_at + window.hold_s
     has_recovered = has_watched_hold and (result.phase, result.verdict) == ("after", "held")
     return CheckStatus(result, remaining_s, is_final, has_recovered)
+
+
+def _late_evidence_allowance_s(index: JournalIndex) -> float:
+    """Return for how long after a window's last observations late evidence may still decide its result."""
+    # A hold is the time for which a recovery must persist to count. A run may lengthen it for slow blocks.
+    default_hold_s = float(index.learnt.get("hold_s") or HOLD_S)
+    return max(LATE_EVIDENCE_S, EXTRA_HOLDS * default_hold_s)
 
 
 def evidence_gaps(index: JournalIndex) -> dict[str, str]:

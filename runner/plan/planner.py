@@ -171,27 +171,14 @@ def _solve(
 ) -> tuple[Plan, list[PlanProblem]]:
     """Plan the occurrences of every step that can be decided; return the plan and its problems.
 
-    A step may depend on a later one, so undecided steps are retried until a pass resolves no more of them.
-    Those that remain are the plan's open steps.
+    The steps whose start or targets only the run can decide become the plan's ``open_steps``.
     """
     state = _PlannerState(plan, facts, graphs)
     waiting = [
         timeline_step for timeline_step in plan.scenario.timeline if timeline_step.name not in plan.withdrawn
     ]
     size_limits.check_occurrences(waiting, state.units)
-    problems: list[PlanProblem] = []
-    while True:
-        undecided = []
-        for step in waiting:
-            try:
-                state.add_occurrences(_plan_occurrences(step, state))
-            except Undecided:
-                undecided.append(step)
-            except (ChoiceError, times.TimeError) as error:
-                problems.append(PlanProblem(str(error), step.name, step.line))
-        if len(undecided) == len(waiting) or not undecided:
-            break
-        waiting = undecided
+    undecided, problems = _plan_steps(waiting, state)
     order = {timeline_step.name: index for index, timeline_step in enumerate(plan.scenario.timeline)}
     occurrences = tuple(sorted(state.occurrences, key=lambda occurrence: order[occurrence.step]))
     # A step in ``next_draws`` is partly planned. It stays open, because a later repeat needs new targets.
@@ -242,6 +229,26 @@ class _PlannerState:
         )
 
 
+def _plan_steps(waiting: list[Step], state: _PlannerState) -> tuple[list[Step], list[PlanProblem]]:
+    """Add the occurrences of the ``waiting`` steps to ``state``; return the undecided steps and any problems.
+
+    A step may depend on a later one, so undecided steps are retried until a pass resolves no more of them.
+    """
+    problems: list[PlanProblem] = []
+    while True:
+        undecided = []
+        for step in waiting:
+            try:
+                state.add_occurrences(_plan_occurrences(step, state))
+            except Undecided:
+                undecided.append(step)
+            except (ChoiceError, times.TimeError) as error:
+                problems.append(PlanProblem(str(error), step.name, step.line))
+        if len(undecided) == len(waiting) or not undecided:
+            return undecided, problems
+        waiting = undecided
+
+
 def _plan_occurrences(step: Step, state: _PlannerState) -> list[PlannedOccurrence]:
     """Plan the fault occurrences of a step. Raises Undecided, ChoiceError and TimeError.
 
@@ -260,30 +267,21 @@ def _plan_occurrences(step: Step, state: _PlannerState) -> list[PlannedOccurrenc
             break
         nominal_s = spans.round_time(start + number * every_s)
         at_s = nominal_s
-        # Repeats reuse the first occurrence's targets, except with ``redraw`` or a self-scheduled fault.
-        needs_new_targets = (
-            number == 0 or step.fault.timed or (step.repeat is not None and step.repeat.redraw)
-        )
-        previous = planned[-1] if planned else None
-        # Activities (``beside``) and rolls with pending batches have no known end yet to wait for.
-        if previous is not None and not (previous.pending or step.fault.beside):
-            at_s = _start_without_overlap(previous, nominal_s, every_s, was_delayed=previous_was_delayed)
-        # A later occurrence may have been given its start at run time.
         if planned:
-            at_s = state.plan.activated.get(name, at_s)
+            previous = planned[-1]
+            # An activity (``beside``) or a rolling fault with pending batches has no known end to wait for.
+            if not (previous.pending or step.fault.beside):
+                at_s = _start_without_overlap(previous, nominal_s, every_s, was_delayed=previous_was_delayed)
+            at_s = state.plan.activated.get(name, at_s)  # a start decided at run time takes precedence
         previous_was_delayed = at_s > nominal_s
         try:
-            chosen = (
-                _choose_targets(step, name, number, at_s, state, planned)
-                if needs_new_targets
-                else planned[0].chosen
-            )
+            if planned and _reuses_first_targets(step):
+                chosen = planned[0].chosen
+            else:
+                chosen = _choose_targets(step, name, number, at_s, state, earlier=planned)
         except Undecided:
-            # Only a later occurrence can be left to run time, and only if the steps it refers to are planned.
-            if not planned:
-                raise
-            dependencies = step_dependencies(state.plan)[step.name]
-            if not all(state.index.by_name(dependency) for dependency in dependencies):
+            # Only a later occurrence can be left to run time.
+            if not planned or not _dependencies_are_planned(step, state):
                 raise
             state.index.next_draws[step.name] = NextDraw(name, at_s)
             break
@@ -291,6 +289,21 @@ def _plan_occurrences(step: Step, state: _PlannerState) -> list[PlannedOccurrenc
         state.span_count += len(planned[-1].spans)
         size_limits.check_spans(step, state.span_count)
     return planned
+
+
+def _reuses_first_targets(step: Step) -> bool:
+    """Return whether a step's repeats keep the targets of its first occurrence.
+
+    They do, except with ``redraw`` or for a fault with its own schedule (``timed``), such as churn.
+    """
+    redraws = step.repeat is not None and step.repeat.redraw
+    return not (step.fault.timed or redraws)
+
+
+def _dependencies_are_planned(step: Step, state: _PlannerState) -> bool:
+    """Return whether each step that this step refers to has a planned occurrence."""
+    dependencies = step_dependencies(state.plan)[step.name]
+    return all(state.index.by_name(dependency) for dependency in dependencies)
 
 
 def _start_without_overlap(
@@ -339,36 +352,8 @@ def _choose_targets(
     ``name`` is the occurrence's name, ``number`` its index in the step, and ``at_s`` its start. Targets that
     the plan already has under ``name``, from a replay or from earlier planning, are reused.
     """
-    plan = state.plan
-    # The step's own earlier occurrences are not indexed yet, so find the nodes that they started or removed.
-    earlier_starts = earlier if "started" in step.fault.claims() else ()
-    started_at = OccurrenceIndex(earlier_starts).up_from  # node → when a step first starts it
-    started_nodes = {node for node, since in started_at.items() if since <= at_s}
-    # Only faults with their own schedule (``timed``), such as churn, remove nodes permanently.
-    departed = departed_nodes(
-        [*state.timed, *(occurrence for occurrence in earlier if occurrence.fault.timed)], at_s
-    )
-    reused = plan.choices.get(name)
-    # The occurrence's latest end, to find the nodes that other steps of this kind occupy meanwhile.
-    duration_s = _duration_s(step, state.units)
-    open_ended = step.roll is not None or duration_s is None
-    heal_s = times.seconds(step.heal.over, state.units) if step.heal else 0.0
-    end_s = float("inf") if open_ended else at_s + (duration_s or 0.0) + heal_s
-    # Observations are stored under the step's name, or under the occurrence's name for a redrawn repeat.
-    observation_key = name if number and step.repeat and step.repeat.redraw else step.name
-    pool = Pool(
-        nodes=plan.nodes,
-        rng=random.Random(f"{plan.seed}/{step.name}/{number}"),
-        quorum=plan.scenario.network.quorum,
-        facts=state.facts.get(observation_key, {}),
-        graphs=state.graphs.get(observation_key),
-        hits=StepTargets(plan.steps, state.index, step.name, at_s),
-        busy=state.busy(step, at_s, end_s),
-        absent=(absent_nodes(plan.scenario, state.index, at_s) - started_nodes) | departed,
-        left=departed,
-        units=state.units,
-        lasting_s=duration_s,
-    )
+    pool = _node_pool(step, name, number, at_s, state, earlier)
+    reused = state.plan.choices.get(name)
     if reused is None:
         return step.fault.choose(pool)
     if missing := set(reused.targets) - set(pool.names):
@@ -377,6 +362,62 @@ def _choose_targets(
         )
     # Replayed targets may lack the fault's per-node random values (``draws``).
     return reused if reused.draws else _with_draws(step, reused, pool)
+
+
+def _node_pool(
+    step: Step,
+    name: str,
+    number: int,
+    at_s: float,
+    state: _PlannerState,
+    earlier: Sequence[PlannedOccurrence],
+) -> Pool:
+    """Return the nodes from which a fault occurrence selects its targets, and what is known about them.
+
+    ``name`` is the occurrence's name, ``number`` its index in the step, and ``at_s`` its start. ``earlier``
+    holds the step's earlier occurrences, which ``state`` does not include yet.
+    """
+    plan = state.plan
+    started = _started_nodes(step, earlier, at_s)
+    # Only faults with their own schedule (``timed``), such as churn, remove nodes permanently.
+    earlier_timed = [occurrence for occurrence in earlier if occurrence.fault.timed]
+    departed = departed_nodes([*state.timed, *earlier_timed], at_s)
+    duration_s = _duration_s(step, state.units)
+    end_s = _latest_end_s(step, at_s, duration_s, state.units)
+    # A repeat that selects new targets (``redraw``) has its own observations; others use those of the step.
+    is_redrawn_repeat = number > 0 and step.repeat is not None and step.repeat.redraw
+    observation_key = name if is_redrawn_repeat else step.name
+    return Pool(
+        nodes=plan.nodes,
+        rng=random.Random(f"{plan.seed}/{step.name}/{number}"),
+        quorum=plan.scenario.network.quorum,
+        facts=state.facts.get(observation_key, {}),
+        graphs=state.graphs.get(observation_key),
+        hits=StepTargets(plan.steps, state.index, step.name, at_s),
+        busy=state.busy(step, at_s, end_s),
+        absent=(absent_nodes(plan.scenario, state.index, at_s) - started) | departed,
+        left=departed,
+        units=state.units,
+        lasting_s=duration_s,
+    )
+
+
+def _started_nodes(step: Step, occurrences: Sequence[PlannedOccurrence], at_s: float) -> set[str]:
+    """Return the nodes that these occurrences of a step have started by the time ``at_s``."""
+    starts = occurrences if "started" in step.fault.claims() else ()
+    first_start_by_node = OccurrenceIndex(starts).up_from
+    return {node for node, started_at in first_start_by_node.items() if started_at <= at_s}
+
+
+def _latest_end_s(step: Step, at_s: float, duration_s: float | None, units: Mapping[str, float]) -> float:
+    """Return the time by which an occurrence that starts at ``at_s`` has ended, including a gradual heal.
+
+    The result is infinite for a rolling fault, and for one without a ``duration_s``.
+    """
+    heal_s = times.seconds(step.heal.over, units) if step.heal else 0.0
+    if step.roll is not None or duration_s is None:
+        return float("inf")
+    return at_s + duration_s + heal_s
 
 
 def _with_draws(step: Step, reused: Chosen, pool: Pool) -> Chosen:
@@ -405,47 +446,14 @@ def _schedule_occurrence(
 
     ``name`` is the occurrence's name, ``number`` its index in the step, and ``chosen`` its targets.
     """
-    protocol_units, plan = state.units, state.plan
-    # A persistent fault, such as an upgrade, is never reverted unless the step has a ``for``.
-    stays = step.fault.stays and step.lasting is None
-    duration_s = None if stays else _duration_s(step, protocol_units)
+    plan = state.plan
     chosen = replace(chosen, participants=plan.participants)
     # A fault's units are its nodes or links. They are scheduled individually only if the step staggers them.
     # Those of one participant change together.
     staggered = step.fault.units(chosen) if step.onset or step.heal or step.roll else ()
     unit_groups = spans.group_units(staggered, plan.participants)
     unit_names = tuple(unit_groups)
-
-    def spread(phase: str, spec: Spread | None) -> spans.UnitSpread | None:
-        """Return the duration of a gradual onset or heal, and the units' order; None if it is sudden."""
-        if spec is None:
-            return None
-        rng = random.Random(f"{plan.seed}/{step.name}/{number}/{phase}")
-        return spans.UnitSpread(
-            times.seconds(spec.over, protocol_units), spans.order_units(unit_names, spec.order, rng)
-        )
-
-    timing = spans.Timing(
-        start_s=at_s,
-        lasting_s=duration_s,
-        momentary=step.fault.momentary,
-        onset=spread("onset", step.onset),
-        heal=spread("heal", step.heal),
-        roll_every_s=times.seconds(step.roll.every, protocol_units)
-        if step.roll and step.roll.every
-        else None,
-        roll_next=step.roll is not None and step.roll.every is None,
-        roll_batch=step.roll.batch if step.roll else 1,
-        batches=plan.batches.get(name, ()),
-        flap=(
-            times.seconds(step.flap.every, protocol_units),
-            times.seconds(step.flap.lasting, protocol_units),
-        )
-        if step.flap
-        else None,
-        stop_s=plan.finished.get(name),
-        stays=stays,
-    )
+    timing = _timing(step, name, number, at_s, unit_names, state)
     _check_timing(step, timing)
     # A ``timed`` fault, such as churn, has its own schedule.
     if step.fault.timed:
@@ -468,6 +476,53 @@ def _schedule_occurrence(
         pending=schedule.pending,
         awaited=is_awaited,
     )
+
+
+def _timing(
+    step: Step, name: str, number: int, at_s: float, unit_names: tuple[str, ...], state: _PlannerState
+) -> spans.Timing:
+    """Convert a step's timing settings to seconds, for its occurrence that starts at ``at_s``.
+
+    ``name`` is the occurrence's name, and ``number`` its index in the step. ``unit_names`` are the nodes or
+    links that a gradual onset or heal changes one after another.
+    """
+    protocol_units, plan = state.units, state.plan
+    # A persistent fault, such as an upgrade, is never reverted unless the step has a ``for``.
+    stays = step.fault.stays and step.lasting is None
+    duration_s = None if stays else _duration_s(step, protocol_units)
+
+    def spread(phase: str, spec: Spread | None) -> spans.UnitSpread | None:
+        """Return the duration of a gradual onset or heal, and the units' order; None if it is sudden."""
+        if spec is None:
+            return None
+        rng = random.Random(f"{plan.seed}/{step.name}/{number}/{phase}")
+        return spans.UnitSpread(
+            times.seconds(spec.over, protocol_units), spans.order_units(unit_names, spec.order, rng)
+        )
+
+    onset, heal = spread("onset", step.onset), spread("heal", step.heal)
+    roll_every_s = times.seconds(step.roll.every, protocol_units) if step.roll and step.roll.every else None
+    return spans.Timing(
+        start_s=at_s,
+        lasting_s=duration_s,
+        momentary=step.fault.momentary,
+        onset=onset,
+        heal=heal,
+        roll_every_s=roll_every_s,
+        roll_next=step.roll is not None and step.roll.every is None,
+        roll_batch=step.roll.batch if step.roll else 1,
+        batches=plan.batches.get(name, ()),
+        flap=_flap_times(step, protocol_units),
+        stop_s=plan.finished.get(name),
+        stays=stays,
+    )
+
+
+def _flap_times(step: Step, units: Mapping[str, float]) -> tuple[float, float] | None:
+    """Return a flapping fault's period and its active time per period, in seconds; None without ``flap``."""
+    if not step.flap:
+        return None
+    return times.seconds(step.flap.every, units), times.seconds(step.flap.lasting, units)
 
 
 def _check_timing(step: Step, timing: spans.Timing) -> None:

@@ -104,28 +104,34 @@ class Agree(NodePredicate, name="agree", short="fact"):
             if gap is None:
                 values[node] = value
             nodes[node] = gap or (Observed.MATCH, "agrees")
-        if values and all(is_point(value) for value in values.values()):
-            disagreement = self._compare_points(
-                view, {node: (int(point[0]), canonical(str(point[1]))) for node, point in values.items()}
-            )
-        else:
-            disagreement = self._compare_values(view, values, len(nodes))
+        disagreement = self._find_disagreement(view, values, total=len(nodes))
         nodes |= disagreement.nodes
         if self.share == "all":
             # If at least half of the nodes have a conflicting value (``rivals``), no side counts as correct.
             text = f"is on one side of a split in {self.fact} without a majority"
             nodes |= relations.without_majority(nodes, disagreement.rivals, text)
+        all_have_values = len(values) == len(nodes)
         evidence = Evidence(
             summary="all agree",
             mismatch=disagreement.reason,
             nodes=nodes,
             share=self.share,
-            remedy=BY_HEIGHT if len(values) == len(nodes) else "",
+            remedy=BY_HEIGHT if all_have_values else "",
             distance=disagreement.distance,
             unit=disagreement.unit,
             causes=() if disagreement.fork is None else (Cause(kind="fork", height=disagreement.fork),),
         )
         return relations.about_targets(evidence, judged)
+
+    def _find_disagreement(self, view: View, values: Mapping[str, Any], total: int) -> Disagreement:
+        """Compare the nodes' values: as chain tips if all are (height, hash), and otherwise as plain values.
+
+        ``total`` is the number of compared nodes, including those without a value.
+        """
+        if values and all(is_point(value) for value in values.values()):
+            tips = {node: (int(point[0]), canonical(str(point[1]))) for node, point in values.items()}
+            return self._compare_points(view, tips)
+        return self._compare_values(view, values, total)
 
     def _comparable_value(self, view: View, node: str) -> tuple[Any, NodeEvidence | None]:
         """Return (value, None), or (None, gap) if the node lacks it. ``per`` makes the value a point."""
@@ -150,7 +156,7 @@ class Agree(NodePredicate, name="agree", short="fact"):
             else memory.paired(self.fact, str(self.per))
         )
         lag = 1 if self.lag is None else self.lag
-        comparison = ChainComparison(view, self.fact, self.per or self.fact, ledger, lag)
+        comparison = ChainComparison(view, self.fact, counter=self.per or self.fact, ledger=ledger, lag=lag)
         return comparison.of(tips, needs_all=self.share == "all")
 
     def _compare_values(self, view: View, values: Mapping[str, Any], total: int) -> Disagreement:
@@ -191,18 +197,10 @@ class Agree(NodePredicate, name="agree", short="fact"):
     def _compare_numbers(self, view: View, values: Mapping[str, float], lag: int, total: int) -> Disagreement:
         """Mark the nodes whose number is more than ``lag`` below a reference value, or above it.
 
-        The reference is the highest value that has enough nodes within ``lag`` below it to meet ``share``, so
-        that a node far ahead does not fail all others. If there is no such value, or ``share`` has an upper
-        limit, it is the highest value of all. ``total`` counts the compared nodes, with or without a value.
+        The reference is the highest value, unless ``share`` allows a few nodes that are far ahead to be
+        ignored. ``total`` counts the compared nodes, with or without a value.
         """
-        share, ranked = parse_share(self.share), sorted(values.values())
-        reference = ranked[-1]
-        if not share.is_capped:
-            for candidate in reversed(ranked):
-                nodes_within_lag = bisect_right(ranked, candidate) - bisect_left(ranked, candidate - lag)
-                if nodes_within_lag >= share.least(total):
-                    reference = candidate
-                    break
+        reference = self._reference_value(sorted(values.values()), lag, total)
         # A node with an older response is measured against the highest value at the time of that response.
         highest_when_polled = time_alignment.earlier_tops(view, self.fact, values)
         behind = {
@@ -222,6 +220,20 @@ class Agree(NodePredicate, name="agree", short="fact"):
                     f"has {value:g}, {value - reference:g} ahead of the others",
                 )
         return disagreement
+
+    def _reference_value(self, ascending: list[float], lag: int, total: int) -> float:
+        """Return the highest value that has enough of the ``total`` nodes within ``lag`` below it.
+
+        ``share`` sets how many are enough, so that a node far ahead does not fail all others. If no value has
+        enough, or ``share`` has an upper limit, return the highest value of all.
+        """
+        share = parse_share(self.share)
+        if not share.is_capped:
+            for candidate in reversed(ascending):
+                within_lag = bisect_right(ascending, candidate) - bisect_left(ascending, candidate - lag)
+                if within_lag >= share.least(total):
+                    return candidate
+        return ascending[-1]
 
 
 class NoConflict(NodePredicate, name="no_conflict", short="fact"):
@@ -260,13 +272,7 @@ class NoConflict(NodePredicate, name="no_conflict", short="fact"):
         sides = sorted(conflicts[height].items(), key=lambda side: -len(side[1]))
         side_texts = _describe_sides(sides, ledger.reports[height])
         suffix = f" (and at {len(conflicts) - 1} more heights)" if len(conflicts) > 1 else ""
-        first_seen_height = min(
-            conflicts,
-            key=lambda conflict_height: (
-                _observed_at(conflicts[conflict_height], ledger.reports[conflict_height]),
-                conflict_height,
-            ),
-        )
+        first_seen_height = _first_observed_height(conflicts, ledger)
         if first_seen_height != height:  # the violation is dated by this one
             suffix += f", first seen at height {first_seen_height}"
         majority_hash, _ = sides[0]
@@ -287,57 +293,24 @@ class NoConflict(NodePredicate, name="no_conflict", short="fact"):
     def _coverage_evidence(self, view: View, ledger: Ledger, targets: set[str]) -> Evidence:
         """Return the evidence when no conflict was found: a node passes only if its blocks were compared.
 
-        A height is shared if another node reported it too. A node is a gap if it reported no hashes, no
-        shared height, or more than ``MAX_UNSHARED_HEIGHTS`` unshared heights in one of these places:
-
-        - above its last shared height;
-        - on a branch that no block links to the highest chain (``branches``);
-        - in an earlier range in which other nodes reported other heights (``parallel_ranges``).
+        A node is a gap if it reported no hashes, or too few at heights that other nodes reported too.
         """
-        last_shared_height, unshared_heights = ledger.shared_heights(targets)
-        branches = unlinked_branches(ledger, targets)
-        parallel_ranges = parallel_runs(ledger, targets, MAX_UNSHARED_HEIGHTS)
-        # The greatest height that each target reported.
-        top_heights = sorted(
-            max(last_shared_height.get(target, 0), *unshared_heights.get(target, ()), 0)
-            for target in targets & ledger.latest.keys()
-        )
-
-        def why_incomparable(node: str) -> str | None:
-            """Return why too few of a node's blocks were compared with other nodes', or None."""
-            if len(top_heights) > 1:
-                text = f"cannot be compared: it reported no {self.fact} at a height that the others reported"
-                if node not in last_shared_height:
-                    return text
-                # Only heights up to the second highest top can have been reported by another node.
-                unshared_count = sum(height <= top_heights[-2] for height in unshared_heights.get(node, ()))
-                if unshared_count > MAX_UNSHARED_HEIGHTS:
-                    return f"{text} since height {last_shared_height[node]}"
-            branch = branches.get(node)
-            if branch and min(branch.blocks, branch.rival_blocks) > MAX_UNSHARED_HEIGHTS:
-                return f"shares none of its last {branch.blocks} {self.fact} heights with the highest chain"
-            if node in parallel_ranges:
-                first, last = parallel_ranges[node]
-                return (
-                    f"shares none of its {self.fact} heights from {first} to {last} "
-                    "with other nodes that passed them"
-                )
-            return None
-
+        overlap = _HeightOverlap(self.fact, ledger, targets)
         nodes: dict[str, NodeEvidence] = {}
         remedy = ""
         for node in view.ran(self):
             if node not in ledger.latest:
-                is_number = node in view.memory.series(self.fact)
-                nodes[node] = (
-                    (Observed.GAP, NO_HASH.format(self.fact)) if is_number else view.lacks(node, self.fact)
-                )
-            elif reason := why_incomparable(node):
+                if node in view.memory.series(self.fact):  # the node reported the fact as a plain number
+                    nodes[node] = Observed.GAP, NO_HASH.format(self.fact)
+                else:
+                    nodes[node] = view.lacks(node, self.fact)
+            elif reason := overlap.why_incomparable(node):
                 nodes[node] = Observed.GAP, reason
                 remedy = BY_HEIGHT
             else:
                 nodes[node] = Observed.MATCH, "has no conflicting hash"
         standstill = no_growth(self.fact, ledger)
+        # A height was compared if several nodes reported the same hash for it.
         compared_heights = sum(
             any(len(reporters) > 1 for reporters in hashes.values()) for hashes in ledger.reports.values()
         )
@@ -351,6 +324,52 @@ class NoConflict(NodePredicate, name="no_conflict", short="fact"):
             distance=0.0,
             unit="heights",
         )
+
+
+class _HeightOverlap:
+    """The extent to which the targets reported blocks of ``fact`` at the same heights."""
+
+    def __init__(self, fact: str, ledger: Ledger, targets: set[str]) -> None:
+        """Find each target's shared heights, which another target reported too, and its unshared ones."""
+        self._fact = fact
+        self._last_shared_height, self._unshared_heights = ledger.shared_heights(targets)
+        self._unlinked_branches = unlinked_branches(ledger, targets)
+        self._parallel_ranges = parallel_runs(ledger, targets, MAX_UNSHARED_HEIGHTS)
+        self._top_heights = sorted(
+            max(self._last_shared_height.get(target, 0), *self._unshared_heights.get(target, ()), 0)
+            for target in targets & ledger.latest.keys()
+        )
+        """The greatest height that each target reported, in ascending order."""
+
+    def why_incomparable(self, node: str) -> str | None:
+        """Return why too few of a node's blocks were compared with other nodes', or None.
+
+        A height is shared if another node reported it too. A node needs at least one shared height, and at
+        most ``MAX_UNSHARED_HEIGHTS`` unshared ones in each of the three places that are checked below.
+        """
+        # Above the node's last shared height.
+        if len(self._top_heights) > 1:
+            text = f"cannot be compared: it reported no {self._fact} at a height that the others reported"
+            if node not in self._last_shared_height:
+                return text
+            highest_shareable = self._top_heights[-2]  # only one node reported anything higher
+            unshared_count = sum(
+                height <= highest_shareable for height in self._unshared_heights.get(node, ())
+            )
+            if unshared_count > MAX_UNSHARED_HEIGHTS:
+                return f"{text} since height {self._last_shared_height[node]}"
+        # On a branch that no block links to the highest chain.
+        branch = self._unlinked_branches.get(node)
+        if branch and min(branch.blocks, branch.rival_blocks) > MAX_UNSHARED_HEIGHTS:
+            return f"shares none of its last {branch.blocks} {self._fact} heights with the highest chain"
+        # In an earlier range in which other nodes reported other heights.
+        if node in self._parallel_ranges:
+            first, last = self._parallel_ranges[node]
+            return (
+                f"shares none of its {self._fact} heights from {first} to {last} "
+                "with other nodes that passed them"
+            )
+        return None
 
 
 def _conflicts(ledger: Ledger, targets: set[str], among: set[str]) -> dict[int, dict[str, list[str]]]:
@@ -370,6 +389,16 @@ def _conflicts(ledger: Ledger, targets: set[str], among: set[str]) -> dict[int, 
     return conflicts
 
 
+def _first_observed_height(conflicts: Mapping[int, Mapping[str, list[str]]], ledger: Ledger) -> int:
+    """Return the height of the conflict that was observed first; the lowest height wins a tie.
+
+    ``conflicts`` maps height → hash → the nodes that reported it.
+    """
+    return min(
+        conflicts, key=lambda height: (_observed_at(conflicts[height], ledger.reports[height]), height)
+    )
+
+
 def _observed_at(sides: Mapping[str, list[str]], times: Mapping[str, Mapping[str, float]]) -> float:
     """Return the time at which a second hash was reported for a height."""
     return sorted(min(times[digest][node] for node in nodes) for digest, nodes in sides.items())[1]
@@ -382,14 +411,7 @@ def _describe_sides(
 
     ``ranked`` lists (hash, nodes), largest side first. ``times`` maps hash → node → time of the report.
     """
-    digests_by_node: dict[str, list[str]] = {}
-    for digest, members in ranked:
-        for node in members:
-            digests_by_node.setdefault(node, []).append(digest)
-    nodes_by_hash_sequence: dict[tuple[str, ...], list[str]] = {}
-    for node, node_digests in digests_by_node.items():
-        in_order = sorted((times[digest][node], digest) for digest in node_digests)
-        nodes_by_hash_sequence.setdefault(tuple(digest for _, digest in in_order), []).append(node)
+    nodes_by_hash_sequence = _group_by_hash_sequence(ranked, times)
     leading_hashes = [digest for digest, _ in ranked[:3]]  # abbreviations show where they differ from these
     parts = []
     # The nodes that replaced their block, and so have several hashes, come last.
@@ -399,6 +421,24 @@ def _describe_sides(
         hash_texts = ", then ".join(short(digest, leading_hashes) for digest in digests)
         parts.append(f"{names(members, 5)} {verb} {hash_texts}")
     return parts
+
+
+def _group_by_hash_sequence(
+    sides: list[tuple[str, list[str]]], times: Mapping[str, Mapping[str, float]]
+) -> dict[tuple[str, ...], list[str]]:
+    """Group the nodes by the hashes that they reported at one height, in the order of their reports.
+
+    ``sides`` lists (hash, nodes). ``times`` maps hash → node → time of the report.
+    """
+    digests_by_node: dict[str, list[str]] = {}
+    for digest, members in sides:
+        for node in members:
+            digests_by_node.setdefault(node, []).append(digest)
+    nodes_by_hash_sequence: dict[tuple[str, ...], list[str]] = {}
+    for node, node_digests in digests_by_node.items():
+        in_order = sorted((times[digest][node], digest) for digest in node_digests)
+        nodes_by_hash_sequence.setdefault(tuple(digest for _, digest in in_order), []).append(node)
+    return nodes_by_hash_sequence
 
 
 def _is_in_window(view: View, decrease: Decrease) -> bool:
@@ -440,14 +480,13 @@ class NeverBack(NodePredicate, name="never_back", short="fact"):
             node: (Observed.MATCH, "never went back") if node in reporting else view.lacks(node, self.fact)
             for node in view.ran(self)
         }
-        decreases = [
-            decrease
-            for decrease in view.memory.decreases.get(self.fact, ())
-            if decrease.node in nodes and _is_in_window(view, decrease)
+        all_decreases = view.memory.decreases.get(self.fact, ())
+        in_window = [
+            decrease for decrease in all_decreases if decrease.node in nodes and _is_in_window(view, decrease)
         ]
         # A restarted node may go back to the last finalized block that it had stored.
-        decreases = [decrease for decrease in decreases if not self._is_resumption(view, decrease)]
-        decreased_nodes = {decrease.node for decrease in view.memory.decreases.get(self.fact, ())}
+        decreases = [decrease for decrease in in_window if not self._is_resumption(view, decrease)]
+        decreased_nodes = {decrease.node for decrease in all_decreases}
         # If nodes differed at a height but share a later block, some of them replaced a block unobserved.
         possible_replacements = rejoined_forks(ledger, view.begun, decreased_nodes) if ledger else ()
         for node, height in possible_replacements:
@@ -505,9 +544,7 @@ class FreshFinal(NodePredicate, name="fresh_final"):
         If ``fact`` has another unit than ``head``, such as epochs and slots, the finalized block is matched
         by its hash to a reported head, and that head's height is compared.
         """
-        # An empty unit means that none is declared.
-        units = {view.memory.layers.unit(fact, view.roster.names) for fact in ("height", "head", self.fact)}
-        has_same_unit = len(units - {""}) < 2
+        has_same_unit = self._counts_like_head(view)
         height_facts = ("height", "head", self.fact) if has_same_unit else ("height", "head")
         start_height = view.memory.highest(height_facts, view.since)
         if start_height is None:
@@ -517,27 +554,31 @@ class FreshFinal(NodePredicate, name="fresh_final"):
         # In the same unit, a block numbered above the start height is fresh, and needs no match to a head.
         match_up_to = start_height if has_same_unit else inf
         finalized_head_heights = self._in_head_units(view, match_up_to)
+        nodes: dict[str, NodeEvidence] = {}
         shortfall = 0.0  # the most heights that any node still has to finalize
-
-        def examine_node(node: str) -> NodeEvidence:
-            nonlocal shortfall
+        for node in self.judged(view):
             finalized = view.memory.number(self.fact, node, view.now.t)
             if finalized is None:
-                return view.lacks(node, self.fact)
-            # If the node finalized a block that was a head above the start height, compare that head's
-            # height.
+                nodes[node] = view.lacks(node, self.fact)
+                continue
             head_height = finalized_head_heights.get(node)
             if head_height is not None and head_height > start_height:
+                # The finalized block was a head above the start height, so compare that head's height.
                 finalized = max(head_height, finalized) if has_same_unit else head_height
             elif not has_same_unit:
-                return self._not_fresh(view, node, finalized)
+                nodes[node] = self._not_fresh(view, node, finalized)
+                continue
             shortfall = max(shortfall, start_height + 1 - finalized)
-            text = f"{self.fact} is at {finalized:g}, newer than {start_height:g} wanted"
-            return (Observed.MATCH if finalized > start_height else Observed.MISMATCH), text
-
-        nodes = {node: examine_node(node) for node in self.judged(view)}
+            outcome = Observed.MATCH if finalized > start_height else Observed.MISMATCH
+            nodes[node] = outcome, f"{self.fact} is at {finalized:g}, newer than {start_height:g} wanted"
         summary = f"{self.fact} is newer than height {start_height:g}"
         return Evidence(summary=summary, nodes=nodes, share=self.share, distance=shortfall, unit="heights")
+
+    def _counts_like_head(self, view: View) -> bool:
+        """Return whether ``fact``, ``head`` and ``height`` have the same unit, as far as they declare one."""
+        units = {view.memory.layers.unit(fact, view.roster.names) for fact in ("height", "head", self.fact)}
+        declared_units = units - {""}
+        return len(declared_units) < 2
 
     def _not_fresh(self, view: View, node: str, finalized: float) -> NodeEvidence:
         """Examine a node whose ``fact`` has another unit than ``head``, and was not matched to a newer head.

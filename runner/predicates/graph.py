@@ -195,15 +195,12 @@ class Connected(GraphPredicate, name="connected"):
             return GRAPH_UNOBSERVED
         if not targets:
             return Evidence(nodes={})
-        node_order, compared_set = view.roster.names, set(compared_nodes)
-        compared_components = sorted(
-            (component & compared_set for component in all_components if component & compared_set),
-            key=len,
-            reverse=True,
-        )
+        compared_set = set(compared_nodes)
+        compared_components = _restricted_to(compared_set, all_components)
         main_component = compared_components[0]
-        disconnected = [node for node in node_order if node in compared_set and node not in main_component]
-        verb = "does" if len(disconnected) == 1 else "do"
+        disconnected = [
+            node for node in view.roster.names if node in compared_set and node not in main_component
+        ]
         outcomes: dict[str, NodeEvidence] = {
             node: (Observed.MATCH, "connected")
             if node in main_component
@@ -216,22 +213,31 @@ class Connected(GraphPredicate, name="connected"):
             outcomes |= relations.without_majority(
                 outcomes, disconnected, f"is in a component of only {len(main_component)}"
             )
-        mismatch = ""
-        if disconnected:
-            mismatch = (
-                f"{names(disconnected)} {verb} not connect to the other {len(main_component)}: "
-                f"{sizes(compared_components)}"
-            )
         required_count = parse_share(self.share).least(len(compared_nodes))
         evidence = Evidence(
             summary="connected" if disconnected else "all are connected",
-            mismatch=mismatch,
+            mismatch=_describe_split(disconnected, compared_components),
             nodes=outcomes,
             share=self.share,
             distance=float(max(0, required_count - len(main_component))),
             unit="nodes",
         )
         return relations.about_targets(evidence, targets)
+
+
+def _restricted_to(nodes: set[str], all_components: graph_algorithms.Components) -> list[frozenset[str]]:
+    """Return the part of each component that is in ``nodes``, largest first and without empty parts."""
+    parts = (component & nodes for component in all_components)
+    return sorted((part for part in parts if part), key=len, reverse=True)
+
+
+def _describe_split(disconnected: list[str], largest_first: list[frozenset[str]]) -> str:
+    """Describe the nodes outside the largest component, and all component sizes; empty if there are none."""
+    if not disconnected:
+        return ""
+    verb = "does" if len(disconnected) == 1 else "do"
+    main_size = len(largest_first[0])
+    return f"{names(disconnected)} {verb} not connect to the other {main_size}: {sizes(largest_first)}"
 
 
 class Isolated(GraphPredicate, name="isolated"):

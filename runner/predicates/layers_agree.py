@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from itertools import islice
 from typing import TYPE_CHECKING, Annotated
 
@@ -47,24 +48,33 @@ class LayersAgree(NodePredicate, name="layers_agree"):
 
     def examine(self, view: View) -> Evidence:
         """Compare the clients of each target's participant. Both get the outcome of their pair."""
-        layers = view.memory.layers
         nodes: dict[str, NodeEvidence] = {}
         targets_with_partners = view.roster.participants.whole(view.targets(self))
         for clients in view.roster.participants.split(targets_with_partners):
-            beacons = [client for client in clients if layers.of(client).provides(PARENT)]
-            executions = [client for client in clients if layers.of(client).provides(BEACON_PARENT)]
-            if not beacons or not executions:
-                text = f"has no partner that reports {BEACON_PARENT if beacons else PARENT}"
-                nodes |= dict.fromkeys(filter(view.is_running, clients), (Observed.GAP, text))
-            for beacon in filter(view.is_running, beacons):
-                for execution in filter(view.is_running, executions):
-                    outcome = self._compare(view, beacon, execution)
-                    for node in (beacon, execution):
-                        nodes[node] = worst((nodes.get(node, outcome), outcome))
-        if self.share != "all":  # A share counts participants.
+            self._examine_participant(view, clients, nodes)
+        if self.share != "all":  # a share counts participants, so keep one outcome for each
             participants = view.roster.participants.split(nodes)
             nodes = {clients[0]: worst(nodes[node] for node in clients) for clients in participants}
         return Evidence(summary="both layers agree", nodes=nodes, share=self.share, remedy=REMEDY)
+
+    def _examine_participant(
+        self, view: View, clients: Sequence[str], nodes: dict[str, NodeEvidence]
+    ) -> None:
+        """Compare each running beacon node of one participant with each of its running execution clients.
+
+        Each client's worst outcome is added to ``nodes``. If either kind of client is missing, that is a gap.
+        """
+        layers = view.memory.layers
+        beacons = [client for client in clients if layers.of(client).provides(PARENT)]
+        executions = [client for client in clients if layers.of(client).provides(BEACON_PARENT)]
+        if not beacons or not executions:
+            text = f"has no partner that reports {BEACON_PARENT if beacons else PARENT}"
+            nodes |= dict.fromkeys(filter(view.is_running, clients), (Observed.GAP, text))
+        for beacon in filter(view.is_running, beacons):
+            for execution in filter(view.is_running, executions):
+                outcome = self._compare(view, beacon, execution)
+                for node in (beacon, execution):
+                    nodes[node] = worst((nodes.get(node, outcome), outcome))
 
     def _compare(self, view: View, beacon: str, execution: str) -> NodeEvidence:
         """Check that the execution client's head belongs to one of the beacon node's latest blocks.

@@ -174,16 +174,7 @@ def explain(topic: str) -> dict[str, Any]:
     fault_classes = faults.fault.catalogue()
     predicate_classes = runner.predicates.predicate.catalogue()
     topic = _REDIRECTS.get(topic, topic)
-    all_topics = [
-        *fault_classes,
-        *predicate_classes,
-        *_PARTS,
-        *VALUES,
-        *region_sets(),
-        *presets(),
-        *INSTALLED,
-        "devnet",
-    ]
+    all_topics = _topic_names()
     if topic not in all_topics:
         plugin_problem = (
             predicate_classes.problem(topic) or fault_classes.problem(topic) or INSTALLED.problem(topic)
@@ -197,22 +188,9 @@ def explain(topic: str) -> dict[str, Any]:
     if topic in region_sets():
         return _describe_regions(topic)
     if topic in fault_classes:
-        fault = fault_classes[topic]
-        entry = _describe_model(topic, "fault", fault, fault.short)
-        return {
-            **entry,
-            **({"short_also": list(fault.short_also)} if fault.short_also else {}),
-            "momentary": fault.momentary,
-            "example": FAULTS.get(topic, ""),
-            **_plugin_source(fault_classes, topic),
-        }
+        return _describe_fault(topic)
     if topic in predicate_classes:
-        predicate = predicate_classes[topic]
-        return {
-            **_describe_model(topic, "predicate", predicate, predicate.short),
-            "example": PREDICATES.get(topic, ""),
-            **_plugin_source(predicate_classes, topic),
-        }
+        return _describe_predicate(topic)
     if topic in _PARTS:
         return _describe_model(topic, "part", _PARTS[topic], getattr(_PARTS[topic], "short", None))
     if topic in VALUES:
@@ -224,6 +202,45 @@ def explain(topic: str) -> dict[str, Any]:
         file = PresetFile(topic, INSTALLED[topic].read_text(errors="replace"))
         return {"topic": topic, "kind": "preset", "about": file.about, "text": file.text}
     raise UnknownTopic(f"there is no topic '{topic}'{nearest_or_all(topic, all_topics)}")
+
+
+def _topic_names() -> list[str]:
+    """Return the name of every topic that ``explain`` accepts."""
+    return [
+        *faults.fault.catalogue(),
+        *runner.predicates.predicate.catalogue(),
+        *_PARTS,
+        *VALUES,
+        *region_sets(),
+        *presets(),
+        *INSTALLED,
+        "devnet",
+    ]
+
+
+def _describe_fault(topic: str) -> dict[str, Any]:
+    """Describe a fault: its fields, its short forms, an example and the plug-in that provides it, if any."""
+    fault_classes = faults.fault.catalogue()
+    fault = fault_classes[topic]
+    entry = _describe_model(topic, "fault", fault, fault.short)
+    return {
+        **entry,
+        **({"short_also": list(fault.short_also)} if fault.short_also else {}),
+        "momentary": fault.momentary,
+        "example": FAULTS.get(topic, ""),
+        **_plugin_source(fault_classes, topic),
+    }
+
+
+def _describe_predicate(topic: str) -> dict[str, Any]:
+    """Describe a predicate: its fields, an example and the plug-in that provides it, if any."""
+    predicate_classes = runner.predicates.predicate.catalogue()
+    predicate = predicate_classes[topic]
+    return {
+        **_describe_model(topic, "predicate", predicate, predicate.short),
+        "example": PREDICATES.get(topic, ""),
+        **_plugin_source(predicate_classes, topic),
+    }
 
 
 def _plugin_source(registry: Registry[Any], name: str) -> dict[str, str]:
@@ -313,9 +330,7 @@ def text(described: Mapping[str, Any]) -> str:
         kind += f" from {described['plugin']}"
     lines = [f"{described['topic']} ({kind})", "", described["about"]]
     if described.get("examples"):
-        lines.append("")
-    for example in described.get("examples", ()):
-        lines.append(f"  {example}")
+        lines += ["", *(f"  {example}" for example in described["examples"])]
     if described.get("fields"):
         lines += ["", "Fields:", *_field_lines(described["fields"])]
     if described.get("targets"):
@@ -328,20 +343,25 @@ def text(described: Mapping[str, Any]) -> str:
     if described.get("example"):
         lines += ["", "Example:", f"  - {described['example']}"]
     if described.get("regions"):
-        lines += ["", "Round trips in milliseconds:"]
-        width = max(len(region["name"]) for region in described["regions"])
-    for region in described.get("regions", ()):
-        round_trips = ", ".join(f"{other_region} {ms}" for other_region, ms in region["rtt_ms"].items())
-        lines.append(
-            f"  {region['name']:<{width}}  {region['place']}{': ' if round_trips else ''}{round_trips}"
-        )
+        lines += ["", "Round trips in milliseconds:", *_region_lines(described["regions"])]
     for bug in described.get("bugs", ()):
         lines += [
             "",
             f"  {bug['name']}: {bug['about']}",
-            (f"    caught by {bug['caught_by']} ({bug['expectation']})"),
+            f"    caught by {bug['caught_by']} ({bug['expectation']})",
         ]
     return "\n".join(lines) + "\n"
+
+
+def _region_lines(regions: list[dict[str, Any]]) -> list[str]:
+    """Format each region as a line: its name, its location and its round-trip times to earlier regions."""
+    width = max(len(region["name"]) for region in regions)
+    lines = []
+    for region in regions:
+        round_trips = ", ".join(f"{other_region} {ms}" for other_region, ms in region["rtt_ms"].items())
+        suffix = f": {round_trips}" if round_trips else ""
+        lines.append(f"  {region['name']:<{width}}  {region['place']}{suffix}")
+    return lines
 
 
 def _field_lines(fields: list[dict[str, Any]]) -> list[str]:

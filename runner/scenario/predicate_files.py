@@ -40,29 +40,41 @@ def read_predicate_files(files: str | Sequence[str], context: Context, *, allow_
     classes: dict[str, type[Predicate]] = {}
     for index, file in enumerate([files] if isinstance(files, str) else files):
         loc: Loc = ("predicates",) if isinstance(files, str) else ("predicates", index)
-        text = ""
-        try:
-            if not file.endswith(".py"):
-                raise PluginError(f"'{file}' is not a Python file: its name must end in .py")
-            text = context.plugins.read(_KIND, file, context.scenario_folder / file)
-            taken_names = [*classes, *context.unavailable, "is", "not"]  # the last two are keywords
-            names = _declared_predicates(file, text, taken_names)
-            # List the file among the scenario's external programs, which need --allow-exec.
-            context.programs.append(ForeignProgram(_KIND, file, "Python", context.report.value_position(loc)))
-            if allow_exec and text not in _executed:
-                _executed[text] = _execute(file, text, names)
-            classes |= _executed.get(text, {})
-        except PluginError as error:
-            context.report.add(loc, str(error))
-            # Find the file's predicate names in its text, so that they are not also reported as unknown.
-            names = dict.fromkeys(re.findall(rf"\bname *= *[\"']({NAME})", text), "")
-        for name in sorted(names.keys() - classes.keys()):  # declared, but not loaded
+        declared_names = _read_file(file, loc, classes, context, allow_exec=allow_exec)
+        for name in sorted(declared_names - classes.keys()):  # declared, but not loaded
             context.unavailable[name] = Gap(
                 f"'{name}' is defined in {file}, which is executed only with --allow-exec",
                 "review the file (a run stores it in scenario.yaml), then pass --allow-exec",
             )
     context.predicates = ChainMap(classes, catalogue())
     context.file_predicates = frozenset({*classes, *context.unavailable})
+
+
+def _read_file(
+    file: str, loc: Loc, classes: dict[str, type[Predicate]], context: Context, *, allow_exec: bool
+) -> set[str]:
+    """Return the predicate names that one file declares, and add its classes to ``classes`` if it may run.
+
+    It may run with ``allow_exec``, or if this process has already executed the same text. Problems are
+    reported at ``loc``, the file's entry in the scenario.
+    """
+    text = ""
+    try:
+        if not file.endswith(".py"):
+            raise PluginError(f"'{file}' is not a Python file: its name must end in .py")
+        text = context.plugins.read(_KIND, file, context.scenario_folder / file)
+        taken_names = [*classes, *context.unavailable, "is", "not"]  # the last two are keywords
+        names = _declared_predicates(file, text, taken_names)
+        # List the file among the scenario's external programs, which need --allow-exec.
+        context.programs.append(ForeignProgram(_KIND, file, "Python", context.report.value_position(loc)))
+        if allow_exec and text not in _executed:
+            _executed[text] = _execute(file, text, names)
+        classes.update(_executed.get(text, {}))
+    except PluginError as error:
+        context.report.add(loc, str(error))
+        # Find the file's predicate names in its text, so that they are not also reported as unknown.
+        return set(re.findall(rf"\bname *= *[\"']({NAME})", text))
+    return set(names)
 
 
 def _declared_predicates(file: str, text: str, taken: Sequence[str]) -> dict[str, str]:

@@ -134,15 +134,7 @@ class WatchedNodes:
         """
         described = list(described)
         # Open all namespaces first, so that a failure leaves the registry unchanged.
-        opened: dict[str, _OpenedNode | None] = {}  # None for a node to remove
-        try:
-            for item in described:
-                opened[str(item["name"])] = None if item["ns"] is None else self._open_node(item)
-        except BaseException:
-            for opened_node in opened.values():
-                if opened_node is not None:
-                    _close_namespace(opened_node.ns)
-            raise
+        opened = self._open_all(described)
         # Notify the listeners before the change, while the old namespace descriptors are still open.
         changed = frozenset(
             node_name
@@ -153,21 +145,41 @@ class WatchedNodes:
             if changed:
                 listener(changed)
         for name, opened_node in opened.items():
-            existing = self._nodes.get(name)
-            # An unchanged node keeps its old namespace descriptor, so the new one is not needed.
-            if existing is not None and name not in changed and opened_node is not None:
-                _close_namespace(opened_node.ns)
-                continue
-            if existing is not None:
-                _close_namespace(existing.ns)
-            if opened_node is None:
-                self._nodes.pop(name, None)
+            is_unchanged = name in self._nodes and name not in changed
+            if opened_node is not None and is_unchanged:
+                _close_namespace(opened_node.ns)  # the node keeps its old namespace descriptor
             else:
-                address, ns, identity = opened_node
-                index = existing.index if existing is not None else self._next_index()
-                slot = self._free_slot(name, address, identity)  # offsets the node's probe ports
-                self._nodes[name] = WatchedNode(name, index, address, ns, identity, slot)
+                self._replace_node(name, opened_node)
         self._update_details(described)
+
+    def _open_all(self, described: list[dict[str, Any]]) -> dict[str, _OpenedNode | None]:
+        """Open each described node's namespace; a node to remove gets None. Raises Refused.
+
+        After a failure, the namespaces that were already opened are closed again.
+        """
+        opened: dict[str, _OpenedNode | None] = {}
+        try:
+            for item in described:
+                opened[str(item["name"])] = None if item["ns"] is None else self._open_node(item)
+        except BaseException:
+            for opened_node in opened.values():
+                if opened_node is not None:
+                    _close_namespace(opened_node.ns)
+            raise
+        return opened
+
+    def _replace_node(self, name: str, opened_node: _OpenedNode | None) -> None:
+        """Close a node's old namespace, if any, and register ``opened_node``; None removes the node."""
+        existing = self._nodes.get(name)
+        if existing is not None:
+            _close_namespace(existing.ns)
+        if opened_node is None:
+            self._nodes.pop(name, None)
+            return
+        address, ns, identity = opened_node
+        index = existing.index if existing is not None else self._next_index()
+        slot = self._free_slot(name, address, identity)  # offsets the node's probe ports
+        self._nodes[name] = WatchedNode(name, index, address, ns, identity, slot)
 
     def _update_details(self, described: Iterable[dict[str, Any]]) -> None:
         """Update the details that do not affect a node's sockets: its processes and secondary addresses."""

@@ -47,10 +47,18 @@ class Stream:
         Request i is due at ``first + i * every``. ``number`` is the first request that this host sends.
         ``prefix`` begins every key of the workload.
         """
-        self.node, self._node_index, self._key_prefix = node, place, stream_prefix(prefix, place)
-        self.first, self._interval_s, self._timeout = first, every, timeout
-        self.sent = self._settled = self._reported = number
+        self.node = node
+        self._node_index = place
+        self._key_prefix = stream_prefix(prefix, place)
+        self.first = first
+        self._interval_s = every
+        self._timeout = timeout
+        self.sent = number
         """All requests with a number below ``sent`` have been issued."""
+        self._settled = number
+        """Counts the requests that have an outcome, so it equals ``sent`` when none is in flight."""
+        self._reported = number
+        """The value of ``sent`` at the last report."""
         self.end: float = inf
         """The first request number that belongs to another host."""
         self._acked: list[tuple[int, float]] = []
@@ -58,6 +66,7 @@ class Stream:
         self._failures: dict[str, dict[str, list[int]]] = {}
         """Kind of failure → reason → request numbers."""
         self._causes: dict[str, list[int]] = {}
+        """Cause of a client failure or an error response → request numbers."""
         self.transport: Transport
 
     @property
@@ -107,9 +116,7 @@ class Stream:
         if self.sent == self._reported and not self._acked and not self._failures:
             return None
         acked, failures = sorted(self._acked), self._failures
-        causes = {
-            cause: number_ranges.format_ranges(sorted(numbers)) for cause, numbers in self._causes.items()
-        }
+        causes = _as_ranges(self._causes)
         self._acked, self._failures, self._causes, self._reported = [], {}, {}, self.sent
         first_at, interval_s = self.first, self._interval_s
         return {
@@ -117,12 +124,11 @@ class Stream:
             ACKED: number_ranges.format_ranges([number for number, _ in acked]),
             # The latency of each acknowledged request, measured from its scheduled time.
             "ms": [round((at - first_at - number * interval_s) * 1000, 1) for number, at in acked],
-            **{
-                kind: {
-                    reason: number_ranges.format_ranges(sorted(numbers))
-                    for reason, numbers in reasons.items()
-                }
-                for kind, reasons in failures.items()
-            },
+            **{kind: _as_ranges(numbers_by_reason) for kind, numbers_by_reason in failures.items()},
             **({"causes": causes} if failures else {}),
         }
+
+
+def _as_ranges(numbers_by_key: dict[str, list[int]]) -> dict[str, str]:
+    """Format each list of request numbers as ranges."""
+    return {key: number_ranges.format_ranges(sorted(numbers)) for key, numbers in numbers_by_key.items()}

@@ -36,7 +36,16 @@ def shrink_schedule(schedule: Schedule, breaks: FailureFinder, jobs: int = 1) ->
         if failing is not None:
             schedule = failing
             break
-    # Set all choices to their first, simplest option: at once or, if that does not fail, one at a time.
+    return _simpler_steps(schedule, breaks, jobs)
+
+
+def _simpler_steps(schedule: Schedule, breaks: FailureFinder, jobs: int) -> Schedule:
+    """Return the schedule with the simplest settings and the earliest start with which it was seen to fail.
+
+    A step's ``picks`` has the index of the chosen option for each of its choices; option 0 is the simplest.
+    ``breaks`` runs variants, up to ``jobs`` at once, and returns the first that fails, or None.
+    """
+    # Simplify all choices at once or, if that does not fail, one at a time.
     simplest = from_start([replace(step, picks=(0,) * len(step.picks)) for step in schedule])
     failing = breaks([simplest]) if simplest != schedule else None
     if failing is not None:

@@ -42,16 +42,7 @@ def covers(defect: str, tallies: Sequence[Tally], results: Sequence[Result]) -> 
 
 def blind_spots(results: Iterable[Result]) -> list[dict[str, Any]]:
     """Return each scenario's blind spots as plain data, merged over its held trials."""
-    merged: dict[tuple[str, str, str], dict[str, Any]] = {}
-    for result in _held_with_faults(results):
-        for spot in result.blind_spots or ():
-            entry = {"scenario": result.trial.series, **asdict(spot), "nodes": list(spot.nodes)}
-            merged_entry = merged.setdefault((result.trial.series, spot.defect, spot.period), entry)
-            # Take the union of the nodes. An empty list means all nodes, so it absorbs any other list.
-            if merged_entry["nodes"] and spot.nodes:
-                merged_entry["nodes"] = sorted({*merged_entry["nodes"], *spot.nodes})
-            else:
-                merged_entry["nodes"] = []
+    merged = _merged_blind_spots(results)
     # A blind spot at all times and nodes makes the narrower ones of that scenario and defect redundant.
     always_blind = {
         (series, defect)
@@ -63,6 +54,21 @@ def blind_spots(results: Iterable[Result]) -> list[dict[str, Any]]:
         for (series, defect, period), spot in merged.items()
         if period == ALWAYS or (series, defect) not in always_blind
     ]
+
+
+def _merged_blind_spots(results: Iterable[Result]) -> dict[tuple[str, str, str], dict[str, Any]]:
+    """Return one entry per (series, defect, period), with the nodes of its blind spots in all held trials."""
+    merged: dict[tuple[str, str, str], dict[str, Any]] = {}
+    for result in _held_with_faults(results):
+        for spot in result.blind_spots or ():
+            entry = {"scenario": result.trial.series, **asdict(spot), "nodes": list(spot.nodes)}
+            merged_entry = merged.setdefault((result.trial.series, spot.defect, spot.period), entry)
+            # Take the union of the nodes. An empty list means all nodes, so it absorbs any other list.
+            if merged_entry["nodes"] and spot.nodes:
+                merged_entry["nodes"] = sorted({*merged_entry["nodes"], *spot.nodes})
+            else:
+                merged_entry["nodes"] = []
+    return merged
 
 
 def to_json(results: Sequence[Result]) -> dict[str, Any]:

@@ -13,7 +13,7 @@ from typing import Any
 from pydantic_core import PydanticCustomError
 
 from faults.activity import Activity
-from faults.fields import Duration, parse_moment
+from faults.fields import Duration, Moment, parse_moment
 from runner.chaostoolkit import seatrial_activities
 from runner.chaostoolkit.step_arguments import available_faults, escape_dollars, step_of
 from runner.chaostoolkit.translation import third_party
@@ -45,8 +45,7 @@ class Method:
     def take(self, raw: Any, number: int) -> None:
         """Append the step for the method's next activity, ``raw``, or record why it is left out.
 
-        ``number`` is its position, counted from 1. ``anchor`` and ``pause_s`` give the next step's start
-        time, and ``until`` its start condition from a preceding ``wait``.
+        ``number`` is its position, counted from 1.
         """
         given_name = (raw.get("name") or raw.get("ref")) if isinstance(raw, Mapping) else None
         label = f"activity '{given_name}'" if given_name else f"activity {number} of the method"
@@ -65,6 +64,16 @@ class Method:
         )
         if fields is None:
             return
+        self._append_activity(raw, fields, before_s, after_s)
+
+    def _append_activity(
+        self, raw: Mapping[str, Any], fields: dict[str, Any], before_s: float, after_s: float
+    ) -> None:
+        """Append the step that runs the third-party activity ``raw``, and make the next step follow its end.
+
+        ``fields`` are the activity's supported fields, and ``before_s`` and ``after_s`` its pauses. The step
+        takes the start condition (``until``) of a preceding ``wait``.
+        """
         name = self.names.make(raw.get("name"), otherwise="activity")
         # Leave out the fields that only repeat the step's name or the default type.
         if fields.get("name") == name:
@@ -114,8 +123,7 @@ class Method:
         """Apply a ``wait`` action's time or condition to the next step.
 
         That step starts ``pause_s`` after ``anchor``, once the condition ``until`` holds. ``before_s`` and
-        ``after_s`` are the action's own pauses. A time whose anchor is ``steady`` is absolute: it counts from
-        the start of the timeline.
+        ``after_s`` are the action's own pauses. ``label`` names the action in ``left_out``.
         """
         if "at" in arguments:
             try:
@@ -126,19 +134,27 @@ class Method:
                     Omission(label, f"'{arguments['at']}' is not a valid reference time for later steps")
                 )
                 return
-            is_absolute = start.anchor == "steady"
-            # An absolute time cannot also wait for the previous activity to end.
-            if is_absolute and self.anchor.startswith("end of "):
-                reason = f"the next step starts at {start}, even if that is before the {self.anchor}"
-                self.left_out.append(Omission(f"the wait for the step before {label}", reason))
-            # An absolute time that earlier pauses have already passed causes no further wait.
-            earliest_s = self.pause_s if is_absolute and not self.anchor else offset_s
-            anchor = "" if is_absolute else str(replace(start, plus=Duration(0)))
-            self.anchor, self.pause_s = anchor, max(offset_s, earliest_s)
+            self._wait_until(start, offset_s, label)
         else:
             self.pause_s += before_s
         self.until = {k: v for k, v in arguments.items() if k in ("when", "within")}
         self.pause_s += after_s
+
+    def _wait_until(self, start: Moment, offset_s: float, label: str) -> None:
+        """Schedule the next step at ``start``, which is ``offset_s`` seconds after its own anchor.
+
+        A time whose anchor is ``steady`` is absolute: it counts from the start of the timeline, for which
+        ``self.anchor`` is empty. ``label`` names the ``wait`` action in ``left_out``.
+        """
+        is_absolute = start.anchor == "steady"
+        # An absolute time cannot also wait for the previous activity to end.
+        if is_absolute and self.anchor.startswith("end of "):
+            reason = f"the next step starts at {start}, even if that is before the {self.anchor}"
+            self.left_out.append(Omission(f"the wait for the step before {label}", reason))
+        # An absolute time that earlier pauses have already passed causes no further wait.
+        earliest_s = self.pause_s if is_absolute and not self.anchor else offset_s
+        anchor = "" if is_absolute else str(replace(start, plus=Duration(0)))
+        self.anchor, self.pause_s = anchor, max(offset_s, earliest_s)
 
     def next_start(self, more_s: float = 0.0) -> str:
         """Return the ``at`` value for the next activity, delayed by ``more_s``."""

@@ -58,7 +58,7 @@ def _choose_pairs(
     """Choose random node pairs until each ordered pair of groups has ``pairs_per_link`` of them.
 
     A group (block) is a set of nodes that a model's link rules treat alike. Pairs that were chosen for an
-    earlier model count too. Each pair of groups gets at most 20 tries, since it may have too few pairs.
+    earlier model count too.
     """
     order = {name: index for index, name in enumerate(names)}
     pairs: dict[Pair, None] = {}
@@ -67,15 +67,22 @@ def _choose_pairs(
         for sources in blocks:
             for targets in blocks:
                 rng = random.Random(f"{seed} {sources} {targets}")
-                pair_count = sum(1 for a, b in pairs if a in set(sources) and b in set(targets))
-                tries = 0
-                while pair_count < min(pairs_per_link, len(sources) * len(targets)) and tries < 20:
-                    tries += 1
-                    source, target = rng.choice(sources), rng.choice(targets)
-                    if source != target and (source, target) not in pairs:
-                        pairs[source, target] = None
-                        pair_count += 1
+                _add_random_pairs(pairs, sources, targets, rng, wanted=pairs_per_link)
     return list(pairs)
+
+
+def _add_random_pairs(
+    pairs: dict[Pair, None], sources: list[str], targets: list[str], rng: random.Random, wanted: int
+) -> None:
+    """Add random pairs to the ordered set ``pairs`` until ``wanted`` lead from ``sources`` to ``targets``."""
+    pair_count = sum(1 for a, b in pairs if a in set(sources) and b in set(targets))
+    for _ in range(20):  # the attempts are limited, because there may be too few distinct pairs
+        if pair_count >= min(wanted, len(sources) * len(targets)):
+            return
+        source, target = rng.choice(sources), rng.choice(targets)
+        if source != target and (source, target) not in pairs:
+            pairs[source, target] = None
+            pair_count += 1
 
 
 def infer_reachability(model: NetworkModel, beats: Mapping[Pair, bool]) -> dict[str, Any] | None:
@@ -83,8 +90,12 @@ def infer_reachability(model: NetworkModel, beats: Mapping[Pair, bool]) -> dict[
 
     Return None if a pair of groups, or a group's interior, has no watched pair or conflicting results. If all
     pairs are watched, no inference is needed.
+
+    ``beats`` says whether each watched pair's heartbeats pass. The result has the groups (``blocks``), and
+    the [source, destination] group indexes between which they do not pass (``cut``).
     """
-    if len(beats) == len(model.nodes) * (len(model.nodes) - 1):
+    watches_all_pairs = len(beats) == len(model.nodes) * (len(model.nodes) - 1)
+    if watches_all_pairs:
         return group_into_blocks({pair for pair, passes in beats.items() if not passes}, model.nodes)
     blocks = model.blocks()
     block_index = {node: i for i, block in enumerate(blocks) for node in block}
@@ -96,7 +107,8 @@ def infer_reachability(model: NetworkModel, beats: Mapping[Pair, bool]) -> dict[
     indices = range(len(blocks))
     # A group with a single node has no internal link to watch.
     block_pairs = [(i, j) for i in indices for j in indices if i != j or len(blocks[i]) > 1]
-    if any(len(results.get(pair, ())) != 1 for pair in block_pairs):
+    each_has_one_result = all(len(results.get(pair, ())) == 1 for pair in block_pairs)
+    if not each_has_one_result:
         return None
     return {
         "blocks": sorted_blocks,
@@ -111,13 +123,20 @@ class ReachabilityMonitor:
         self._link, self._clock, self._names, self._seed, self._write = link, clock, names, seed, write
         self._measurements = Measurements(link, clock, names, seed, write)
         self._watched: list[Pair] = []
+        """The (sender, receiver) pairs that exchange heartbeats."""
         self._probed: list[Probe] = []
+        """The (sender, receiver, port) of each heartbeat to a specific port."""
         self._tolerances: dict[str, Any] | None = None
+        """The delay and loss that heartbeats tolerate on degraded links; None if there are no such links."""
         self._model = NetworkModel(names)
         self._expected_cut: list[Pair | Probe] = []
+        """The heartbeats that the agents were last told to expect to be dropped."""
         self._is_slow = False
+        """Whether the heartbeats are slowed down for a quiet period."""
         self._checked_occurrences: set[str] = set()
+        """The fault occurrences that have been checked for whether they can be verified."""
         self.heartbeats: dict[Pair, bool] = {}
+        """Whether each pair's heartbeats currently pass."""
         self.changed_at = float("-inf")
         """When a heartbeat last changed state, on the runner's CLOCK_MONOTONIC."""
 
@@ -148,13 +167,22 @@ class ReachabilityMonitor:
         if unchanged and not restart:
             return
         all_pairs = [*self._watched, *(pair for pair in pairs if pair not in set(self._watched))]
-        rows = [list(pair) for pair in all_pairs]
-        ports: dict[str, Any] = {"ports": [list(probe) for probe in probes]} if probes else {}
-        # ``eye`` addresses the request to the monitor processes.
-        self._link.request("watch", eye=True, pairs=rows, hz=20, patience=tolerances, within_s=20, **ports)
+        self._request_heartbeats(all_pairs, probes, tolerances)
         self._watched, self._probed, self._tolerances = all_pairs, probes, tolerances
         self._is_slow = False
         self._expect_silence(resend=restart)
+
+    def _request_heartbeats(
+        self, pairs: list[Pair], probes: list[Probe], tolerances: dict[str, Any] | None
+    ) -> None:
+        """Ask the monitor processes (``eye``) to send heartbeats between these pairs, 20 times per second.
+
+        ``probes`` are further heartbeats, as (sender, receiver, port). ``tolerances`` has the delay and loss
+        that do not count as a cut.
+        """
+        rows = [list(pair) for pair in pairs]
+        ports: dict[str, Any] = {"ports": [list(probe) for probe in probes]} if probes else {}
+        self._link.request("watch", eye=True, pairs=rows, hz=20, patience=tolerances, within_s=20, **ports)
 
     def _warn_if_unverifiable(self, plan: Plan) -> None:
         """Announce each new fault occurrence that cannot be verified on these hosts."""
@@ -179,7 +207,7 @@ class ReachabilityMonitor:
 
         With ``resend``, the list is sent even if it has not changed.
         """
-        if self._tolerances is None:  # ``watch`` has not configured any heartbeats yet
+        if self._tolerances is None:  # no link is degraded, or ``watch`` has not run yet
             return
         model = self._model
         cut: list[Pair | Probe] = [pair for pair in self._watched if model.is_cut(*pair)]
@@ -215,6 +243,7 @@ class ReachabilityMonitor:
         self.heartbeats[pair] = event["through"]
         self.changed_at = max(self.changed_at, event["since"])
         since = self._clock.from_monotonic(event["since"])
+        # Keep the fields that say which host the event came from, if it has them.
         origin = cast("FromHost", {k: event[k] for k in ("host", "raw") if k in event})
         emit(self._write, BeatEvent, pair=list(pair), through=event["through"], since=since, **origin)
 

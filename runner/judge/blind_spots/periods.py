@@ -139,21 +139,14 @@ def node_classes(scenario: Scenario, index: JournalIndex) -> list[tuple[str, ...
     defect therefore needs to be planted at only one node of each class.
     """
     targets_by_name: dict[str, tuple[str, ...]] = {}  # a name that expectations can select → its nodes
-    targets_by_step: dict[str, set[str]] = {}
     for occurrence in index.occurrences.values():
-        # The targets of all faults that leave nodes running form one selection; other steps have their own.
-        selection_key = "" if occurrence.kind in LEAVE_RUNNING else occurrence.step
-        targets_by_step.setdefault(selection_key, set()).update(occurrence.targets)
         targets_by_name |= targets_of(occurrence)
     roster = Roster(index.nodes, targets_by_name)
-    selections = [*targets_by_step.values(), *_selections(scenario, roster), set(lasting_nodes(index))]
-    # A repeated step may have other targets each time, but ``targets_by_name`` has only the last ones. Add
-    # what the expectations select with the targets of each other occurrence.
-    for occurrence in index.occurrences.values():
-        if any(targets_by_name[name] != nodes for name, nodes in targets_of(occurrence).items()):
-            selections += _selections(scenario, Roster(index.nodes, targets_by_name | targets_of(occurrence)))
+    selections = [*_fault_selections(index), *_selections(scenario, roster), set(lasting_nodes(index))]
+    selections += _earlier_selections(scenario, index, targets_by_name)
     layers = Layers(index.nodes, declarations(scenario.network))
-    selections += map(set, (*layers.members.values(), layers.exempt("height")))
+    selections += [set(members) for members in layers.members.values()]
+    selections.append(set(layers.exempt("height")))  # clients whose partner reports the height instead
     for load in index.loads.values():
         selections += [set(load.readers), set(load.streams)]
     classes: dict[Hashable, list[str]] = {}
@@ -161,6 +154,29 @@ def node_classes(scenario: Scenario, index: JournalIndex) -> list[tuple[str, ...
         memberships = tuple(node in selection for selection in selections)
         classes.setdefault(memberships, []).append(node)
     return [tuple(nodes) for nodes in classes.values()]
+
+
+def _fault_selections(index: JournalIndex) -> list[set[str]]:
+    """Return the targets of each step. The targets of all faults that leave nodes running form one set."""
+    targets_by_step: dict[str, set[str]] = {}
+    for occurrence in index.occurrences.values():
+        selection_key = "" if occurrence.kind in LEAVE_RUNNING else occurrence.step
+        targets_by_step.setdefault(selection_key, set()).update(occurrence.targets)
+    return list(targets_by_step.values())
+
+
+def _earlier_selections(
+    scenario: Scenario, index: JournalIndex, last_targets: dict[str, tuple[str, ...]]
+) -> Iterator[set[str]]:
+    """Yield the node sets that the expectations select after the earlier occurrences of repeated steps.
+
+    A repeated step may have other targets each time. ``last_targets`` has only the last ones, by the name
+    with which expectations select them.
+    """
+    for occurrence in index.occurrences.values():
+        own_targets = targets_of(occurrence)
+        if any(last_targets[name] != nodes for name, nodes in own_targets.items()):
+            yield from _selections(scenario, Roster(index.nodes, last_targets | own_targets))
 
 
 def _selections(scenario: Scenario, roster: Roster) -> Iterator[set[str]]:

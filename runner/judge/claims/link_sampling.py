@@ -10,6 +10,7 @@ import math
 import random
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
+from itertools import product
 from typing import Any
 
 from faults.fault import Hit
@@ -67,6 +68,10 @@ def chosen_pairs(
     Take up to ``PAIRS_PER_LINK`` pairs from each of at most ``MAX_PAIRS`` links. If that exceeds
     ``MAX_PAIRS`` pairs, keep only one per link.
     """
+
+    def is_usable(sender: str, receiver: str) -> bool:
+        return sender != receiver and together(sender, receiver) and bool(own.link(sender, receiver))
+
     order = {node: i for i, node in enumerate(total.nodes)}
     blocks, condition_by_link = total.on_links(LinkCondition)
     sorted_blocks = [sorted(b, key=order.__getitem__) for b in blocks]
@@ -78,16 +83,23 @@ def chosen_pairs(
         if links_with_pairs == MAX_PAIRS:
             break
         rng = random.Random(f"{seed} measure {sorted_blocks[i]} {sorted_blocks[j]}")
-        # Random picks may be unusable, so the attempts are limited.
-        for _ in range(20):
-            a, b = rng.choice(sorted_blocks[i]), rng.choice(sorted_blocks[j])
-            link_pairs = pairs_by_link.setdefault((i, j), [])
-            if a != b and (a, b) not in link_pairs and together(a, b) and own.link(a, b):
-                link_pairs.append((a, b))
-            if len(link_pairs) == PAIRS_PER_LINK:
-                break
+        pairs_by_link[i, j] = _sample_pairs(sorted_blocks[i], sorted_blocks[j], rng, is_usable)
     pairs = [pair for chosen in pairs_by_link.values() for pair in chosen]
     return pairs if len(pairs) <= MAX_PAIRS else [chosen[0] for chosen in pairs_by_link.values() if chosen]
+
+
+def _sample_pairs(
+    senders: list[str], receivers: list[str], rng: random.Random, is_usable: Callable[[str, str], bool]
+) -> list[Pair]:
+    """Choose up to ``PAIRS_PER_LINK`` distinct, usable (sender, receiver) pairs at random."""
+    pairs: list[Pair] = []
+    for _ in range(20):  # the attempts are limited, because there may be too few usable pairs
+        sender, receiver = rng.choice(senders), rng.choice(receivers)
+        if (sender, receiver) not in pairs and is_usable(sender, receiver):
+            pairs.append((sender, receiver))
+        if len(pairs) == PAIRS_PER_LINK:
+            break
+    return pairs
 
 
 @dataclass(frozen=True)
@@ -132,14 +144,14 @@ def requests(
         )
         wait_s = WAIT_S + 2 * max_delay_s
         # Reserve time for the last packet to arrive and, on a limited link, for the bandwidth test.
-        available_s = (
-            room_s - max_delay_s - (0.0 if rate is None else _bandwidth_test_s(len(pairs), rate, max_delay_s))
-        )
+        bandwidth_test_s = 0.0 if rate is None else _bandwidth_test_s(len(pairs), rate, wait_s=max_delay_s)
+        available_s = room_s - max_delay_s - bandwidth_test_s
         # Send the full number of packets as fast as the rate limits allow, or fewer if the time is too short.
-        duration_s = min(available_s, max(PACKETS / MAX_PAIR_PPS, PACKETS * len(pairs) / MAX_TOTAL_PPS))
+        full_duration_s = max(PACKETS / MAX_PAIR_PPS, PACKETS * len(pairs) / MAX_TOTAL_PPS)
+        duration_s = min(available_s, full_duration_s)
         count = min(PACKETS, int(MAX_PAIR_PPS * duration_s), int(MAX_TOTAL_PPS * duration_s / len(pairs)))
         if duration_s >= SHORTEST_S and count >= MIN_PACKETS:
-            planned.append(Request(tuple(pairs), count, duration_s, rate, wait_s))
+            planned.append(Request(tuple(pairs), count, over_s=duration_s, rate=rate, wait_s=wait_s))
     return planned
 
 
@@ -182,26 +194,38 @@ def link_tolerances(models: Iterable[NetworkModel], names: tuple[str, ...]) -> d
     # (Source block, destination block) → the longest transit time and the longest run of losses so far.
     worst: dict[tuple[int, int], tuple[float, int]] = {}
     for model in link_models:
-        model_blocks, shaped = model.on_links(LinkCondition)
-        block_of = {node: i for i, members in enumerate(model_blocks) for node in members}
-        tolerances_by_link = {
-            link: (_longest_transit_s(condition), _loss_run(condition)) for link, condition in shaped.items()
-        }
-        # For each combined block, the index of this model's block that contains it.
-        model_block_index = [block_of[block[0]] for block in blocks]
-        for i, j in ((i, j) for i in range(len(blocks)) for j in range(len(blocks))):
-            if i == j and len(blocks[i]) <= 1:
-                continue  # a single node has no link to itself
-            if tolerances := tolerances_by_link.get((model_block_index[i], model_block_index[j])):
-                model_transit_s, model_loss_run = tolerances
-                transit_s, loss_run = worst.get((i, j), (0.0, 1))
-                worst[i, j] = max(transit_s, model_transit_s), max(loss_run, model_loss_run)
+        for link, (model_transit_s, model_loss_run) in _block_tolerances(model, blocks).items():
+            transit_s, loss_run = worst.get(link, (0.0, 1))
+            worst[link] = max(transit_s, model_transit_s), max(loss_run, model_loss_run)
     pairs = [
         [i, j, round(transit_s, 6), loss_run]
         for (i, j), (transit_s, loss_run) in worst.items()
         if transit_s or loss_run > 1
     ]
     return {"blocks": blocks, "pairs": pairs}
+
+
+def _block_tolerances(
+    model: NetworkModel, blocks: list[list[str]]
+) -> dict[tuple[int, int], tuple[float, int]]:
+    """Return the longest transit time, and the consecutive losses that indicate a cut, of each degraded link.
+
+    A link is (source index, destination index) into ``blocks``. These are groups of nodes, each of which lies
+    within one of the model's own groups.
+    """
+    model_blocks, conditions = model.on_links(LinkCondition)
+    model_block_of = {node: i for i, members in enumerate(model_blocks) for node in members}
+    by_model_link = {
+        link: (_longest_transit_s(condition), _loss_run(condition)) for link, condition in conditions.items()
+    }
+    containing_block = [model_block_of[block[0]] for block in blocks]
+    by_link = {}
+    for i, j in product(range(len(blocks)), repeat=2):
+        if i == j and len(blocks[i]) <= 1:
+            continue  # a single node has no link to itself
+        if tolerances := by_model_link.get((containing_block[i], containing_block[j])):
+            by_link[i, j] = tolerances
+    return by_link
 
 
 def _longest_transit_s(link: LinkCondition) -> float:

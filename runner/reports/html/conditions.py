@@ -31,12 +31,8 @@ def failed_conditions(reason: str, causes: Iterable[Cause]) -> tuple[str, list[s
 
     A cause's own reason may contain semicolons, so only the last semicolon before each cause separates items.
     """
-    # A count at the end of a cause's reason may be of an earlier time, so its beginning is enough.
-    cause_texts = (
-        cause.reason if cause.reason in reason else cause.reason[:PREFIX_CHARS] for cause in causes
-    )
-    # ``starts`` has the offset of each cause in the reason, and ``separators`` that of the "; " before it.
-    starts = sorted({reason.index(text) for text in cause_texts if text and text in reason})
+    starts = _cause_offsets(reason, causes)
+    # The offset of the "; " before each cause except the first.
     separators = [
         separator
         for previous_start, next_start in pairwise(starts)
@@ -51,6 +47,15 @@ def failed_conditions(reason: str, causes: Iterable[Cause]) -> tuple[str, list[s
     first = starts[0] if has_shared_introduction else 0
     bounds = zip([first, *later_item_starts], [*separators, len(reason)], strict=True)
     return reason[:first].rstrip(), [reason[start:end] for start, end in bounds]
+
+
+def _cause_offsets(reason: str, causes: Iterable[Cause]) -> list[int]:
+    """Return the offsets at which the causes' own reasons appear in ``reason``, in ascending order."""
+    # A cause's reason may end with a count from an earlier time. In that case, search only for its beginning.
+    cause_texts = (
+        cause.reason if cause.reason in reason else cause.reason[:PREFIX_CHARS] for cause in causes
+    )
+    return sorted({reason.index(text) for text in cause_texts if text and text in reason})
 
 
 class FaultSettings:

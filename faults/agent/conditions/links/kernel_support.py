@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable
-from functools import cache
+from functools import cache, partial
 from typing import NamedTuple
 
 from faults.agent.conditions.links.classifier import BULK, NetfilterHook, Rules
@@ -91,17 +91,17 @@ def _probe_all() -> ShapingSupport:
     queue_kind, nfqueue_error = "", ""
     # Prefer the nftables ``queue`` expression, and fall back to the iptables NFQUEUE target.
     for kind in ("native", "target"):
-        nfqueue_error = _probe_error(lambda kind=kind: _probe_nfqueue(kind))  # type: ignore[misc]
+        nfqueue_error = _probe_error(partial(_probe_nfqueue, kind))
         if not nfqueue_error:
             queue_kind = kind
             break
     netem_error, htb_error = _probe_error(_probe_netem), _probe_error(_probe_htb)
     # ``mixes`` is whether a duplicating netem may share an interface with another netem.
     return ShapingSupport(
-        netem_error,
-        htb_error,
-        nfqueue_error,
-        queue_kind,
+        netem=netem_error,
+        htb=htb_error,
+        nfqueue=nfqueue_error,
+        queue=queue_kind,
         mixes=not netem_error and not htb_error and can_mix_duplication(),
     )
 

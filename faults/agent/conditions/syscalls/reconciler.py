@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import errno
 import os
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from functools import partial
 from typing import Any, ClassVar, NamedTuple
 
@@ -61,17 +61,7 @@ class SyscallReconciler:
         if name not in self._nodes.all:
             raise LookupError(f"there is no node {name!r}")
         node = self._nodes[name]
-        # Both kinds of rule need a node that the agent started, not a discovered one.
-        is_local = not node.location.is_discovered
-        if raw.get("call") == "log":
-            is_valid = is_local and node.spec.log and raw.get("text") and raw["do"] in _CRASHES
-            if not is_valid:
-                raise ValueError(f"a log rule needs 'text', a crash, and a local node with a log: {raw!r}")
-        else:
-            # Calls are intercepted only on request, for a node with a data folder that no fork server starts.
-            is_intercepted = is_local and node.spec.intercept and node.spec.data and not node.spec.spawner
-            if not is_intercepted:
-                raise ValueError(f"{name} was not started with system call interception")
+        _check_node_supports(node, name, raw)
         nth, delay_s, rule_id = int(raw.get("nth", 1)), float(raw.get("delay_s", 0)), float(raw.get("id", 0))
         rule = _Rule(
             do=raw["do"],
@@ -99,29 +89,28 @@ class SyscallReconciler:
         ``wanted`` and ``since`` belong to the interface of all reconcilers, and are not needed here.
         """
         previous = self._match_counts
-        # Rules that stay active keep their counts. Crash points sort before fsync faults (``_EFFECTS``).
         self._match_counts = {
-            name: {
-                active_rule: previous.get(name, {}).get(active_rule, 0)
-                for active_rule in sorted(rules, key=lambda active_rule: active_rule.do in _EFFECTS)
-            }
-            for name, rules in prepared.items()
+            name: _initial_counts(rules, previous.get(name, {})) for name, rules in prepared.items()
         }
         self._watch_bypasses()
         for call, (name, rule) in list(self._held_calls.items()):
             if rule not in self._match_counts.get(name, ()):
                 self._release(call)
-        # Report how many calls or log lines each ended rule has matched.
         for name, counts in previous.items():
             for rule in counts.keys() - self._match_counts.get(name, {}).keys():
-                if rule.do == "pause":
-                    self._nodes.suspended.discard(name)
-                event_name = "crash_point_end" if rule.do in _CRASHES else "fsync_end"
-                detail = f"{counts[rule]} {rule.call} calls matched {rule.files!r}"
-                if rule.call == "log":
-                    detail = f"{counts[rule]} log lines contained {rule.text!r}"
-                self._emit("storage", node=name, what=event_name, verified=True, why=detail)
+                self._end_rule(name, rule, match_count=counts[rule])
         done(self._follow_logs())
+
+    def _end_rule(self, name: str, rule: _Rule, match_count: int) -> None:
+        """End any pause by a node's removed rule, and report how many calls or log lines it has matched."""
+        if rule.do == "pause":
+            self._nodes.suspended.discard(name)
+        event_name = "crash_point_end" if rule.do in _CRASHES else "fsync_end"
+        if rule.call == "log":
+            detail = f"{match_count} log lines contained {rule.text!r}"
+        else:
+            detail = f"{match_count} {rule.call} calls matched {rule.files!r}"
+        self._emit("storage", node=name, what=event_name, verified=True, why=detail)
 
     def _watch_bypasses(self) -> None:
         """Start watching for writes that bypass new fsync faults, and report those of ended faults.
@@ -136,16 +125,21 @@ class SyscallReconciler:
             if active_rule.do in _EFFECTS
         }
         for name, rule in self._bypasses.keys() - active:
-            bypassing_files = self._bypasses.pop((name, rule)).files()
-            for file in bypassing_files[:1]:  # report only the first
-                detail = f"writes to {file} bypassed the fault: the file is opened with O_SYNC or O_DSYNC"
-                self._emit("storage", node=name, what="fsync", verified=None, why=detail, file=file)
+            self._end_bypass_watch(name, rule)
         started = active - self._bypasses.keys()
         members = self._nodes.members(self._nodes[name] for name, _ in started) if started else {}
         for name, rule in started:
             data_folder = os.path.realpath(str(self._nodes[name].spec.data))
             pids = [member.pid for member in members[name]]
             self._bypasses[name, rule] = BypassWatch(data_folder, rule.files, pids)
+
+    def _end_bypass_watch(self, name: str, rule: _Rule) -> None:
+        """Stop watching a node for writes that bypass an fsync fault, and report the first such file."""
+        bypassing_files = self._bypasses.pop((name, rule)).files()
+        if bypassing_files:
+            file = bypassing_files[0]
+            detail = f"writes to {file} bypassed the fault: the file is opened with O_SYNC or O_DSYNC"
+            self._emit("storage", node=name, what="fsync", verified=None, why=detail, file=file)
 
     def _follow_logs(self) -> list[str]:
         """Watch the logs of exactly those nodes that have a log rule, and return any errors."""
@@ -170,7 +164,11 @@ class SyscallReconciler:
                     self._crash(node, rule, f"after log line {rule.nth} with {rule.text!r}")
 
     def _on_call(self, name: str, call: Call) -> None:
-        """Count an intercepted call against the node's rules, then crash, impair or allow it."""
+        """Count an intercepted call against the node's rules, then crash, impair or allow it.
+
+        A crash point (``_CRASHES``) acts once, at its nth matching call. An fsync fault (``_EFFECTS``)
+        delays, stalls or fails every matching call from the nth on. The call blocks until it gets a reply.
+        """
         # The caller is being killed at a crash point, so its calls must stay blocked.
         if call.listener in self._crashed_listeners:
             return
@@ -192,7 +190,6 @@ class SyscallReconciler:
                 self._crashed_listeners.add(call.listener)
                 self._crash(node, rule, f"before {rule.call} call {rule.nth}, on {file}", file=file)
                 return
-            # An fsync fault delays, stalls or fails every matching call from the nth on.
             if rule.do in _EFFECTS and counts[rule] >= rule.nth:
                 self._bypasses[name, rule].affected.add(file)
                 self._impair(name, rule, call, file)
@@ -211,7 +208,7 @@ class SyscallReconciler:
         if rule.do == "pause":
             self._nodes.suspend(node)
         else:
-            self._nodes.restart([node.name], "kill", wipes=False, since=now())
+            self._nodes.restart([node.name], name_of_signal="kill", wipes=False, since=now())
         detail = f"{'paused' if rule.do == 'pause' else 'crashed'} {point}"
         self._emit("storage", node=node.name, what="crash_point", verified=True, why=detail, **details)
 
@@ -260,6 +257,30 @@ class SyscallReconciler:
     def close(self) -> None:
         """Remove all rules and release all held calls."""
         self.hold(wanted=None, prepared={}, since=now(), done=lambda _: None)
+
+
+def _check_node_supports(node: Node, name: str, raw: Mapping[str, Any]) -> None:
+    """Raise ValueError unless the agent can watch what the rule ``raw`` matches: the node's log or calls."""
+    # Both kinds of rule need a node that the agent started, not a discovered one.
+    is_local = not node.location.is_discovered
+    if raw.get("call") == "log":
+        is_valid = is_local and node.spec.log and raw.get("text") and raw["do"] in _CRASHES
+        if not is_valid:
+            raise ValueError(f"a log rule needs 'text', a crash, and a local node with a log: {raw!r}")
+    else:
+        # Calls are intercepted only on request, for a node with a data folder that no fork server starts.
+        is_intercepted = is_local and node.spec.intercept and node.spec.data and not node.spec.spawner
+        if not is_intercepted:
+            raise ValueError(f"{name} was not started with system call interception")
+
+
+def _initial_counts(rules: Iterable[_Rule], previous: Mapping[_Rule, int]) -> dict[_Rule, int]:
+    """Return each rule's match count, with crash points before fsync faults (``_EFFECTS``).
+
+    A rule that was already active keeps its ``previous`` count.
+    """
+    crash_points_first = sorted(rules, key=lambda rule: rule.do in _EFFECTS)
+    return {rule: previous.get(rule, 0) for rule in crash_points_first}
 
 
 def _matching_file(node: Node, rule: _Rule, call: Call) -> str | None:

@@ -64,18 +64,27 @@ class GrpcSession:
     """Turns calls and received bytes into bytes to send (``output``) and an ``outcome``."""
 
     def __init__(self) -> None:
+        """Queue the client's connection preface and settings, and enlarge the connection's receive window."""
+        # Each setting is a 16-bit identifier and a 32-bit value.
         settings = struct.pack(">HIHI", _ENABLE_PUSH, 0, _INITIAL_WINDOW_SIZE, _RECEIVE_WINDOW)
-        self._output = bytearray(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + frame(SETTINGS, 0, 0, settings))
-        self._output += frame(WINDOW_UPDATE, 0, 0, struct.pack(">I", _RECEIVE_WINDOW))
-        self._partial_frame, self._header_block, self._decoder = b"", b"", hpack.HeaderDecoder()
-        self._header_flags = self._unacknowledged_bytes = 0
+        self._output = bytearray(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n")
+        self._output += frame(SETTINGS, flags=0, stream=0, payload=settings)
+        self._output += frame(WINDOW_UPDATE, flags=0, stream=0, payload=struct.pack(">I", _RECEIVE_WINDOW))
+        self._partial_frame = b""
+        self._header_block = b""
+        self._header_flags = 0
+        self._decoder = hpack.HeaderDecoder()
+        self._unacknowledged_bytes = 0
+        """The received bytes by which the receive window has not been extended again yet."""
         self._window = self._initial_window = _DEFAULT_WINDOW
+        """The bytes that flow control allows to be sent: on the connection, and on each new stream."""
         self.is_established = False
         self.is_closing = False
         """Whether the server accepts no more calls on this connection."""
         self.is_refused = False
         """Whether the server will not process the current call, because it is closing."""
         self._stream = -1
+        """The current call's stream ID. Each call adds 2, so the first is 1."""
         self._query: GrpcQuery | None = None
         self._reset_call()
 
