@@ -150,17 +150,19 @@ def parse_duration(value: Any) -> Duration:
     if isinstance(value, str):
         if match := re.fullmatch(rf"({NUMBER})(ms|s|m|h)", value):
             return Duration(float(match[1]), match[2])
+        # After a space comes a protocol unit. Clock units there ("10 seconds", "10 s") are errors.
         match = re.fullmatch(rf"({NUMBER}) ([a-z][a-z_]*)", value)
         if match is not None and not re.fullmatch(SPELLED_OUT_UNITS, match[2]):
-            if match[2] in {"block", "blocks", "height", "heights"}:
+            number, unit = match[1], match[2]
+            if unit in {"block", "blocks", "height", "heights"}:
                 raise problem(
                     "counted",
                     "{v} counts blocks, which would never elapse on a halted chain: write a duration, or "
                     "'until: height >= N' together with 'for'",
                     v=repr(value),
                 )
-            if match[2] not in {"ms", "s", "m", "h"}:
-                return Duration(float(match[1]), match[2])
+            if unit not in {"ms", "s", "m", "h"}:
+                return Duration(float(number), unit)
     raise problem(
         "duration",
         "{v} is not a duration: write 500ms, 10s, 2m, 1h or protocol time such as '2 layers'{hint}",
@@ -342,7 +344,9 @@ def format_value(value: Any) -> str:
     else:
         text = str(value)
     # Keep the message on one line. Only the start of a long value is shown, so only that is scanned.
-    text = " ".join(text[:400].splitlines()) if "\n" in text[:400] or "\r" in text[:400] else text
+    head = text[:400]
+    if "\n" in head or "\r" in head:
+        text = " ".join(head.splitlines())
     if len(text) <= 60:
         return text
     closing_quote = "'" if text.startswith("'") else ""

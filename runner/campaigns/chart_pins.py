@@ -77,7 +77,10 @@ class ChartPins:
         return replace(series, sets={**series.sets, "network.deploy.chart_version": json.dumps(version)})
 
     def _version_for(self, network: Network, folder: str) -> str:
-        """Return the version to pin, or "" if the network has no chart whose version can move."""
+        """Return the version to pin, or "" if the network has no chart whose version can change.
+
+        ``folder`` is the base of a local chart's path.
+        """
         deploy = network.deploy
         if deploy is None or deploy.helm is None:
             return ""
@@ -85,6 +88,7 @@ class ChartPins:
 
         chart, requested = deploy.helm, deploy.chart_version or ""
         key = (chart, requested)
+        # A local chart, or a chart name or request that gives one exact version, needs no pin.
         is_exact = (
             is_local(chart, Path(folder)) or _HAS_VERSION.fullmatch(chart) or _EXACT.fullmatch(requested)
         )

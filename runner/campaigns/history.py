@@ -58,16 +58,17 @@ class History:
         it was aborted. Without a predecessor it is an ordinary inconclusive trial.
         """
         by_sequence: dict[int, Result] = {}
-        last_on_network: dict[str, int] = {}
+        last_on_network: dict[str, int] = {}  # existing network → the sequence number of its latest trial
         for sequence, entry in sorted(self.entries.items()):
             by_sequence[sequence] = entry.result
-            network = entry.attempt.network
+            network = entry.attempt.network  # empty if the trial started a network of its own
             if network and entry.result.unhealthy and not entry.is_interrupted:
                 previous_sequence = last_on_network.get(network)
                 if previous_sequence is None:
                     by_sequence[sequence] = replace(entry.result, unhealthy=False)
                 else:
                     previous = self.entries[previous_sequence].result
+                    # A predecessor that found the network unhealthy too cannot be the cause.
                     if not previous.unhealthy and previous.exit_code != ABORTED:
                         by_sequence[previous_sequence] = replace(previous, left_unhealthy=True)
             # A trial that was interrupted before its steady state has injected no faults.
@@ -91,20 +92,28 @@ def read_history(campaign: Path, *, never: Sequence[str] = (), listed: Sequence[
             trial_records.from_legacy_result(number, result) for number, result in enumerate(listed, 1)
         ]
     damage += unrecorded(campaign, listed)
-    recorded_runs = {record.run for record in records}
-    run_folders = (campaign / TRIALS).glob("*/")
-    unrecorded_runs = sorted(folder.name for folder in run_folders if folder.name not in recorded_runs)
-    for run in unrecorded_runs:
+    for run in _runs_without_record(campaign, records):
         trial = GateTrial(series=run, number=1)  # a folder without a record belongs to no known series
         result = read_result(trial, campaign / TRIALS / run)
         if has_records:
             damage.append(f"{TRIALS}/{run} ({result.outcome}) has no record in {trial_records.FOLDER}/")
         else:  # earlier versions did not list the trials that were running when they stopped
-            ending = TrialExit(ABORTED, result.outcome, cancelled=True)
-            sequence = len(records) + 1
-            health_flags = False, False  # ``unhealthy`` and ``left_unhealthy``
-            records.append(Attempt(sequence, trial, run, ending=ending, imported=health_flags))
+            records.append(_interrupted_attempt(len(records) + 1, trial, run, result))
     return History({record.sequence: read_entry(campaign, record, never) for record in records}, damage)
+
+
+def _runs_without_record(campaign: Path, records: Sequence[Attempt]) -> list[str]:
+    """Return the sorted names of the campaign's run folders to which no record refers."""
+    recorded_runs = {record.run for record in records}
+    run_folders = (campaign / TRIALS).glob("*/")
+    return sorted(folder.name for folder in run_folders if folder.name not in recorded_runs)
+
+
+def _interrupted_attempt(sequence: int, trial: GateTrial, run: str, result: Result) -> Attempt:
+    """Make up the record of a trial that was running in the folder ``run`` when its campaign stopped."""
+    ending = TrialExit(ABORTED, result.outcome, cancelled=True)
+    health_flags = False, False  # ``unhealthy`` and ``left_unhealthy``
+    return Attempt(sequence, trial, run, ending=ending, imported=health_flags)
 
 
 def unrecorded(campaign: Path, listed: Sequence[Result]) -> list[str]:
@@ -138,19 +147,27 @@ def read_entry(campaign: Path, attempt: Attempt, never: Sequence[str]) -> Entry:
     problem = ""
     if ending:  # what the campaign recorded when the trial exited
         problem = _mismatch(attempt, ending, result)
-        # A trial that exited with a verdict had a complete journal. If no end of the run is recorded now
-        # (``ended``), the lost events may have shown a violation.
-        journal_is_lost = ending.exit_code == INCONCLUSIVE and not result.ended
-        result = replace(
-            result,
-            outcome="violated" if ending.outcome == "violated" else result.outcome,
-            exit_code=ending.exit_code,
-            failed_start=result.failed_start or ending.nodes_missing,
-            may_have_crashed=result.may_have_crashed or (journal_is_lost and "no_crash" in result.unchecked),
-            is_unreadable=result.is_unreadable or journal_is_lost,
-            broken=tuple(sorted({*result.broken, *ending.broken})),
-        )
+        result = _with_recorded_exit(result, ending)
     return Entry(attempt, _reclassify_failed_start(attempt, result), problem)
+
+
+def _with_recorded_exit(result: Result, ending: TrialExit) -> Result:
+    """Add what the campaign recorded at a trial's exit to the result that was read from its folder.
+
+    A recorded violation stands, even if the folder no longer shows it.
+    """
+    # A trial that exited with a verdict had a complete journal. If no end of the run is recorded now
+    # (``ended``), the lost events may have shown a violation.
+    journal_is_lost = ending.exit_code == INCONCLUSIVE and not result.ended
+    return replace(
+        result,
+        outcome="violated" if ending.outcome == "violated" else result.outcome,
+        exit_code=ending.exit_code,
+        failed_start=result.failed_start or ending.nodes_missing,
+        may_have_crashed=result.may_have_crashed or (journal_is_lost and "no_crash" in result.unchecked),
+        is_unreadable=result.is_unreadable or journal_is_lost,
+        broken=tuple(sorted({*result.broken, *ending.broken})),
+    )
 
 
 def _mismatch(attempt: Attempt, ending: TrialExit, result: Result) -> str:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json as jsonlib
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, NoReturn, TypeVar
 
@@ -119,17 +119,15 @@ def watch(
     hours, zone = _quiet_hours(quiet_hours, days, time_zone)
     budgets = [_parse_option("--error-budget", options.error_budget, text) for text in error_budget]
     retention = _parse_option("--keep", options.retention, keep)
+
     series, scenarios, early = _load_series(files, network, allow_exec=allow_exec)
     with inputs.exit_on_setup_error():
         shared_network = watched_network(series, scenarios)
+
     try:
         history = History(out, shared_network)
         with open_exports(export) as exports:
-            time_limits_s = {
-                name: scenario.limits.time.seconds(scenario.network.units)
-                for name, scenario in scenarios.items()
-                if scenario.limits.time
-            }
+            time_limits_s = _time_limits_s(scenarios)
             scheduler = WatchScheduler(
                 series,
                 history,
@@ -141,7 +139,7 @@ def watch(
                 on_trial=_trial_reporter(
                     len(history.past_trials), shared_network, outage_reporter(exports), json=json, quiet=quiet
                 ),
-                note=(lambda text: None) if quiet else lambda text: console.note(clean(text)),
+                note=_note_printer(quiet=quiet),
                 waits=_wait_exporter(exports),
                 trials=lambda: TrialProcesses(AlertDeduplicator(exports.feed) if exports else None),
             )
@@ -206,6 +204,25 @@ def _load_series(
     if len(scenarios) < len(loaded_scenarios):
         console.fail("two scenarios have the same name: give each a unique 'name'")
     return series, scenarios, "violated"
+
+
+def _time_limits_s(scenarios: Mapping[str, Scenario]) -> dict[str, float]:
+    """Return the ``limits.time`` of each scenario that has one, in seconds."""
+    return {
+        name: scenario.limits.time.seconds(scenario.network.units)
+        for name, scenario in scenarios.items()
+        if scenario.limits.time
+    }
+
+
+def _note_printer(*, quiet: bool) -> Callable[[str], None]:
+    """Return a callback that prints the scheduler's notes, or that discards them if ``quiet``."""
+
+    def print_note(text: str) -> None:
+        if not quiet:
+            console.note(clean(text))
+
+    return print_note
 
 
 def _wait_exporter(exports: Exports | None) -> Callable[[datetime, str, str], None]:

@@ -145,7 +145,11 @@ def _error(request: Request, response: Mapping[str, Any]) -> str:
     # A command that exited successfully has no response format to check.
     if request.command is not None:
         return ""
-    body = response.get("body", "")
+    return _error_in_body(request, response.get("body", ""))
+
+
+def _error_in_body(request: Request, body: str) -> str:
+    """Return the error that the body of a 2xx response reports, or an empty string if it reports none."""
     try:
         reply = json.loads(body)
     except (ValueError, RecursionError):
@@ -174,8 +178,10 @@ def _is_error(body: str, *, rpc: bool = False) -> bool:
 def _has_error_status(message: Any) -> bool:
     """Check a gRPC message for an error, such as the ``google.rpc.Status`` that some services embed."""
     status = message.get("status") if isinstance(message, dict) else None
-    has_code = isinstance(status, dict) and status.get("code") not in (None, 0, "OK") and "message" in status
-    return has_code or _is_error(json.dumps(message))
+    # A ``google.rpc.Status`` has both a ``code`` and a ``message``, unlike other fields named ``status``.
+    if isinstance(status, dict) and status.get("code") not in (None, 0, "OK") and "message" in status:
+        return True
+    return _is_error(json.dumps(message))
 
 
 def _is_rejected(result: Any) -> bool:

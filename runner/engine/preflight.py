@@ -29,6 +29,15 @@ class PreflightError(Exception):
 
 def check_hosts(plan: Plan, scheduler: Scheduler, fleet: Fleet) -> None:
     """Check the plan against the hosts' capabilities and firewalls. Raises PreflightError, LinkError."""
+    _require_capabilities(plan, fleet)
+    if refusal := scheduler.dry_run():
+        raise PreflightError([refusal])
+    if fleet.several:  # probes between hosts may have to pass a firewall
+        _require_open_probe_ports(plan, fleet)
+
+
+def _require_capabilities(plan: Plan, fleet: Fleet) -> None:
+    """Raise PreflightError if the hosts lack a capability that a step needs, including traffic shaping."""
     required, hosts = required_capabilities(plan), fleet.capabilities
     hosts_by_label = hosts if len(hosts) > 1 else {"this machine": next(iter(hosts.values()))}
     missing = [
@@ -39,19 +48,15 @@ def check_hosts(plan: Plan, scheduler: Scheduler, fleet: Fleet) -> None:
     if not missing:
         missing = shaping_mismatch(required, hosts_by_label)
     if missing:
-        raise PreflightError(
-            [str(problem) for problem in missing],
-            # Reversed, so that each step keeps its first problem.
-            {problem.step: problem.text for problem in reversed(missing)},
-        )
-    refusal = scheduler.dry_run()
-    problems = [refusal] if refusal else []
-    # With several hosts, also refuse faults that could be verified only after opening a firewall port.
-    if not problems and fleet.several:
-        reasons = (
-            unverifiable(plan, occurrence, fleet.probe_routes, fleet.host_of)
-            for occurrence in plan.occurrences
-        )
-        problems = list(dict.fromkeys(reason.text for reason in reasons if reason and reason.fixable))
+        first_problem_by_step = {problem.step: problem.text for problem in reversed(missing)}
+        raise PreflightError([str(problem) for problem in missing], first_problem_by_step)
+
+
+def _require_open_probe_ports(plan: Plan, fleet: Fleet) -> None:
+    """Raise PreflightError if a fault could be verified only after opening a firewall port."""
+    reasons = (
+        unverifiable(plan, occurrence, fleet.probe_routes, fleet.host_of) for occurrence in plan.occurrences
+    )
+    problems = list(dict.fromkeys(reason.text for reason in reasons if reason and reason.fixable))
     if problems:
         raise PreflightError(problems)

@@ -130,9 +130,8 @@ class Triggers:
         if step.at is not None and step.at.anchor in ("next", "nth") and not redraws_targets:
             if self.genesis_s() is None:
                 return plan, self._await_genesis(step.name, now)
-            # Skip the protocol boundaries that passed while the genesis time was unknown.
-            while opens_s is not None and step.at.anchor == "next" and opens_s < self._genesis_unknown_at:
-                opens_s += plan.scenario.network.units[step.at.name]
+            if opens_s is not None and step.at.anchor == "next":
+                opens_s = self._skip_missed_boundaries(plan, step.at.name, opens_s)
         if step.after_recovery:
             self._follow_recovery(plan, step.name, now)
         # Decide slightly before the step is due, so that the agents get it in time.
@@ -144,15 +143,31 @@ class Triggers:
             if step.name not in self._recovered_at:
                 return plan, unmet
             opens_s = max(opens_s, self._recovered_at[step.name])
-        # No condition is left to wait for, so the step starts at its time.
-        if step.when is None or redraws_targets:
-            if self._awaits_graph(step, now):
-                return plan, ""
-            self._record_postponement(step, opens_s, now + LEAD_S)
-            return self._activate(plan, step, max(now + LEAD_S, opens_s))
+        if step.when is None or redraws_targets:  # no condition is left to wait for
+            return self._start_on_time(plan, step, opens_s, now)
         if now < opens_s:
             return plan, ""
         return self._start_if_condition_met(plan, step, step.when, opens_s, now)
+
+    def _skip_missed_boundaries(self, plan: Plan, unit: str, boundary_s: float) -> float:
+        """Advance ``boundary_s`` past the boundaries that went by while the genesis time was unknown.
+
+        A boundary is the start of a protocol ``unit``, such as an epoch.
+        """
+        while boundary_s < self._genesis_unknown_at:
+            boundary_s += plan.scenario.network.units[unit]
+        return boundary_s
+
+    def _start_on_time(self, plan: Plan, step: Step, due_s: float, now: float) -> tuple[Plan, str]:
+        """Schedule a step at ``due_s`` or, if that is too soon for the agents, as early as possible.
+
+        Return the resulting plan, and the reason if scheduling failed (otherwise an empty string).
+        """
+        if self._awaits_graph(step, now):  # the graph that selects its targets is not known yet
+            return plan, ""
+        earliest_s = now + LEAD_S
+        self._record_postponement(step, due_s, earliest_s)
+        return self._activate(plan, step, max(earliest_s, due_s))
 
     def _start_if_condition_met(
         self, plan: Plan, step: Step, condition: That, opens_s: float, now: float
@@ -264,15 +279,15 @@ class Triggers:
                 plan, step.name, at_s, facts=self._watch.facts(), graphs=self._watch.graph
             )
             if step.fault.graphs_needed() and (earliest := self._clock.timeline() + LEAD_S) > at_s:
-                # Analyzing a large graph uses up the lead time. Start later, so the fault keeps its duration.
+                # Selecting the targets from a large graph has used up the lead time. Schedule the step again
+                # with the same targets, but later, so that the fault keeps its duration.
                 chosen = {
                     occurrence.name: occurrence.chosen
                     for occurrence in activated.occurrences
                     if occurrence.step == step.name
                 }
-                activated = planning.activate(
-                    replace(plan, choices={**plan.choices, **chosen}), step.name, earliest
-                )
+                plan_with_targets = replace(plan, choices={**plan.choices, **chosen})
+                activated = planning.activate(plan_with_targets, step.name, earliest)
             return activated, ""
         except PlanError as error:
             return plan, f"a step could not be scheduled: {error}"

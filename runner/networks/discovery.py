@@ -103,9 +103,10 @@ def _metadata_value(
     ``source`` is ``{"label": KEY}`` or ``{"annotation": KEY}``; if it is empty, so is the result. Raises
     Missing if the node lacks that key.
     """
-    for kind, key in source.items():
-        if key not in metadata[kind]:
-            text = f"{name} has no {kind} '{key}' to read its {attribute} from"
-            raise Missing(text, group=group.name, key=attribute)
-        return metadata[kind][key]
-    return ""
+    if not source:
+        return ""
+    kind, key = next(iter(source.items()))
+    if key not in metadata[kind]:
+        text = f"{name} has no {kind} '{key}' to read its {attribute} from"
+        raise Missing(text, group=group.name, key=attribute)
+    return metadata[kind][key]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from itertools import combinations
 
 from faults.model import LinkCondition, NetworkModel
 from faults.quantities import format_bit_rate, format_bytes, format_percent
@@ -42,26 +43,27 @@ def describe_baseline_links(plan: Plan) -> Iterator[str]:
     """
     for item in plan.scenario.network.links:
         rules = baseline_rules([item], plan.nodes)
-        if item.use is None:
-            assert item.between is not None
-            sides = " and ".join(describe(side) for side in item.between)
-            links = {
-                (source, target)
-                for rule in rules
-                for source in rule.sources
-                for target in rule.targets
-                if source != target
-            }
-            yield f"between {sides}: {format_condition(item.condition())} one way ({len(links)} links)"
+        if item.use is not None:
+            yield _describe_region_delays(plan, item.use)
             continue
-        regions = region_sets()[item.use]
-        zones = list(dict.fromkeys(node.zone for node in plan.nodes))
-        delays = [
-            f"{a} – {b} {1000 * regions.one_way_s(a, b):g}ms"
-            for i, a in enumerate(zones)
-            for b in zones[i + 1 :]
-        ]
-        yield f"regions of '{item.use}', one way: {', '.join(delays) or 'all nodes in ' + zones[0]}"
+        assert item.between is not None
+        sides = " and ".join(describe(side) for side in item.between)
+        links = {
+            (source, target)
+            for rule in rules
+            for source in rule.sources
+            for target in rule.targets
+            if source != target
+        }
+        yield f"between {sides}: {format_condition(item.condition())} one way ({len(links)} links)"
+
+
+def _describe_region_delays(plan: Plan, region_set: str) -> str:
+    """List the one-way delay that a named set of regions gives to each pair of the nodes' zones."""
+    regions = region_sets()[region_set]
+    zones = list(dict.fromkeys(node.zone for node in plan.nodes))
+    delays = [f"{a} – {b} {1000 * regions.one_way_s(a, b):g}ms" for a, b in combinations(zones, 2)]
+    return f"regions of '{region_set}', one way: {', '.join(delays) or 'all nodes in ' + zones[0]}"
 
 
 def count_degraded_links(phase: PlannedPhase, plan: Plan) -> int:
@@ -71,13 +73,13 @@ def count_degraded_links(phase: PlannedPhase, plan: Plan) -> int:
     """
     baseline = healthy_model(plan, phase.start_s)
     # A model's rules begin with the baseline's, so the remaining ones come from faults.
-    if not any(
-        isinstance(rule.condition, LinkCondition) for rule in phase.model.rules[len(baseline.rules) :]
-    ):
+    fault_rules = phase.model.rules[len(baseline.rules) :]
+    if not any(isinstance(rule.condition, LinkCondition) for rule in fault_rules):
         return 0
     blocks, conditions = phase.model.on_links(LinkCondition)
     baseline_blocks, baseline_conditions = baseline.on_links(LinkCondition)
-    # Count the nodes in each intersection of a block of the phase with a block of the baseline.
+    # Nodes that share their block both in the phase and in the baseline are interchangeable, so they are
+    # counted together: (block in the phase, block in the baseline) → number of nodes.
     sizes = {
         (i, j): len(block & baseline_block)
         for i, block in enumerate(blocks)
@@ -91,7 +93,10 @@ def count_degraded_links(phase: PlannedPhase, plan: Plan) -> int:
         for target, target_size in sizes.items():
             target_block, target_baseline_block = target
             condition = conditions.get((source_block, target_block), unshaped)
-            if condition != baseline_conditions.get((source_baseline_block, target_baseline_block), unshaped):
+            baseline_condition = baseline_conditions.get(
+                (source_baseline_block, target_baseline_block), unshaped
+            )
+            if condition != baseline_condition:
                 # No node has a link to itself.
                 links_per_node = target_size - 1 if source == target else target_size
                 degraded_count += source_size * links_per_node
@@ -101,6 +106,12 @@ def count_degraded_links(phase: PlannedPhase, plan: Plan) -> int:
 def shaping_warnings(plan: Plan, predicted: Sequence[PlannedPhase]) -> Iterator[str]:
     """Warn about long delays, impairments too rare to measure, and very low memory limits."""
     yield from _long_delays(plan, predicted)
+    yield from _rare_impairments(plan)
+    yield from _low_memory_limits(plan)
+
+
+def _rare_impairments(plan: Plan) -> Iterator[str]:
+    """Warn about rates of loss, duplication, reordering or corruption that are too low to verify."""
     for step in plan.scenario.timeline:
         if "shaped" not in step.fault.claims():  # the fault does not degrade links
             continue
@@ -110,9 +121,13 @@ def shaping_warnings(plan: Plan, predicted: Sequence[PlannedPhase]) -> Iterator[
             if rate is not None and 0 < rate.base < MIN_MEASURABLE_RATE:
                 caveat = "a few hundred probe packets may not be enough to verify it"
                 yield f"{step.name}: a {text} rate of {rate} is very low: {caveat}"
+
+
+def _low_memory_limits(plan: Plan) -> Iterator[str]:
+    """Warn about memory limits that are likely to kill the node."""
     for occurrence in plan.occurrences:
         if "starved" in occurrence.fault.claims():  # the fault limits resources
-            memory_by_target = occurrence.chosen.draws.get("memory", {})
+            memory_by_target = occurrence.chosen.draws.get("memory", {})  # the limits, in bytes
             min_memory = min(memory_by_target.values(), default=SMALL_MEMORY)
             if min_memory < SMALL_MEMORY:
                 text = f"{format_bytes(min_memory)} of memory is less than most programs need to start"

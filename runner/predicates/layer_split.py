@@ -60,10 +60,26 @@ def split(view: View, targets: Targets, needs: Needs, *, also_whole: bool = Fals
     target_nodes = [node for node in view.targets(targets) if node not in exempt]
     if not target_nodes:
         return [Part(view)]
+    parts = _layer_parts(view, target_nodes, fact, exempt, also_whole=also_whole)
+    # An exempt client that is targeted without its partner cannot be checked, which must show as a gap.
+    if unpartnered := _targeted_without_partner(view, targets, exempt):
+        parts.append(Part(view, only=unpartnered, lacks=fact))
+    return parts
+
+
+def _layer_parts(
+    view: View, target_nodes: Sequence[str], fact: str, exempt: frozenset[str], *, also_whole: bool
+) -> list[Part]:
+    """Return a part for each layer that has target nodes, or a single part if ``fact`` is not per layer.
+
+    An empty ``fact`` means that the check reads the peer graph. No part includes the ``exempt`` nodes. With
+    ``also_whole``, several layers get a further part that spans all of them.
+    """
+    layers = view.memory.layers
     is_about_peer_graph = not fact
-    is_layered = fact in layers.facts or is_about_peer_graph
+    is_per_layer = fact in layers.facts or is_about_peer_graph
     targeted_layers = {layers.of(node).layer for node in target_nodes}
-    layer_names = [name for name in layers.members if name in targeted_layers and is_layered]
+    layer_names = [name for name in layers.members if name in targeted_layers] if is_per_layer else []
     all_layers = view.within(layer="", without=exempt)
     # In the peer graph, nodes without a layer connect the others in every part. Each layer's part excludes
     # them from its targets (``but``), and a further part examines ``only`` them.
@@ -75,9 +91,6 @@ def split(view: View, targets: Targets, needs: Needs, *, also_whole: bool = Fals
         parts.append(Part(all_layers))
     elif without_layer:
         parts.append(Part(all_layers, only=frozenset(without_layer)))
-    # An exempt client that is targeted without its partner cannot be checked, which must show as a gap.
-    if unpartnered := _targeted_without_partner(view, targets, exempt):
-        parts.append(Part(view, only=unpartnered, lacks=fact))
     return parts
 
 
@@ -107,24 +120,29 @@ def examine(
     """
     if len(parts) == 1 and not parts[0].but:
         return collect(parts[0].view, check)
-    results: list[tuple[str, Evidence, Needs]] = []
+    evidence_by_layer: list[tuple[str, Evidence]] = []
+    needs_of_parts: list[Needs] = []
     for part in parts:
         if part.lacks:
-            _, _, first_needs = results[0]  # such a part is never the first, and has no needs of its own
-            results.append(("", _missing_fact_evidence(part, check), first_needs))
+            evidence_by_layer.append(("", _missing_fact_evidence(part, check)))
             continue
         part_check = check
         if part.but:
             part_check = check.model_copy(update={"but": (*(check.but or ()), *part.but)})
         evidence, needs = collect(part.view, part_check)
-        results.append((part.layer, _restrict(evidence, part, needs), needs))
-    # The whole check needs the facts that every part needs or, if they share none, the fact that it names.
-    _, _, first_needs = results[0]
-    common_facts = tuple(
-        fact for fact in first_needs.facts if all(fact in needs.facts for _, _, needs in results)
-    )
-    merged = _merge([(layer, evidence) for layer, evidence, _ in results])
-    return merged, first_needs._replace(facts=common_facts or _named_facts(check))
+        evidence_by_layer.append((part.layer, _restrict(evidence, part, needs)))
+        needs_of_parts.append(needs)
+    return _merge(evidence_by_layer), _common_needs(needs_of_parts, check)
+
+
+def _common_needs(needs_of_parts: Sequence[Needs], check: Targets) -> Needs:
+    """Return the first part's needs, with only the facts that every part needs.
+
+    If the parts share no fact, the result has the fact that the check itself names.
+    """
+    first = needs_of_parts[0]
+    common_facts = tuple(fact for fact in first.facts if all(fact in needs.facts for needs in needs_of_parts))
+    return first._replace(facts=common_facts or _named_facts(check))
 
 
 def _missing_fact_evidence(part: Part, check: Targets) -> Evidence:
@@ -157,13 +175,7 @@ def _named_facts(check: Targets) -> tuple[str, ...]:
 def _merge(by_layer: Sequence[tuple[str, Evidence]]) -> Evidence:
     """Merge the evidence of several layers. A node in more than one keeps its worst outcome."""
     parts = [evidence for _, evidence in by_layer]
-    nodes: dict[str, NodeEvidence] = {}
-    for part in parts:
-        for node, outcome in (part.nodes or {}).items():
-            nodes[node] = worst((nodes.get(node, outcome), outcome))
-    failing = [(layer, part) for layer, part in by_layer if _has_outcome(part, Observed.MISMATCH)]
-    # The overall reason for a mismatch is usable only if every failing layer gives one.
-    all_failures_have_reason = all(part.mismatch for _, part in failing)
+    nodes = _worst_outcomes(parts)
     farthest_from_bound = max(parts, key=lambda part: part.distance or 0.0)
     # ``share`` is the portion of the targets that must comply. Take it from the first part with nodes.
     share = next((part.share for part in parts if part.nodes), "all")
@@ -176,7 +188,7 @@ def _merge(by_layer: Sequence[tuple[str, Evidence]]) -> Evidence:
         gaps=tuple(gap for part in parts for gap in part.gaps),
         nodes=nodes if nodes or _is_idle(parts) else None,
         share=share,
-        mismatch=_join_texts(failing, "mismatch") if all_failures_have_reason else "",
+        mismatch=_merged_mismatch(by_layer),
         remedy=next((part.remedy for part in parts if part.remedy and _has_outcome(part, Observed.GAP)), ""),
         pending=next((part.pending for part in parts if part.pending), None),
         caveats=tuple(dict.fromkeys(text for part in parts for text in part.caveats)),
@@ -186,6 +198,21 @@ def _merge(by_layer: Sequence[tuple[str, Evidence]]) -> Evidence:
         causes=tuple(cause for part in parts for cause in part.causes),
         measured_from=max(_non_null(part.measured_from for part in parts), default=None),
     )
+
+
+def _worst_outcomes(parts: Iterable[Evidence]) -> dict[str, NodeEvidence]:
+    """Return each node's worst outcome among the parts that examined it."""
+    nodes: dict[str, NodeEvidence] = {}
+    for part in parts:
+        for node, outcome in (part.nodes or {}).items():
+            nodes[node] = worst((nodes.get(node, outcome), outcome))
+    return nodes
+
+
+def _merged_mismatch(by_layer: Sequence[tuple[str, Evidence]]) -> str:
+    """Join the failing layers' overall reasons for their mismatch; return "" unless each of them has one."""
+    failing = [(layer, part) for layer, part in by_layer if _has_outcome(part, Observed.MISMATCH)]
+    return _join_texts(failing, "mismatch") if all(part.mismatch for _, part in failing) else ""
 
 
 def _merged_summary(by_layer: Sequence[tuple[str, Evidence]]) -> str:

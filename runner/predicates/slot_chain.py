@@ -5,7 +5,7 @@ The ``parent`` and ``proposer`` of a block are known if any node reported the bl
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from itertools import chain
 from math import ceil, floor, inf
 from typing import NamedTuple
@@ -47,12 +47,23 @@ class Period(NamedTuple):
         return self.slots - self.missed - len(self.blocks)
 
 
+def _count_empty_slots(links: Iterable[Link], first_slot: int, last_slot: int) -> int:
+    """Count the slots from ``first_slot`` to ``last_slot`` that the links of a chain show to be empty."""
+    count = 0
+    for block, empty_below in links:
+        gap_start = max(block.slot - empty_below, first_slot)
+        gap_end = min(block.slot, last_slot + 1)  # exclusive
+        count += max(0, gap_end - gap_start)
+    return count
+
+
 class SlotChains:
     """The chains of one layer's nodes at one instant. ``attributed``: blocks need their proposers."""
 
     def __init__(self, memory: FactHistory, *, attributed: bool = False) -> None:
+        """Read the facts ``head``, ``parent`` and, if ``attributed``, ``proposer`` from ``memory``."""
         self._ledger: Ledger = memory.ledgers.get(HEAD, Ledger())
-        self._ledger.flush()
+        self._ledger.flush()  # apply the queued reports, so that each node's chain is up to date
         self._heads = memory.series(HEAD)
         self._proposers = memory.series(PROPOSER) if attributed else {}
         self._parents = memory.texts.get(PARENT, {})
@@ -84,22 +95,19 @@ class SlotChains:
         else:
             first_slot = max(first_slot, last_slot - limit + 1)
         links = list(self.walk(node, first_slot))
-        # Missed slots are those after the head, and the empty slots below each block, within the period.
-        missed = max(0, last_slot - max(tip.slot, first_slot - 1))
-        for block, empty_below in links:
-            gap_start = max(block.slot - empty_below, first_slot)
-            gap_end = min(block.slot, last_slot + 1)  # exclusive
-            missed += max(0, gap_end - gap_start)
+        missed_after_head = max(0, last_slot - max(tip.slot, first_slot - 1))
+        missed_below_head = _count_empty_slots(links, first_slot, last_slot)
         return Period(
             slots=max(0, last_slot - first_slot + 1),
-            missed=missed,
+            missed=missed_after_head + missed_below_head,
             blocks=[link.block for link in links if link.block.slot <= last_slot],
         )
 
     def walk(self, node: str, lowest: int) -> Iterator[Link]:
         """Yield the known blocks of a node's chain, from its head down to the slot ``lowest``.
 
-        Each link also counts the empty slots directly below its block: 0 if the block's parent is unknown.
+        Each link also counts the empty slots directly below its block. If the block's parent is unknown, that
+        count is 0, and the walk continues with the node's next lower block.
         """
         block = self.tip(node)
         while block is not None and block.slot >= lowest:
@@ -108,14 +116,15 @@ class SlotChains:
                 yield Link(block, empty=block.slot - previous.slot - 1)
             else:
                 yield Link(block, empty=0)
-                # The parent is unknown, so continue with the node's next lower block.
-                hash_by_slot = self._ledger.chain.get(node, {})
-                lower_slots = (
-                    slot for slot, root in hash_by_slot.items() if slot < block.slot and root != EMPTY
-                )
-                lower_slot = max(lower_slots, default=None)
-                previous = None if lower_slot is None else self._block(lower_slot, hash_by_slot[lower_slot])
+                previous = self._highest_block_below(node, block.slot)
             block = previous
+
+    def _highest_block_below(self, node: str, ceiling_slot: int) -> Block | None:
+        """Return the highest block that the node has reported on its chain below a slot, if any."""
+        hash_by_slot = self._ledger.chain.get(node, {})
+        lower_slots = (slot for slot, root in hash_by_slot.items() if slot < ceiling_slot and root != EMPTY)
+        highest_slot = max(lower_slots, default=None)
+        return None if highest_slot is None else self._block(highest_slot, hash_by_slot[highest_slot])
 
     def _parent(self, block: Block) -> Block | None:
         """Find a block's parent among the reported blocks, trying the previous slot first."""

@@ -25,21 +25,30 @@ def lost_only_unstored(view: View, fact: str, node: str, since: float, t: float)
     # ``fact`` must be the checkpoint's equivalent in the unit of ``head``, such as slots instead of epochs.
     if not restarts or not checkpoint or declared.in_head_units(checkpoint) != fact:
         return False
-    blocks, checkpoints = memory.ledgers.get(fact), memory.ledgers.get(checkpoint)
-    if blocks is None or checkpoints is None:
+    stored_height = _stored_height(view, node, fact, checkpoint, restarted_at=restarts[-1])
+    if stored_height is None:
         return False
+    height_after_restart = memory.number(fact, node, t) or 0.0
+    return height_after_restart >= stored_height
+
+
+def _stored_height(view: View, node: str, fact: str, checkpoint: str, restarted_at: float) -> int | None:
+    """Return the height of the highest block that the node reported as ``checkpoint`` before its restart.
+
+    The height is in the unit of ``fact``, whose reports are matched by block hash. Return None if no reported
+    block matches.
+    """
+    blocks, checkpoints = view.memory.ledgers.get(fact), view.memory.ledgers.get(checkpoint)
+    if blocks is None or checkpoints is None:
+        return None
     # ``reports`` maps height → hash → reporting node → the time of its first report.
     stored_hashes = {
         digest
         for reports_by_hash in checkpoints.reports.values()
         for digest, report_times in reports_by_hash.items()
-        if node in report_times and report_times[node] < restarts[-1]
+        if node in report_times and report_times[node] < restarted_at
     }
-    stored_height = max(
+    return max(
         (height for height, hashes in blocks.reports.items() if not stored_hashes.isdisjoint(hashes)),
         default=None,
     )
-    if stored_height is None:
-        return False
-    height_after_restart = memory.number(fact, node, t) or 0.0
-    return height_after_restart >= stored_height

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from itertools import combinations
 
@@ -53,36 +53,45 @@ def over_selections(
         key for key, outcome in outcomes.items() if outcome not in (Observed.MATCH, Observed.MISMATCH)
     ]
     finding = judge_with(certain)
-    uncertain_subsets = (
-        subset for size in range(len(uncertain), 0, -1) for subset in combinations(uncertain, size)
-    )
-    alternatives = (judge_with(certain.union(subset)) for subset in uncertain_subsets)
+    alternatives = (judge_with(certain.union(subset)) for subset in _nonempty_subsets(uncertain))
     if len(uncertain) <= MAX_UNCERTAIN and all(
         (alternative.answer, alternative.neutral) == (finding.answer, finding.neutral)
         for alternative in alternatives
     ):
         return finding
-    uncertain_nodes = list(dict.fromkeys(node for _, node in uncertain))
-    where, _ = uncertain[0]
-    # If all uncertain nodes are only awaiting their first poll, it is too early for a result rather than a
-    # gap.
-    early = all(outcomes[key] is Observed.PENDING for key in uncertain)
+    unknown = _uncertain_selection({key: outcomes[key] for key in uncertain})
+    return unknown._replace(silent_since=judge_with(certain.union(uncertain)).silent_since)
+
+
+def _nonempty_subsets(candidates: Sequence[Selected]) -> Iterator[tuple[Selected, ...]]:
+    """Yield every non-empty subset of the candidates, largest first."""
+    for size in range(len(candidates), 0, -1):
+        yield from combinations(candidates, size)
+
+
+def _uncertain_selection(uncertain: Mapping[Selected, Observed]) -> Finding:
+    """Return the unknown result of a check that depends on whether some nodes meet a ``where`` filter.
+
+    ``uncertain`` maps each such (filter, node) to the outcome of observing the node.
+    """
+    nodes = list(dict.fromkeys(node for _, node in uncertain))
+    first_filter, _ = next(iter(uncertain))
+    # If all the nodes are only awaiting their first poll, it is too early for a result, which is not a gap.
+    early = all(outcome is Observed.PENDING for outcome in uncertain.values())
     return Finding(
         Answer.UNKNOWN,
-        f"it is not known whether 'where: {where}' selects {names(uncertain_nodes)}",
+        f"it is not known whether 'where: {first_filter}' selects {names(nodes)}",
         neutral=early,
         early=early,
         remedy="make these nodes report the fact, or select the targets with 'of'",
-        silent_since=judge_with(certain.union(uncertain)).silent_since,
     )
 
 
 def _empty_selection(targets: Targets, view: View, vacuous: Finding) -> Finding:
     """Return the result of a sample at which nodes are running, but none meets ``where``.
 
-    It is a violation if ``share`` requires at least one node. Otherwise it is ``vacuous``, the unknown result
-    of checking no nodes. That counts as a coverage gap, except (``neutral``) in ``before`` and trigger
-    conditions, or if an empty selection meets the ``share``.
+    ``share`` is the portion of the targets that must comply. If it requires at least one node, the result is
+    a violation. Otherwise it is ``vacuous``, the unknown result of checking no nodes, with a new reason.
     """
     share = vars(targets).get("share")  # not every kind of targets has this field
     reason = f"no node meets 'where: {targets.where}'"
@@ -92,10 +101,10 @@ def _empty_selection(targets: Targets, view: View, vacuous: Finding) -> Finding:
         return Finding(Answer.VIOLATED, f"{reason}, {share} wanted")
     # "At most N" is met by an empty selection, but a recovery needs evidence up to the end of its window.
     is_met = isinstance(share, str) and parse_share(share).is_capped and view.phase != "after"
+    # An unknown result counts as a coverage gap unless it is neutral.
+    is_neutral = is_met or view.phase in ("before", "trigger")
     remedy = "select the targets with 'of', or require one with 'share: any'"
-    return vacuous._replace(
-        reason=reason, remedy=remedy, neutral=is_met or view.phase in ("before", "trigger")
-    )
+    return vacuous._replace(reason=reason, remedy=remedy, neutral=is_neutral)
 
 
 def _outcomes(targets: Targets, view: View, *, cumulative: bool) -> Iterator[tuple[Selected, Observed]]:
@@ -113,12 +122,20 @@ def _outcomes(targets: Targets, view: View, *, cumulative: bool) -> Iterator[tup
         else:
             (outcome, _reason), _distance = examine_fact(view, node, where)
         if cumulative:
-            outcome = _ever(view, node, where, outcome)
-        # Unless the check is cumulative, a stopped node is left out if it does not match, or if its outcome
-        # is uncertain and it has reported no facts at all.
-        may_be_selected = outcome is not Observed.MISMATCH and bool(view.node(node).facts)
-        if running or outcome is Observed.MATCH or may_be_selected or cumulative:
+            yield (where, node), _ever(view, node, where, outcome)
+        elif running or _may_select_stopped_node(view, node, outcome):
             yield (where, node), outcome
+
+
+def _may_select_stopped_node(view: View, node: str, outcome: Observed) -> bool:
+    """Return whether a stopped node remains a candidate, given whether its last report met the filter.
+
+    If that ``outcome`` is uncertain, the node remains one unless it has reported no facts at all.
+    """
+    if outcome is Observed.MISMATCH:
+        return False
+    has_reported_facts = bool(view.node(node).facts)
+    return outcome is Observed.MATCH or has_reported_facts
 
 
 def _ever(view: View, node: str, where: Bound, current: Observed) -> Observed:

@@ -83,10 +83,7 @@ def _extract_series(events: Iterable[Mapping[str, Any]]) -> _Series:
             if reach:
                 _append_change(series.reachable, time_s, _reachable(state, as_reach(reach)))
         if event["event"] == "sample":
-            for name, view in event.get("nodes", {}).items():
-                height = (view.get("facts") or {}).get("height")
-                if isinstance(height, int | float):
-                    series.heights.setdefault(name, []).append((time_s, float(height)))
+            _append_heights(series.heights, time_s, event)
         if event["event"] in ("sample", "heal"):
             series.end_s = max(series.end_s, time_s)
     series.components = _clip_to_chart(series.components)
@@ -109,6 +106,14 @@ def _append_change(curve: _Curve, time_s: float, components: Sequence[object] | 
     """Append the number of components if it has changed."""
     if components is not None and (not curve or curve[-1][1] != len(components)):
         curve.append((time_s, len(components)))
+
+
+def _append_heights(curves: dict[str, _Curve], time_s: float, sample: Mapping[str, Any]) -> None:
+    """Append each node's ``height`` fact in a ``sample`` event to that node's curve."""
+    for name, view in sample.get("nodes", {}).items():
+        height = (view.get("facts") or {}).get("height")
+        if isinstance(height, int | float):
+            curves.setdefault(name, []).append((time_s, float(height)))
 
 
 def _clip_to_chart(curve: _Curve) -> _Curve:
@@ -137,37 +142,40 @@ def _draw_faults(canvas: Canvas, faults: Sequence[Mapping[str, Any]]) -> None:
     for fault in faults[:MAX_FAULTS]:
         canvas.label(fault_label(fault), canvas.y + 14)
         for interval in fault.get("intervals") or ():
-            start = interval.get("started_s")
-            if start is None:
-                continue
-            end = _first_not_none(interval.get("ended_s"), canvas.end_s)
-            canvas.bar(
-                start,
-                end,
-                y=canvas.y + 4,
-                height=13,
-                kind="fault",
-                title=f"{fault['name']}: applied from {format_duration(start)} to {format_duration(end)}",
-            )
-            if interval.get("effective_s") is not None:
-                canvas.bar(
-                    interval["effective_s"],
-                    _first_not_none(interval.get("healed_s"), end),
-                    y=canvas.y + 7,
-                    height=7,
-                    kind="force",
-                    title="verified active",
-                )
-        if fault.get("effective") is not True or fault.get("healed") is False:
-            warning = "not healed" if fault.get("healed") is False else "not verified"
-            last_interval = (fault.get("intervals") or [{}])[-1]
-            last_end = _first_not_none(last_interval.get("ended_s"), canvas.end_s)
-            canvas.annotate(last_end, canvas.y + 14, warning, "violated small")
+            _draw_fault_interval(canvas, fault, interval)
+        _draw_fault_warning(canvas, fault)
         canvas.y += LANE
     if len(faults) > MAX_FAULTS:
         canvas.text(LEFT, canvas.y + 12, f"… and {len(faults) - MAX_FAULTS} more faults", "soft small")
         canvas.y += LANE
     canvas.y += GAP if faults else 0
+
+
+def _draw_fault_interval(canvas: Canvas, fault: Mapping[str, Any], interval: Mapping[str, Any]) -> None:
+    """Draw a pale bar for the time in which a fault was applied, and a solid one for its verified effect."""
+    start = interval.get("started_s")
+    if start is None:
+        return
+    end = _first_not_none(interval.get("ended_s"), canvas.end_s)
+    title = f"{fault['name']}: applied from {format_duration(start)} to {format_duration(end)}"
+    canvas.bar(start, end, y=canvas.y + 4, height=13, kind="fault", title=title)
+    effective_s = interval.get("effective_s")
+    if effective_s is not None:
+        active_until = _first_not_none(interval.get("healed_s"), end)
+        canvas.bar(effective_s, active_until, y=canvas.y + 7, height=7, kind="force", title="verified active")
+
+
+def _draw_fault_warning(canvas: Canvas, fault: Mapping[str, Any]) -> None:
+    """Write a warning at the end of a fault's last interval if it was not healed or not verified."""
+    if fault.get("healed") is False:
+        warning = "not healed"
+    elif fault.get("effective") is not True:
+        warning = "not verified"
+    else:
+        return
+    last_interval = (fault.get("intervals") or [{}])[-1]
+    last_end = _first_not_none(last_interval.get("ended_s"), canvas.end_s)
+    canvas.annotate(last_end, canvas.y + 14, warning, "violated small")
 
 
 def _first_not_none(*values: float | None) -> float:
@@ -337,18 +345,11 @@ def window(
     if bounds := row.get("window_s"):
         return bounds[0], min(bounds[1], end_s)
     phase = row.get("phase")
-    fault_name = row.get("of") or ""
     if phase == "before":
         return start_s, 0.0
     if phase == "always":
         return 0.0, end_s
-    # The expectation refers to all faults, to one occurrence (``split.2``), or to all those of a step.
-    relevant = [
-        fault
-        for fault in faults
-        if fault_name in ("", "faults", fault["name"], str(fault["name"]).split(".")[0])
-    ]
-    intervals = [interval for fault in relevant for interval in fault.get("intervals") or ()]
+    intervals = _intervals_of(faults, name=row.get("of") or "")
     ends = [interval["ended_s"] for interval in intervals if interval.get("ended_s") is not None]
     # An ``after`` window opens when the last fault ends. Without a deadline, it is drawn 3 s long.
     if phase == "after":
@@ -360,3 +361,16 @@ def window(
     ]
     grace_s = _first_not_none(row.get("within_s"), 0.0)
     return min(starts, default=0.0) + grace_s, max(ends, default=end_s)
+
+
+def _intervals_of(faults: Sequence[Mapping[str, Any]], name: str) -> list[Mapping[str, Any]]:
+    """Return the intervals of the faults that an expectation refers to by ``name``.
+
+    The name is that of one occurrence (``split.2``) or of a step (``split``). "faults" and "" select all.
+    """
+    intervals: list[Mapping[str, Any]] = []
+    for fault in faults:
+        step = str(fault["name"]).split(".")[0]
+        if name in ("", "faults", fault["name"], step):
+            intervals += fault.get("intervals") or ()
+    return intervals

@@ -176,16 +176,9 @@ class RunState:
         if self.overlay is None:
             return None
         if self._components is None:
-            running, edges, participants = self.running(), self.overlay, self.participants
-            if participants.declared:
-                # Keep the running clients of each participant that has a running client that carries votes.
-                voters = filter(participants.carries_votes, running)
-                voters_with_partners = set(participants.whole(voters))
-                running = [node for node in running if node in voters_with_partners]
-                # Connect each participant's clients to its first one.
-                internal = ((clients[0], node) for clients in participants.split(running) for node in clients)
-                between_voters = (edge for edge in edges if all(map(participants.carries_votes, edge)))
-                edges = (*internal, *between_voters)
+            running, edges = self.running(), self.overlay
+            if self.participants.declared:
+                running, edges = _voting_graph(self.participants, running, edges)
             self._components = connected(running, edges)
         return self._components
 
@@ -249,6 +242,23 @@ def _covers(step: Event, at: float) -> bool:
     """Return whether a step is planned to be active at a time."""
     start, end = step.get("start"), step.get("end")
     return start is not None and start <= at and (end is None or at < end)
+
+
+def _voting_graph(
+    participants: Participants, running: Sequence[str], edges: Iterable[tuple[str, str]]
+) -> tuple[list[str], tuple[tuple[str, str], ...]]:
+    """Return the nodes and edges of the graph over which participants exchange votes.
+
+    It has the running clients of each participant that has a running voter (a client that carries votes).
+    Only the ``edges`` between voters are kept, and the clients of one participant count as connected.
+    """
+    voters = filter(participants.carries_votes, running)
+    voters_with_partners = set(participants.whole(voters))
+    nodes = [node for node in running if node in voters_with_partners]
+    # Connect each participant's clients to its first one.
+    internal = ((clients[0], node) for clients in participants.split(nodes) for node in clients)
+    between_voters = (edge for edge in edges if all(map(participants.carries_votes, edge)))
+    return nodes, (*internal, *between_voters)
 
 
 def connected(names: Sequence[str], edges: Iterable[tuple[str, str]]) -> list[list[str]]:

@@ -97,10 +97,11 @@ def read_external(
     if context.in_preset:
         context.report.add(loc, f"a preset can use only bundled presets, not '{use}': copy its queries")
         return None
-    kind = _KINDS[str(loc[0])]
+    section = str(loc[0])
+    kind = _KINDS[section]
     try:
-        if use.endswith(SUFFIXES):
-            folder = context.folder if loc[0] == "network" else context.scenario_folder
+        if use.endswith(SUFFIXES):  # the path of a file
+            folder = context.folder if section == "network" else context.scenario_folder
             text = context.plugins.read(kind, use, folder / use)
         elif stored_text := context.plugins.stored_text(kind, use):  # a stored run's copy takes precedence
             text = stored_text
@@ -113,7 +114,7 @@ def read_external(
     parsed = parser(file)
     context.report.found.extend(file.report.found)
     # Record the external programs that a workload preset runs. For a network, the caller does that.
-    if loc[0] == "workload":
+    if section == "workload":
         context.programs.extend(file.context.programs)
     # The preset's references are checked with the scenario's, at the position that uses the preset.
     context.mentions.extend(replace(mention, loc=loc) for mention in file.context.mentions)

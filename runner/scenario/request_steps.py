@@ -28,8 +28,9 @@ def read_operations(raw: Any, loc: Loc, context: Context) -> dict[str, Request]:
         str(name): _read_operation(str(name), raw_operation, (*loc, name), context)
         for name, raw_operation in (raw or {}).items()
     }
+    # An invalid operation is stored as None, so that a step that names it is not reported as well.
     context.operations = declared
-    # An operation whose ``undo`` is invalid becomes invalid too.
+    # An operation whose ``undo`` is invalid becomes invalid too, also in ``context.operations``.
     for name, operation in declared.items():
         if operation and operation.undo and not _undo_of(operation, (*loc, name), context):
             declared[name] = None
@@ -106,8 +107,13 @@ def _undo_of(request: Request, loc: Loc, context: Context) -> Request | None:
     If the request changes the network's membership (``new_stake``), the operation must set the ``stake`` that
     it restores. That is reported only if the request has no other problem.
     """
-    undo = None if request.undo is None else _declared_operation(request.undo, (*loc, "undo"), context)
-    if undo and request.new_stake is not None and undo.stake is None and not context.report.found_within(loc):
+    if request.undo is None:
+        return None
+    undo = _declared_operation(request.undo, (*loc, "undo"), context)
+    if undo is None:
+        return None
+    lacks_stake = request.new_stake is not None and undo.stake is None
+    if lacks_stake and not context.report.found_within(loc):
         text = f"'{request.undo}' undoes a membership change, so it needs 'stake': the stake that it restores"
         context.report.add(loc, text)
         return None

@@ -95,11 +95,16 @@ class KernelDelays:
             cpu_s[pid] = sum(map(int, fields[11:15])) / _TICKS  # utime, stime, cutime and cstime
             for thread in threads[: MAX_THREADS - len(times)]:
                 times[thread] = self.thread(f"{pid}/task/{thread}")
-        # Throttling is read from the first process's cgroups, except those that also contain the agent.
         first_pid = next(iter(cpu_s), None)
-        first_process_cgroups = [] if first_pid is None else self._cached_cgroups(first_pid)
-        node_cgroups = set(first_process_cgroups) - set(self._own_cgroups)
-        return NodeDelays(cpu_s, times, sum(map(self._throttled_s, node_cgroups)))
+        return NodeDelays(cpu_s, times, self._node_throttled_s(first_pid))
+
+    def _node_throttled_s(self, pid: int | None) -> float:
+        """Sum the throttled seconds of the cgroups that contain a node's process, but not the agent.
+
+        ``pid`` is None if the node has no process.
+        """
+        cgroups = [] if pid is None else self._cached_cgroups(pid)
+        return sum(map(self._throttled_s, set(cgroups) - set(self._own_cgroups)))
 
     def thread(self, task: str) -> ThreadTimes:
         """Return a thread's seconds on a CPU and on the run queue; zeros if they cannot be read.

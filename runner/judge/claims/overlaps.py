@@ -73,13 +73,12 @@ def early_restart(index: JournalIndex, node: str, due: float) -> str:
     # A node that had never started is exempt: the first start of a node that waits for a step is also
     # journaled as a replacement.
     last_process_start = max((t for t in process_start_times if t <= due), default=None)
-    if (
-        not begun_replacements
-        or last_process_start is None
-        or last_process_start >= begun_replacements[-1]["t"]
-    ):
+    if not begun_replacements or last_process_start is None:
         return ""
-    cause = "a wipe" if begun_replacements[-1]["wipe"] else "an upgrade"
+    replacement = begun_replacements[-1]
+    if last_process_start >= replacement["t"]:  # the node is already back from it
+        return ""
+    cause = "a wipe" if replacement["wipe"] else "an upgrade"
     return (
         f"{node} was due to restart at {due - index.start:.2f} s, before it was back from {cause}; {REMEDY}"
     )

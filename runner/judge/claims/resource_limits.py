@@ -82,15 +82,7 @@ def limits_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval
             unverified_reasons.append(f"{node}: the journal has no limit that lasted for the whole fault")
         for kind, limit in limits.items():
             samples = _samples_while_limited(index, node, kind, since, until)
-            if kind == "disk_bytes_s":
-                agrees, finding, reason = _disk_rate(samples, limit, _unthrottled_samples(index, node))
-            else:
-                agrees, finding, reason = _ACTIVE_CHECKS[kind](samples, limit)
-                # Early samples alone are not enough, because the limit may have been removed since.
-                midpoint = (since + until) / 2
-                if agrees and float(samples[-1]["at"]) < midpoint:
-                    agrees = None
-                    reason = f"{LABELS[kind]} usage was not sampled in the second half of the fault"
+            agrees, finding, reason = _verify_limit(index, node, kind, limit, samples, span=(since, until))
             results.append(agrees)
             at = float(samples[-1]["at"]) if samples else interval.start
             evidence.append(
@@ -102,13 +94,36 @@ def limits_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval
                 heals.append(_verify_heal(index, node, kind, limit, end, evidence))
     effective = three_valued(disproved=False in results, unverified=bool(unverified_reasons) or not results)
     healed, heal_problem = all_healed(heals)
-    reason = ""
+    why_unverified = ""
     if effective is None:
-        reason = (
-            unverified_reasons[0] if unverified_reasons else "the targets' resource usage was not measured"
-        )
-    measured = ClaimResult(effective, healed, evidence=tuple(evidence), why=reason, why_left=heal_problem)
+        why_unverified = next(iter(unverified_reasons), "the targets' resource usage was not measured")
+    measured = ClaimResult(
+        effective, healed, evidence=tuple(evidence), why=why_unverified, why_left=heal_problem
+    )
     return as_commanded(index, interval, end, measured)
+
+
+def _verify_limit(
+    index: JournalIndex,
+    node: str,
+    kind: str,
+    limit: Any,
+    samples: Sequence[UsageSample],
+    span: tuple[float, float],
+) -> CheckResult:
+    """Verify a node's ``limit`` on the resource ``kind``, from its samples during the fault's time ``span``.
+
+    Return (result, observation, reason). The result is None if inconclusive, and only then is there a reason.
+    """
+    if kind == "disk_bytes_s":
+        return _disk_rate(samples, limit, _unthrottled_samples(index, node))
+    agrees, finding, reason = _ACTIVE_CHECKS[kind](samples, limit)
+    # Early samples alone are not enough, because the limit may have been removed since.
+    start, end = span
+    midpoint = (start + end) / 2
+    if agrees and float(samples[-1]["at"]) < midpoint:
+        return None, finding, f"{LABELS[kind]} usage was not sampled in the second half of the fault"
+    return agrees, finding, reason
 
 
 def _limits(
@@ -119,27 +134,41 @@ def _limits(
     The model merges overlapping faults into their strictest limit. The occurrence is therefore checked only
     against the limits that last the whole interval, at their loosest value.
     """
+    lasting = _lasting_limits(index, node, start, end)
+    own_kinds = _limited_resources(index, occurrence, node, start, end)
+    own_limits = {kind: limit for kind, limit in lasting.items() if kind in own_kinds}
+    return own_limits or lasting  # if none can be attributed to this occurrence, check them all
+
+
+def _lasting_limits(index: JournalIndex, node: str, start: float, end: float) -> dict[str, Any]:
+    """Return resource → loosest value, for the limits that the node has from ``start`` to ``end``."""
     timeline = index.model_timeline
+    # Look at the model's states from the fault's own change until just before its removal.
     injection = timeline.near(start)
     injected_at = injection.at if injection else start + TOLERANCE_S
     states = timeline.states(injected_at, max(injected_at, end - TOLERANCE_S))
-    modeled = [_node_limits(state, node) for state in states]
-    lasting = {
-        kind: max(limits[kind] for limits in modeled)
-        for kind in modeled[0]
-        if all(kind in limits for limits in modeled)
+    limits_per_state = [_node_limits(state, node) for state in states]
+    return {
+        kind: max(limits[kind] for limits in limits_per_state)
+        for kind in limits_per_state[0]
+        if all(kind in limits for limits in limits_per_state)
     }
-    # Keep only the kinds that this occurrence sets: the fields for which it has a value per target.
-    own_kinds = {"disk_bytes_s" if field == "disk" else field for field in occurrence.drawn_fields}
-    # The journal lists only an occurrence's numeric limits, so ``disk: full`` is inferred: it counts as
-    # this occurrence's, unless the disk is also full just before and just after it.
-    full_before_and_after = all(
-        _limit(index, t, node, "disk_full") for t in (start - 0.01, end + TOLERANCE_S)
-    )
-    if not own_kinds or not full_before_and_after:
-        own_kinds.add("disk_full")
-    own_limits = {kind: limit for kind, limit in lasting.items() if kind in own_kinds}
-    return own_limits or lasting  # if none can be attributed to this occurrence, check them all
+
+
+def _limited_resources(
+    index: JournalIndex, occurrence: Occurrence, node: str, start: float, end: float
+) -> set[str]:
+    """Return the resources whose limits in an interval are attributed to this occurrence.
+
+    The journal lists only an occurrence's numeric limits (``drawn_fields``), so ``disk: full`` is inferred.
+    It is included unless the occurrence has numeric limits and the disk is also full around the interval.
+    """
+    kinds = {"disk_bytes_s" if field == "disk" else field for field in occurrence.drawn_fields}
+    just_before, just_after = start - 0.01, end + TOLERANCE_S
+    is_full_anyway = all(_limit(index, t, node, "disk_full") for t in (just_before, just_after))
+    if not kinds or not is_full_anyway:
+        kinds.add("disk_full")
+    return kinds
 
 
 def _samples_while_limited(
@@ -229,10 +258,11 @@ def _memory(samples: Sequence[UsageSample], limit: int) -> CheckResult:
         int(sample["memory_limit"]) for sample in samples if sample.get("memory_limit") is not None
     ]
     failures = max(int(sample.get("memory_failures") or 0) for sample in samples)
-    finding = f"used {format_bytes(peak)}" + (
-        f" of {format_bytes(reported_limits[-1])}" if reported_limits else ""
-    )
-    finding += f", and hit the memory limit {failures} times" if failures else ""
+    finding = f"used {format_bytes(peak)}"
+    if reported_limits:
+        finding += f" of {format_bytes(reported_limits[-1])}"
+    if failures:
+        finding += f", and hit the memory limit {failures} times"
     if peak > limit * MEMORY_SLACK or any(reported > limit * MEMORY_SLACK for reported in reported_limits):
         return False, finding, ""
     if reported_limits or failures:
@@ -268,20 +298,23 @@ def _disk_rate(samples: Sequence[UsageSample], limit: int, unthrottled: Sequence
 
     Return (result, observation, reason). The result is None if inconclusive, and only then is there a reason.
     """
-    # ``accepts_bytes_s`` is the rate until write() returns; ``most_bytes_s`` bounds it after a timeout.
-    speeds, detail = _speeds(samples, "accepts_bytes_s")
-    # An upper bound is informative only if it is within the limit.
-    speeds += [bound for bound in _speeds(samples, "most_bytes_s")[0] if bound <= limit * SLACK]
+    # ``accepts_bytes_s`` is the rate until write() returns. A test write that timed out gives only an upper
+    # bound, ``most_bytes_s``, which is informative only if it is within the limit.
+    speeds, error_suffix = _speeds(samples, "accepts_bytes_s")
+    upper_bounds, _ = _speeds(samples, "most_bytes_s")
+    speeds += [bound for bound in upper_bounds if bound <= limit * SLACK]
     if not speeds:
-        return None, "not measured", f"disk throughput was not measured{detail}"
+        return None, "not measured", f"disk throughput was not measured{error_suffix}"
     finding = f"{format_bytes(max(speeds))}/s"
     if max(speeds) > limit * SLACK:
         return False, finding, ""
-    if detail := _unlimited(samples, "disk_limit"):
-        return False, f"{finding}, but {detail}", ""
-    baseline, detail = _speeds(unthrottled, "bytes_s")
+    if missing_limit := _unlimited(samples, "disk_limit"):
+        return False, f"{finding}, but {missing_limit}", ""
+
+    # A slow disk keeps to the limit by itself, so compare with the samples that were taken without it.
+    baseline, error_suffix = _speeds(unthrottled, "bytes_s")
     if not baseline:
-        return None, finding, f"disk throughput without the limit was not measured{detail}"
+        return None, finding, f"disk throughput without the limit was not measured{error_suffix}"
     finding += f", without the limit {format_bytes(max(baseline))}/s"
     if max(baseline) < limit * MIN_SPEEDUP:
         return (
@@ -503,7 +536,10 @@ class UsageMeasurement(Measurement):
             self._limits_by_occurrence.pop(occurrence, None)
 
     def before(self, plan: Plan, occurrences: Sequence[PlannedOccurrence], room_s: float) -> None:
-        """Sample the baseline usage of the nodes that will be limited."""
+        """Sample the baseline usage of the nodes that these fault occurrences will limit.
+
+        ``room_s``, the time until the next fault change, is not needed here.
+        """
         limits: dict[str, ResourceLimits] = {}
         for occurrence in occurrences:
             for t in future_activations(occurrence, self._run.timeline()):
@@ -521,19 +557,18 @@ class UsageMeasurement(Measurement):
             if "starved" not in occurrence.fault.claims():
                 continue
             if phase.has(occurrence):  # the fault is active
-                self._limits_by_occurrence[occurrence.name] = own_effect(
-                    occurrence, self._run.names, phase.change.at_s
-                ).on_nodes(ResourceLimits)
+                effect = own_effect(occurrence, self._run.names, phase.change.at_s)
+                self._limits_by_occurrence[occurrence.name] = effect.on_nodes(ResourceLimits)
                 self._schedule_during(occurrence.name, phase)
             elif occurrence.name in self._limits_by_occurrence:  # it was active, and its heal is unchecked
-                limits = self._limits_by_occurrence[occurrence.name]
-                if phase.length_s < 2 * SETTLE_S:  # the limit may return before the regular samples
-                    self._run.at(phase.now_s, partial(self._sample, limits))
-                for at in (phase.now_s + SETTLE_S, phase.now_s + SETTLE_S + SECOND_SAMPLE_S):
-                    self._run.at(at, partial(self._sample, limits, ended=occurrence.name))
+                self._schedule_after_heal(occurrence.name, phase)
 
     def _schedule_during(self, occurrence: str, phase: Phase) -> None:
-        """Schedule samples at both ends of a phase, with a disk speed test wherever one fits."""
+        """Schedule usage samples at both ends of a phase in which an occurrence's limits are active.
+
+        If it limits disk throughput, the first sample includes a speed test, which takes ``SPEED_S``. If a
+        second test fits, an extra sample runs it just before the last one.
+        """
         limits = self._limits_by_occurrence[occurrence]
         first_sample_s = phase.now_s + SETTLE_S
         last_sample_s = (
@@ -545,9 +580,18 @@ class UsageMeasurement(Measurement):
             self._run.missed(f"the phase is too short to measure disk throughput for '{occurrence}'")
         self._run.at(first_sample_s, partial(self._sample, limits, test_speed=tests_disk_speed))
         if tests_disk_speed and last_sample_s - first_sample_s >= 2 * SPEED_S:
-            self._run.at(last_sample_s - SPEED_S, partial(self._sample, limits))
+            self._run.at(last_sample_s - SPEED_S, partial(self._sample, limits, test_speed=True))
         if last_sample_s >= first_sample_s:
             self._run.at(last_sample_s, partial(self._sample, limits, test_speed=False))
+
+    def _schedule_after_heal(self, occurrence: str, phase: Phase) -> None:
+        """Schedule two samples that verify an occurrence's heal, and one more at once in a short phase."""
+        limits = self._limits_by_occurrence[occurrence]
+        if phase.length_s < 2 * SETTLE_S:  # the limit may return before the regular samples
+            self._run.at(phase.now_s, partial(self._sample, limits))
+        first_sample_s = phase.now_s + SETTLE_S
+        for sample_s in (first_sample_s, first_sample_s + SECOND_SAMPLE_S):
+            self._run.at(sample_s, partial(self._sample, limits, ended=occurrence))
 
     def _sample(self, limits: Mapping[str, ResourceLimits], ended: str = "", test_speed: bool = True) -> None:
         """Sample the usage of the nodes in ``limits`` and, if ``test_speed``, their disk throughput.

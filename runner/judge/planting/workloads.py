@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from itertools import groupby
 from math import inf
 from typing import Any
@@ -60,46 +60,64 @@ def _fail_requests(
     ``error`` is "refused"; otherwise their outcome becomes unknown.
     """
     result = list(events)
-    start, end = span
+    start, _end = span
     failed: dict[str, Keys] = {name: {} for name in loads}
+    # A ``load`` event has the outcomes of a workload's recent requests, by node.
     for index, event in enumerate(events):
         if event["event"] != "load" or event["load"] not in loads or event["t"] < start:
             continue
         workload = loads[event["load"]]
         outcomes = dict(event["nodes"])
         for node in outcomes.keys() & nodes:
-            recorded = outcomes[node]
-            # ``acked`` has the numbers of the acknowledged requests, and ``ms`` their latencies.
-            latencies_ms = dict(
-                zip(_expand_ranges(recorded.get("acked")), recorded.get("ms") or (), strict=True)
-            )
-            # A request fails if its response arrived in the period.
-            failing = {
-                number
-                for number, ms in latencies_ms.items()
-                if start <= _scheduled_at(workload, node, number) + ms / 1000 < end
-            }
+            failing = _acknowledged_within(span, workload, node, outcomes[node])
             if failing:
                 stream = _stream_of(workload, node)
                 failed[event["load"]].setdefault(stream, set()).update(failing)
-                outcome_key = "refused" if error == "refused" else "unknown"
-                # Move the requests from ``acked`` to that outcome, which maps each error to request numbers.
-                errors = recorded.get(outcome_key) or {}
-                outcomes[node] = {
-                    **recorded,
-                    "acked": _format_ranges(latencies_ms.keys() - failing),
-                    "ms": [ms for number, ms in latencies_ms.items() if number not in failing],
-                    outcome_key: {
-                        **errors,
-                        error: _format_ranges([*failing, *_expand_ranges(errors.get(error))]),
-                    },
-                }
+                outcomes[node] = _with_failures(outcomes[node], failing, error)
                 result[index] = {**event, "nodes": outcomes}
     # A failed write is not read back, so remove its key from every result of the later reads.
     for index, event in enumerate(result):
         if event["event"] == "read" and event["t"] >= start and failed.get(event["load"]):
             result[index] = _without_keys(event, ("there", "missing", "wrong"), failed[event["load"]])
     return result
+
+
+def _latencies_ms(outcomes: Mapping[str, Any]) -> dict[int, float]:
+    """Return request number → latency for the acknowledged requests in a node's part of a ``load`` event."""
+    return dict(zip(_expand_ranges(outcomes.get("acked")), outcomes.get("ms") or (), strict=True))
+
+
+def _acknowledged_within(
+    span: tuple[float, float], workload: Event, node: str, outcomes: Mapping[str, Any]
+) -> set[int]:
+    """Return the numbers of the requests whose acknowledgement arrived in the time range ``span``.
+
+    ``outcomes`` is the node's part of a ``load`` event. Latencies count from a request's scheduled time.
+    """
+    start, end = span
+    return {
+        number
+        for number, ms in _latencies_ms(outcomes).items()
+        if start <= _scheduled_at(workload, node, number) + ms / 1000 < end
+    }
+
+
+def _with_failures(outcomes: Mapping[str, Any], failing: set[int], error: str) -> dict[str, Any]:
+    """Return a node's part of a ``load`` event, with the acknowledged requests ``failing`` made to fail.
+
+    They move from ``acked`` to ``refused`` if that is the ``error``, and otherwise to ``unknown``. Both of
+    those fields map each error to request numbers.
+    """
+    latencies_ms = _latencies_ms(outcomes)
+    field = "refused" if error == "refused" else "unknown"
+    numbers_by_error = dict(outcomes.get(field) or {})
+    numbers_by_error[error] = _format_ranges([*failing, *_expand_ranges(numbers_by_error.get(error))])
+    return {
+        **outcomes,
+        "acked": _format_ranges(latencies_ms.keys() - failing),
+        "ms": [ms for number, ms in latencies_ms.items() if number not in failing],
+        field: numbers_by_error,
+    }
 
 
 def _without_keys(event: Event, fields: Iterable[str], keys: Keys) -> Event:
@@ -119,6 +137,7 @@ def _without_keys(event: Event, fields: Iterable[str], keys: Keys) -> Event:
 
     changes: dict[str, Any] = {field: filtered(event[field]) for field in fields if event.get(field)}
     if event.get("blocks"):
+        # A block has two ages, which do not change, and its request numbers. Drop a block without any.
         changes["blocks"] = [
             [absent_age, seen_age, kept]
             for absent_age, seen_age, ranges in event["blocks"]
@@ -156,24 +175,37 @@ def stall(events: Events, nodes: Collection[str], at: float) -> list[Event]:
     stores = {name: workload for name, workload in loads.items() if not workload.get("walks")}
     result = _fail_requests(events, stores, nodes, (at, inf), "timeout") if stores else list(events)
     for name, workload in loads.items():
-        # A ``found`` event lists the writes that the read-back found at a node, up to a block ``height``.
+        # A ``found`` event lists the writes that the read-back found at a node.
         reports = [
             (index, event)
             for index, event in enumerate(result)
             if event["event"] == "found" and event["load"] == name and event["node"] in nodes
         ]
-        heights = [
-            report["height"] for _, report in reports if report["t"] < at and report.get("height") is not None
-        ]
-        stalled_height = max(heights, default=0)
-        stored_later = _stored_after(workload, [event for _, event in reports], at)
-        # Remove the later writes from the read-back, and keep its height at the last one before the stall.
-        for index, event in reports:
-            if event["t"] >= at:
-                result[index] = _without_keys(event, ("of", "twice", "wrong", "unconfirmed"), stored_later)
-                if event.get("height") is not None and event["height"] > stalled_height:
-                    result[index] = {**result[index], "height": stalled_height}
+        for index, stalled_report in _stalled_reports(workload, reports, at):
+            result[index] = stalled_report
     return result
+
+
+def _stalled_reports(
+    workload: Event, reports: Sequence[tuple[int, Event]], at: float
+) -> Iterator[tuple[int, Event]]:
+    """Yield the ``found`` events from ``at`` on, as they would be if nothing had been stored since then.
+
+    ``reports`` and the results are pairs of a journal index and an event. Each event loses the later writes,
+    and its block ``height`` is capped at the highest one that was reported before ``at``.
+    """
+    events = [event for _, event in reports]
+    earlier_heights = [
+        event["height"] for event in events if event["t"] < at and event.get("height") is not None
+    ]
+    stalled_height = max(earlier_heights, default=0)
+    stored_later = _stored_after(workload, events, at)
+    for index, event in reports:
+        if event["t"] >= at:
+            stalled = _without_keys(event, ("of", "twice", "wrong", "unconfirmed"), stored_later)
+            if event.get("height") is not None and event["height"] > stalled_height:
+                stalled = {**stalled, "height": stalled_height}
+            yield index, stalled
 
 
 def _stored_after(workload: Event, reports: Events, at: float) -> Keys:
@@ -199,7 +231,10 @@ def _stored_after(workload: Event, reports: Events, at: float) -> Keys:
 
 
 def lose_write(events: Events, node: str, at: float, load: str | None) -> Planted | NotPlanted:
-    """Remove one write from a node's final read-back: the first that was sent from ``at`` on and is there."""
+    """Remove one write from a node's final read-back: the first one sent from ``at`` on that the node has.
+
+    ``load`` names the workload; None selects the first that is read back at the node.
+    """
     loads = [
         workload
         for name, workload in declared(events).items()
@@ -225,11 +260,16 @@ def lose_write(events: Events, node: str, at: float, load: str | None) -> Plante
         result[index] = _without_keys(event, ("of", "twice", "wrong"), {stream: {number}})
     # Unless the read-back scans blocks (``walks``), it queries each key, and so lists the key as missing.
     if not workload.get("walks"):
-        index, _ = reports[-1]
-        missing = result[index].get("missing") or {}
-        missing = {**missing, stream: _format_ranges([number, *_expand_ranges(missing.get(stream))])}
-        result[index] = {**result[index], "missing": missing}
+        last_index, _ = reports[-1]
+        result[last_index] = _with_missing_key(result[last_index], stream, number)
     return Planted(result, sent_at)
+
+
+def _with_missing_key(report: Event, stream: str, number: int) -> Event:
+    """Return a ``found`` event with one more request number in its ``missing`` field."""
+    missing = dict(report.get("missing") or {})
+    missing[stream] = _format_ranges([number, *_expand_ranges(missing.get(stream))])
+    return {**report, "missing": missing}
 
 
 def _first_write(
@@ -246,14 +286,19 @@ def _first_write(
             found_ranges.setdefault(stream, []).extend(parse_ranges(text))
     for event in events:
         if event["event"] == "load" and event["load"] == workload["load"] and event["t"] >= at:
-            writes: list[tuple[float, str, int]] = []
-            for node, outcomes in event["nodes"].items():
-                stream = _stream_of(workload, node)
-                ranges = found_ranges.get(stream, ())
-                for number in _expand_ranges(outcomes.get("acked")):
-                    due = _scheduled_at(workload, node, number)
-                    if due >= at and any(first <= number <= last for first, last in ranges):
-                        writes.append((due, stream, number))
+            writes = [
+                (due, stream, number)
+                for due, stream, number in _acknowledged_writes(workload, event)
+                if due >= at and any(first <= number <= last for first, last in found_ranges.get(stream, ()))
+            ]
             if writes:
                 return min(writes)
     return None
+
+
+def _acknowledged_writes(workload: Event, event: Event) -> Iterator[tuple[float, str, int]]:
+    """Yield the scheduled time, stream and number of each acknowledged write in a ``load`` event."""
+    for node, outcomes in event["nodes"].items():
+        stream = _stream_of(workload, node)
+        for number in _expand_ranges(outcomes.get("acked")):
+            yield _scheduled_at(workload, node, number), stream, number

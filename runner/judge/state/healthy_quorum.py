@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from math import inf, nextafter
-from typing import Any
+from typing import Any, NamedTuple
 
 from faults.conditions.condition import link_condition_kinds, node_condition_kinds
 from faults.voting import running_stake
 from runner.judge.state.desired_state import AppliedState, ModelTimeline
 from runner.judge.state.membership import Members
+from runner.judge.state.occurrences import Occurrence
 from runner.judge.state.timeline import Timeline
 from runner.predicates.quorum_period import QuorumPeriod
 from runner.records.events.run import RunEvent
@@ -21,6 +22,18 @@ _HARMLESS = ("power_loss", "backup")
 """The disk operations that leave all synced data intact."""
 _CUTS = ("cuts", "port_cuts")
 _SLOWDOWNS = ("links", "clocks", "limits")
+
+
+class _Assumption(NamedTuple):
+    """One way to resolve an uncertain membership, when testing whether some nodes are a quorum."""
+
+    is_worst_case: bool
+    departed: frozenset[str]
+    """The nodes that are assumed to have left."""
+    voter_stakes: Mapping[str, float]
+    """The stakes that are assumed for the tested nodes."""
+    other_stakes: Mapping[str, float]
+    """The stakes that are assumed for all other nodes."""
 
 
 class HealthyQuorums:
@@ -35,6 +48,7 @@ class HealthyQuorums:
         self._periods: dict[object, QuorumPeriod] = {}
         """The cache of ``at``."""
         self._longest_s_by_span: dict[tuple[float, float], float] = {}
+        """The cache of ``by_fault``."""
 
     def at(self, t: float) -> QuorumPeriod:
         """Return the period that contains ``t``, with its healthy quorum if there is one.
@@ -43,31 +57,47 @@ class HealthyQuorums:
         activity is a ``request`` step, which impairs its targets while it runs, or a Chaos Toolkit activity.
         The model does not describe the effect of the latter, so no quorum is claimed during one.
         """
-        membership = self._model_timeline.membership
+        # ``start`` becomes the latest membership change, or start or end of an activity.
+        start = self._model_timeline.membership.since(t)
         busy_nodes = frozenset[str]()
-        start = membership.since(t)
-        # Move ``start`` to the latest start or end of an activity. ``membership`` covers its own requests.
+        for activity, end in self._activities_started_by(t):
+            if end <= t:
+                start = max(start, end)
+            elif activity.kind == "request":
+                busy_nodes = busy_nodes.union(activity.targets)
+                start = max(start, activity.start)
+            else:
+                return QuorumPeriod(activity.start, since=activity.start)
+        change_index = self._model_timeline.index(t)  # of the fault model's last change; -1 without any
+        period = self._cached_period(t, change_index, busy_nodes)
+        # The previous period ended (``since``) when the last change began. This one starts once it is done.
+        since = max(start, self._model_timeline.changes[change_index].at) if change_index >= 0 else start
+        return period._replace(start=max(period.start, start), since=since)
+
+    def _activities_started_by(self, t: float) -> Iterator[tuple[Occurrence, float]]:
+        """Yield each request or Chaos Toolkit activity that started by ``t``, and its end (inf if unknown).
+
+        Requests that change the membership are left out, because the membership model covers them.
+        """
+        membership_requests = self._model_timeline.membership.occurrences
         for occurrence in self._timeline.occurrences.values():
-            if (
-                "activity" in occurrence.claims
-                and occurrence.start <= t
-                and occurrence.name not in membership.occurrences
-            ):
-                activity_result = self._timeline.activities.get(occurrence.name)
-                end = (
-                    inf
-                    if activity_result is None or occurrence.end is None
-                    else max(float(activity_result["t"]), occurrence.end)
-                )
-                if end <= t:
-                    start = max(start, end)
-                elif occurrence.kind == "request":
-                    busy_nodes = busy_nodes.union(occurrence.targets)
-                    start = max(start, occurrence.start)
-                else:
-                    return QuorumPeriod(occurrence.start, since=occurrence.start)
-        # Cache the quorum by everything that it depends on. The lengths change while a live run goes on.
-        change_index = self._model_timeline.index(t)
+            is_started_activity = "activity" in occurrence.claims and occurrence.start <= t
+            if not is_started_activity or occurrence.name in membership_requests:
+                continue
+            result = self._timeline.activities.get(occurrence.name)
+            if result is None or occurrence.end is None:
+                yield occurrence, inf
+            else:
+                yield occurrence, max(float(result["t"]), occurrence.end)
+
+    def _cached_period(self, t: float, change_index: int, busy_nodes: frozenset[str]) -> QuorumPeriod:
+        """Return the quorum for the membership at ``t`` and the fault model's changes up to ``change_index``.
+
+        ``busy_nodes`` are handling a request. If there is no healthy quorum, the result's ``slowed`` has the
+        nodes that would be one without the faults that only slow nodes down.
+        """
+        membership = self._model_timeline.membership
+        # The key has everything that the quorum depends on. The lengths change while a live run goes on.
         key = (
             change_index,
             len(self._model_timeline.changes),
@@ -78,15 +108,11 @@ class HealthyQuorums:
         if key not in self._periods:
             changes, possible_members = self._model_timeline.changes[: change_index + 1], membership.at(t)
             period = self._period(changes, possible_members, busy_nodes)
-            # Also note which nodes would be a quorum without the faults that only slow nodes down.
             if changes and not period.healthy:
                 unslowed = [*changes[:-1], self._without_slowdowns(changes)]
                 period = period._replace(slowed=self._period(unslowed, possible_members, busy_nodes).healthy)
             self._periods[key] = period
-        period = self._periods[key]
-        # The previous period ended (``since``) when the last change began. This one starts once it is done.
-        since = max(start, self._model_timeline.changes[change_index].at) if change_index >= 0 else start
-        return period._replace(start=max(period.start, start), since=since)
+        return self._periods[key]
 
     def by_fault(self, start: float, end: float) -> dict[str, float]:
         """Return, for each fault that starts in a time range, its longest period with a healthy quorum.
@@ -109,8 +135,9 @@ class HealthyQuorums:
         """Return the longest unchanged period with a healthy quorum in a time range, scanning backwards."""
         longest_s = 0.0
         while end > start:
-            period = self.at(nextafter(end, -inf))
-            longest_s = max(longest_s, end - max(period.start, start) if period.healthy else 0.0)
+            period = self.at(nextafter(end, -inf))  # the period just before ``end``
+            if period.healthy:
+                longest_s = max(longest_s, end - max(period.start, start))
             # Continue with the previous period, which ended at ``since``.
             end = period.since
         return longest_s
@@ -134,32 +161,36 @@ class HealthyQuorums:
         running = [node for node in started if node not in last_change.status()]
         links = _Links(state, self._baseline(changes))
         impaired = _impaired(state) | busy | {node for change in changes for node in _lost_data(change)}
-        # ``away`` nodes may have left. Those without any possible stake have certainly left.
-        gone = {node for node in possible.away if not possible.highest[node]}
-        # First assume the worst case for a candidate quorum: its voters have their lowest stakes, all others
-        # their highest, and every node that may have left has left. Then assume the best case.
-        assumptions = [(True, possible.away, possible.lowest, possible.highest)]
-        if possible.lowest != possible.highest:
-            assumptions.append((False, frozenset(gone), possible.highest, possible.lowest))
-        for is_certain, away, voter_stakes, other_stakes in assumptions:
-            candidates = [member for member in running if member not in impaired and member not in away]
+        gone = _certainly_departed(possible)
+        for assumption in _assumptions(possible):
+            candidates = [
+                node for node in running if node not in impaired and node not in assumption.departed
+            ]
             for clique in links.cliques(candidates):
-                # The voters are all clients of the clique's participants.
-                voting = {*self._participants.whole(clique)}
-                stakes = {
-                    node: (voter_stakes if node in voting else other_stakes)[node] for node in voter_stakes
-                }
-                participants = self._participants.with_stakes(stakes)
-                # The stake must exceed the quorum by more than a rounding error.
-                quorum_stake = self._quorum * participants.stake(members) * (1 + 1e-9)
-                if running_stake(participants, clique) > quorum_stake:
-                    healthy = tuple(member for member in running if member in clique)
-                    connected = (
-                        member for member in running if member in clique or links.reaches(member, clique)
-                    )
-                    serving = tuple(member for member in connected if member not in gone)
-                    return QuorumPeriod(last_change.done, healthy, connected=serving, is_certain=is_certain)
+                if not self._is_quorum(clique, members, assumption):
+                    continue
+                healthy = tuple(node for node in running if node in clique)
+                connected = (node for node in running if node in clique or links.reaches(node, clique))
+                serving = tuple(node for node in connected if node not in gone)
+                return QuorumPeriod(
+                    last_change.done, healthy, connected=serving, is_certain=assumption.is_worst_case
+                )
         return QuorumPeriod(last_change.done)
+
+    def _is_quorum(self, clique: frozenset[str], members: Sequence[str], assumption: _Assumption) -> bool:
+        """Return whether the nodes in ``clique`` hold more than the quorum fraction of the members' stake.
+
+        ``assumption`` gives the stakes of the nodes whose stake a membership request may have changed.
+        """
+        voters = {*self._participants.whole(clique)}  # all clients of the clique's participants
+        stakes = {
+            node: assumption.voter_stakes[node] if node in voters else assumption.other_stakes[node]
+            for node in assumption.voter_stakes
+        }
+        participants = self._participants.with_stakes(stakes)
+        # The stake must exceed the quorum by more than a rounding error.
+        quorum_stake = self._quorum * participants.stake(members) * (1 + 1e-9)
+        return running_stake(participants, clique) > quorum_stake
 
     def _without_slowdowns(self, changes: Sequence[AppliedState]) -> AppliedState:
         """Return the last change without the faults under which nodes still run and reach each other."""
@@ -174,6 +205,28 @@ class HealthyQuorums:
         # The margin excludes the first fault's own change, even if its time is rounded differently.
         cutoff = first_fault - 1e-3
         return next((change.state for change in reversed(changes) if change.scheduled_at < cutoff), {})
+
+
+def _certainly_departed(possible: Members) -> frozenset[str]:
+    """Return those of the nodes that may have left (``away``) whose highest possible stake is 0."""
+    return frozenset(node for node in possible.away if not possible.highest[node])
+
+
+def _assumptions(possible: Members) -> Iterator[_Assumption]:
+    """Yield the worst case for a candidate quorum and then, if any stake is uncertain, the best case."""
+    yield _Assumption(
+        is_worst_case=True,
+        departed=possible.away,
+        voter_stakes=possible.lowest,
+        other_stakes=possible.highest,
+    )
+    if possible.lowest != possible.highest:
+        yield _Assumption(
+            is_worst_case=False,
+            departed=_certainly_departed(possible),
+            voter_stakes=possible.highest,
+            other_stakes=possible.lowest,
+        )
 
 
 def _impaired(state: State) -> set[str]:
@@ -240,25 +293,34 @@ class _Links:
         The search is greedy: it starts from each group of nodes with the same links, and adds every group
         that fits. It may miss a set, which can only hide a quorum.
         """
-        # Each section (a kind of link condition, now or before the faults) divides the nodes into blocks.
-        # Nodes that share their block in every section have the same links, so one can stand for all.
-        classes: dict[tuple[int | None, ...], list[str]] = {}
-        for node in nodes:
-            key = tuple(section.block.get(node) for pair in self._sections.values() for section in pair)
-            classes.setdefault(key, []).append(node)
-        # If the links within a class have a fault, only one of its nodes can be in a clique.
-        groups = [
-            members if self._is_unchanged(members[0], members[-1], self._sections) else members[:1]
-            for members in classes.values()
-        ]
+        # The nodes of a group have the same links, so its first node stands for all of them.
+        groups = self._groups_with_same_links(nodes)
         groups.sort(key=len, reverse=True)
         cliques: list[frozenset[str]] = []
         for seed in groups:
             if any(seed[0] in clique for clique in cliques):
                 continue
             chosen = [seed]
-            for group in (group for group in groups if group is not seed):
+            for group in groups:
+                if group is seed:
+                    continue
                 if all(self._is_unchanged(group[0], other[0], self._sections) for other in chosen):
                     chosen.append(group)
             cliques.append(frozenset(node for group in chosen for node in group))
         return sorted(cliques, key=len, reverse=True)
+
+    def _groups_with_same_links(self, nodes: Sequence[str]) -> list[list[str]]:
+        """Group the nodes whose links have the same conditions, both now and before the faults.
+
+        If the links within a group have a fault, only its first node is kept: a clique cannot contain two.
+        """
+        # Each section (a kind of link condition, now or before the faults) divides the nodes into blocks.
+        # Nodes that share their block in every section have the same links.
+        nodes_by_blocks: dict[tuple[int | None, ...], list[str]] = {}
+        for node in nodes:
+            blocks = tuple(section.block.get(node) for pair in self._sections.values() for section in pair)
+            nodes_by_blocks.setdefault(blocks, []).append(node)
+        return [
+            group if self._is_unchanged(group[0], group[-1], self._sections) else group[:1]
+            for group in nodes_by_blocks.values()
+        ]

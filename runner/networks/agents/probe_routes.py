@@ -46,51 +46,64 @@ def survey_routes(
     ``declared`` ports are tried, and then the ports at which other nodes are connected to it. ``hosts`` maps
     each node to its host, and ``request`` sends a request to the agents.
     """
-    arrived: dict[Pair, set[Target]] = {
-        (sender, receiver): set()
-        for sender in hosts
-        for receiver in hosts
-        if hosts[sender] != hosts[receiver]
-    }
+    survey = _Survey(request, hosts)
+    survey.send_and_collect()  # all hosts listen before any sends
+    survey.probe(survey.udp_blocked())  # no default UDP probe has been sent yet, so this is every pair
+    survey.probe([(sender, receiver, *declared[receiver]) for sender, receiver in survey.udp_blocked()])
+    if pairs := survey.unreachable():
+        dialed = _dialed_ports(request, list(hosts))
+        survey.probe([(sender, receiver, *dialed[receiver]) for sender, receiver in pairs])
+    survey.send_and_collect(last=True)
+    return ProbeRoutes(survey.routed(), frozenset(survey.unreachable()))
 
-    def send_and_collect(pairs: Sequence[Sequence[Any]] = (), *, last: bool = False) -> None:
+
+class _Survey:
+    """Sends probes between nodes on different hosts, and records which of them arrive."""
+
+    def __init__(self, request: Callable[..., Any], hosts: Mapping[str, str]) -> None:
+        """``request`` sends a request to the agents, and ``hosts`` maps each node to its host."""
+        self._request = request
+        self._arrived: dict[Pair, set[Target]] = {
+            (sender, receiver): set()
+            for sender in hosts
+            for receiver in hosts
+            if hosts[sender] != hosts[receiver]
+        }
+
+    def send_and_collect(self, pairs: Sequence[Sequence[Any]] = (), *, last: bool = False) -> None:
         """Have the agents probe ``pairs``, and record the probes that arrived. ``last`` ends the survey."""
         # ``eye`` addresses the agents' monitor processes.
-        reply = request("survey", eye=True, pairs=pairs, last=last, within_s=30)
+        reply = self._request("survey", eye=True, pairs=pairs, last=last, within_s=30)
         for sender, receiver, protocol, address, port in reply["arrived"]:
-            arrived[sender, receiver].add((protocol, address, port))
+            self._arrived[sender, receiver].add((protocol, address, port))
 
-    def udp_blocked() -> list[Pair]:
+    def probe(self, pairs: Sequence[Sequence[Any]]) -> None:
+        """Probe (sender, receiver, *ports) entries, retrying while any pair remains blocked."""
+        for _ in range(ATTEMPTS if pairs else 0):
+            self.send_and_collect(pairs)
+            self.send_and_collect()  # without pairs, this only collects
+            if not self.udp_blocked():
+                return
+            time.sleep(TRANSIT_S)
+        self.send_and_collect()
+
+    def udp_blocked(self) -> list[Pair]:
         """Return the pairs for which the default UDP probes have not all arrived."""
         return [
             pair
-            for pair, targets in arrived.items()
+            for pair, targets in self._arrived.items()
             if sum(protocol == _DATAGRAM for protocol, _, _ in targets) < _DATAGRAM_PORTS
         ]
 
-    def unreachable() -> list[Pair]:
+    def routed(self) -> dict[Pair, list[Target]]:
+        """Return the targets to probe instead, for the pairs whose default UDP probes are blocked."""
+        return {
+            pair: targets for pair in self.udp_blocked() if (targets := _choose_targets(self._arrived[pair]))
+        }
+
+    def unreachable(self) -> list[Pair]:
         """Return the pairs whose default UDP probes are blocked, and that have no other route."""
-        return [pair for pair in udp_blocked() if not _choose_targets(arrived[pair])]
-
-    def probe(pairs: Sequence[Sequence[Any]]) -> None:
-        """Probe (sender, receiver, *ports) entries, retrying while any pair remains blocked."""
-        for _ in range(ATTEMPTS if pairs else 0):
-            send_and_collect(pairs)
-            send_and_collect()  # without pairs, this only collects
-            if not udp_blocked():
-                return
-            time.sleep(TRANSIT_S)
-        send_and_collect()
-
-    send_and_collect()  # all hosts listen before any sends
-    probe(udp_blocked())
-    probe([(sender, receiver, *declared[receiver]) for sender, receiver in udp_blocked()])
-    if pairs := unreachable():
-        dialed = _dialed_ports(request, list(hosts))
-        probe([(sender, receiver, *dialed[receiver]) for sender, receiver in pairs])
-    send_and_collect(last=True)
-    routed = {pair: targets for pair in udp_blocked() if (targets := _choose_targets(arrived[pair]))}
-    return ProbeRoutes(routed, frozenset(unreachable()))
+        return [pair for pair in self.udp_blocked() if not _choose_targets(self._arrived[pair])]
 
 
 def _dialed_ports(request: Callable[..., Any], nodes: Sequence[str]) -> dict[str, set[int]]:

@@ -367,6 +367,7 @@ class Cluster:
 
     def _unreachable_error(self, error: Exception) -> Unreachable:
         """Convert a connection error to Unreachable, described by its innermost cause."""
+        # urllib3 nests an error's cause in ``reason``. Follow that chain, but stop at an OSError.
         reason: Any = error
         while getattr(reason, "reason", None) is not None and not isinstance(reason, OSError):
             reason = reason.reason

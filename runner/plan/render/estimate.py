@@ -45,15 +45,8 @@ def estimate(plan: Plan) -> Estimate:
     tried = set(plan.next_draws)  # skip the open steps that have already had an occurrence
     assumptions = [WORST_CASE_NOTE] if estimated.open_steps != plan.open_steps else []
     rejected: dict[str, str] = {}
-    while True:
-        # Scheduling one step can give others a start time, so look for candidates again each time.
-        start_by_step = {
-            name: at_s
-            for name in estimated.open_steps
-            if name not in tried and (at_s := _start_s(estimated, name)) is not None
-        }
-        if not start_by_step:
-            break
+    # Scheduling one step can give others a start time, so look for candidates again each time.
+    while start_by_step := _assumed_starts(estimated, skip=tried):
         name = min(start_by_step, key=start_by_step.__getitem__)
         tried.add(name)
         try:
@@ -66,10 +59,18 @@ def estimate(plan: Plan) -> Estimate:
             assumptions += _assumptions(estimated, name)
             if estimated.open_steps != started.open_steps:
                 assumptions.append(WORST_CASE_NOTE)
-    steps = {occurrence.step for occurrence in estimated.occurrences} - {
-        occurrence.step for occurrence in plan.occurrences
+    scheduled_before = {occurrence.step for occurrence in plan.occurrences}
+    scheduled_now = frozenset(occurrence.step for occurrence in estimated.occurrences)
+    return Estimate(estimated, scheduled_now - scheduled_before, tuple(dict.fromkeys(assumptions)), rejected)
+
+
+def _assumed_starts(plan: Plan, skip: set[str]) -> dict[str, float]:
+    """Return step → assumed start for the unscheduled steps that have one, except those in ``skip``."""
+    return {
+        name: start_s
+        for name in plan.open_steps
+        if name not in skip and (start_s := _start_s(plan, name)) is not None
     }
-    return Estimate(estimated, frozenset(steps), tuple(dict.fromkeys(assumptions)), rejected)
 
 
 def _start_s(plan: Plan, name: str) -> float | None:
@@ -84,25 +85,39 @@ def _start_s(plan: Plan, name: str) -> float | None:
         return None
     if not plan.steps[name].after_recovery:
         return max(opens_s, 0.0)
+    ended_s = _end_of_earlier_steps(plan, name)
+    if ended_s is None:
+        return None
+    return max(opens_s, ended_s + _longest_recovery_s(plan))
+
+
+def _end_of_earlier_steps(plan: Plan, name: str) -> float | None:
+    """Return when the steps listed before a step have all ended; None if any is not fully scheduled yet.
+
+    A fault that has no end counts with its start.
+    """
     earlier_steps = set(takewhile(lambda step: step != name, plan.steps))
     occurrences = [occurrence for occurrence in plan.occurrences if occurrence.step in earlier_steps]
     if earlier_steps.intersection(plan.open_steps) or any(occurrence.pending for occurrence in occurrences):
         return None
-    ended_s = max(
+    return max(
         (occurrence.start_s if occurrence.end_s is None else occurrence.end_s for occurrence in occurrences),
         default=0.0,
     )
+
+
+def _longest_recovery_s(plan: Plan) -> float:
+    """Return the longest ``within`` of the ``after: faults`` expectations, or 0 if none has one."""
     recoveries = (
         expectation
         for expectation in plan.scenario.expect
         if (expectation.phase, expectation.of) == ("after", "faults")
     )
     units = plan.scenario.network.units
-    longest_recovery_s = max(
+    return max(
         (times.seconds(expectation.within, units) for expectation in recoveries if expectation.within),
         default=0.0,
     )
-    return max(opens_s, ended_s + longest_recovery_s)
 
 
 def _assumptions(plan: Plan, name: str) -> list[str]:

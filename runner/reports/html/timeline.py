@@ -52,7 +52,7 @@ def rows(verdict: Mapping[str, Any], scale: Scale) -> list[dict[str, Any]]:
     fault_rows = [_fault_row(fault, scale) for fault in faults]
     expectation_rows = [_expectation_row(expectation, faults, scale) for expectation in expectations]
     all_rows = _limit_rows(fault_rows) + _limit_rows(expectation_rows)
-    # Mark the last row of each group for the template.
+    # Mark the last row of each group for the template. ``all_rows`` holds the same dicts.
     for group in (fault_rows, expectation_rows):
         if group:
             group[-1]["last"] = True
@@ -90,34 +90,19 @@ def _annotation(scale: Scale, at_s: float, label: str) -> dict[str, Any]:
 
 def _fault_row(fault: Mapping[str, Any], scale: Scale) -> dict[str, Any]:
     """Build a fault's row: pale while commanded, solid from verified effect to verified heal."""
-    bars = []
+    bars: list[dict[str, Any]] = []
     first_active = last_end = 0.0
     for number, interval in enumerate(fault.get("intervals") or ()):
         start, end = interval.get("started_s"), interval.get("ended_s")
         if start is None:
             continue
         end = scale.end_s if end is None else end
-        bars.append(
-            scale.bar(
-                start,
-                end,
-                kind="fault",
-                title=f"applied from {format_duration(start)} to {format_duration(end)}",
-            )
-        )
-        effective_s = interval.get("effective_s")
-        if effective_s is not None:
-            healed_s = interval.get("healed_s")
-            active_until = end if healed_s is None else healed_s
-            bars.append(scale.bar(effective_s, active_until, kind="force", title="verified active"))
+        bars += _interval_bars(interval, start, end, scale)
         if number == 0:
+            effective_s = interval.get("effective_s")
             first_active = start if effective_s is None else effective_s
         last_end = end
-    warning = ""
-    if fault.get("effective") is not True:
-        warning = "not verified"
-    if fault.get("healed") is False:
-        warning = "not healed"
+    warning = _fault_warning(fault)
     return _row(
         fault_label(fault),
         title=f"Show the network while {fault['name']} was active",
@@ -128,6 +113,26 @@ def _fault_row(fault: Mapping[str, Any], scale: Scale) -> dict[str, Any]:
         is_fault=True,
         **(_annotation(scale, last_end, warning) if warning else {}),
     )
+
+
+def _interval_bars(
+    interval: Mapping[str, Any], start: float, end: float, scale: Scale
+) -> list[dict[str, Any]]:
+    """Return a bar for a fault applied from ``start`` to ``end``, and one for any verified effect."""
+    title = f"applied from {format_duration(start)} to {format_duration(end)}"
+    bars = [scale.bar(start, end, kind="fault", title=title)]
+    effective_s, healed_s = interval.get("effective_s"), interval.get("healed_s")
+    if effective_s is not None:
+        active_until = end if healed_s is None else healed_s
+        bars.append(scale.bar(effective_s, active_until, kind="force", title="verified active"))
+    return bars
+
+
+def _fault_warning(fault: Mapping[str, Any]) -> str:
+    """Return the label for a fault that was not healed or not verified, or else an empty string."""
+    if fault.get("healed") is False:
+        return "not healed"
+    return "" if fault.get("effective") is True else "not verified"
 
 
 def failure_time(one: Mapping[str, Any], end_s: float) -> float:

@@ -71,14 +71,6 @@ class Table:
         """
         edges, half_open = self._local_edges()
         max_idle_ms = None if since is None else (self.at - since) * 1000
-        remote_names = set(self.remote_nodes.values())
-        remote_streams: list[list[Any]] = []
-        if remote_names:
-            remote_streams = [
-                [name, peer, port_key, stream_idle_ms, stream_bytes]
-                for name, peer, port_key, (stream_idle_ms, stream_bytes) in self._streams()
-                if peer in remote_names and (max_idle_ms is None or stream_idle_ms <= max_idle_ms)
-            ]
         names = {node_index: node.name for node_index, node in self.nodes.items()}
         return {
             "at": self.at,
@@ -88,9 +80,21 @@ class Table:
                 if max_idle_ms is None or idle_ms <= max_idle_ms
             ],
             "half": [[names[node_a], names[node_b]] for node_a, node_b in sorted(half_open - edges.keys())],
-            **({"far": sorted(remote_streams)} if self.remote_nodes else {}),
+            **({"far": self._remote_streams(max_idle_ms)} if self.remote_nodes else {}),
             "listening": self.listening,
         }
+
+    def _remote_streams(self, max_idle_ms: float | None) -> list[list[Any]]:
+        """Return a sorted ``[node, peer, port key, idle ms, bytes]`` for each connection to another host.
+
+        Connections whose last ACK is older than ``max_idle_ms`` are left out; None keeps all.
+        """
+        remote_names = set(self.remote_nodes.values())
+        return sorted(
+            [name, peer, port_key, idle_ms, byte_count]
+            for name, peer, port_key, (idle_ms, byte_count) in self._streams()
+            if peer in remote_names and (max_idle_ms is None or idle_ms <= max_idle_ms)
+        )
 
     def _local_edges(self) -> tuple[dict[tuple[int, int], tuple[int, int]], set[tuple[int, int]]]:
         """Return (idle ms, bytes) by pair of node indices, and the pairs with a half-open connection.
@@ -185,15 +189,17 @@ class Table:
             peer = (
                 self.nodes[peer_index].name if peer_index in self.nodes else self.remote_nodes.get(peer_index)
             )
-            if peer is not None:
-                name = self.nodes[node_of(local_id)].name
-                local_label, remote_label = _format_port(local_id, port), _format_port(remote_id, peer_port)
-                yield name, peer, f"{local_label}>{remote_label}", stats
-                # Behind NAT, the peer's endpoint is missing from ``ends``, so it is matched by its port.
-                nat_endpoint = nat_endpoints.get((peer_index, peer_port))
-                if nat_endpoint is not None and (remote_id, peer_port, local_id, port) not in self.ends:
-                    peer_stats = nat_endpoint.last_ms, nat_endpoint.acked
-                    yield peer, name, f"{remote_label}>{local_label}", peer_stats
+            if peer is None:
+                continue
+            name = self.nodes[node_of(local_id)].name
+            local_label, remote_label = _format_port(local_id, port), _format_port(remote_id, peer_port)
+            yield name, peer, f"{local_label}>{remote_label}", stats
+            # The opposite direction normally has its own entry in ``ends``. Behind NAT it has none, so find
+            # the peer's endpoint by its port and yield it here.
+            nat_endpoint = nat_endpoints.get((peer_index, peer_port))
+            if nat_endpoint is not None and (remote_id, peer_port, local_id, port) not in self.ends:
+                peer_stats = nat_endpoint.last_ms, nat_endpoint.acked
+                yield peer, name, f"{remote_label}>{local_label}", peer_stats
 
 
 def _format_port(address_id: int, port: bytes) -> str:
@@ -303,32 +309,38 @@ class Sockets:
         """
         selected = self._nodes.select(names)
         all_nodes = [*self._nodes.remote.values(), *self._nodes]
-        ids = address_ids(all_nodes)
+        ids_by_address = address_ids(all_nodes)
         at = monotonic()
         ends: dict[End, tuple[int, int]] = {}  # endpoint → (ms since its last ACK, bytes acknowledged)
         listening: dict[str, list[int]] = {}
         unmatched: list[UnmatchedEndpoint] = []  # endpoints whose peer address matches no node
         slice_end = at + SLICE_S
+
         # Read the namespaces that several nodes share first. An address there does not identify its node, so
         # reading the other namespaces needs the owners of those ``ambiguous`` endpoints.
         shared = self._group_by_namespace()
-        ambiguous, shared_ends = self._read_shared(shared, ids, unmatched)
-        selected_ids = {watched.index for watched in selected}
+        ambiguous, shared_ends = self._read_shared(shared, ids_by_address, unmatched)
+        selected_indices = {watched.index for watched in selected}
         # An endpoint's first item is the ID of its local address.
-        ends |= {end: stats for end, stats in shared_ends.items() if node_of(end[0]) in selected_ids}
+        ends |= {end: stats for end, stats in shared_ends.items() if node_of(end[0]) in selected_indices}
+
+        # Then read each node that has a namespace of its own, which adds to ``ends`` and ``unmatched``.
         for node in selected:
             ports: set[int] = set()
             if node.identity in shared:
                 ports = shared[node.identity].ports
             elif not node.lacks_namespace:
-                ports = self._read_node(node, ids, ends, ambiguous, unmatched, since=at - listened_s)
+                ports = self._read_node(
+                    node, ids_by_address, ends, ambiguous, unmatched, since=at - listened_s
+                )
             listening[node.name] = sorted(ports)
             if monotonic() >= slice_end:
                 yield None
                 slice_end = monotonic() + SLICE_S
+
         self._exclude_probe_connections(ends)
         remote = {watched.index: watched.name for watched in self._nodes.remote.values()}
-        unmatched = [endpoint for endpoint in unmatched if endpoint.node in selected_ids]
+        unmatched = [endpoint for endpoint in unmatched if endpoint.node in selected_indices]
         nodes = {watched.index: watched for watched in selected}
         return Table(at, nodes, ends, listening, remote_nodes=remote, unmatched_endpoints=unmatched)
 
@@ -342,25 +354,7 @@ class Sockets:
             for watched in self._nodes
             if any(watched.name in pair for pair in pairs) and not watched.lacks_namespace
         ]
-        peer_inodes: dict[int, int] = {}
-        slice_end = monotonic() + SLICE_S
-        for node in chosen:
-            peer_inodes |= self._query(node, lambda sock: connected(sock, self._buffer))
-            if monotonic() >= slice_end:
-                yield None
-                slice_end = monotonic() + SLICE_S
-        node_by_inode: dict[int, str] = {}
-        # Find the node that owns each socket, unless no Unix socket is connected.
-        processes = processes_of(chosen) if peer_inodes else []
-        for name, pid in processes:
-            node_by_inode |= dict.fromkeys(open_socket_inodes((pid,)), name)
-            if monotonic() >= slice_end:
-                yield None
-                slice_end = monotonic() + SLICE_S
-        unix_pairs = {
-            (node_by_inode.get(inode), node_by_inode.get(peer_inode))
-            for inode, peer_inode in peer_inodes.items()
-        }
+        unix_pairs = yield from self._unix_socket_pairs(chosen)
         identities = {watched.name: watched.identity for watched in chosen}
         # A node's ``identity`` is that of its network namespace.
         shared = {(a, b) for a, b in pairs if a in identities and identities[a] == identities.get(b)}
@@ -368,6 +362,31 @@ class Sockets:
         return {
             "unix": sorted([a, b] for a, b in sorted_pairs if (a, b) in unix_pairs or (b, a) in unix_pairs),
             "together": sorted([a, b] for a, b in sorted_pairs if (a, b) in shared or (b, a) in shared),
+        }
+
+    def _unix_socket_pairs(self, nodes: list[WatchedNode]) -> Task[set[tuple[str | None, str | None]]]:
+        """Return the owners of both ends of each connected Unix socket in these nodes' namespaces.
+
+        An owner is a node's name, or None for another program. The task yields after each time slice.
+        """
+        peer_inodes: dict[int, int] = {}  # a socket's inode → the inode of its other end
+        slice_end = monotonic() + SLICE_S
+        for node in nodes:
+            peer_inodes |= self._query(node, lambda sock: connected(sock, self._buffer))
+            if monotonic() >= slice_end:
+                yield None
+                slice_end = monotonic() + SLICE_S
+        if not peer_inodes:
+            return set()
+        node_by_inode: dict[int, str] = {}
+        for name, pid in processes_of(nodes):
+            node_by_inode |= dict.fromkeys(open_socket_inodes((pid,)), name)
+            if monotonic() >= slice_end:
+                yield None
+                slice_end = monotonic() + SLICE_S
+        return {
+            (node_by_inode.get(inode), node_by_inode.get(peer_inode))
+            for inode, peer_inode in peer_inodes.items()
         }
 
     def closed_connections(self, names: Iterable[str]) -> Task[list[list[Any]]]:
@@ -384,17 +403,20 @@ class Sockets:
         if not has_remote_nodes or not declared:
             return []
         for node in self._nodes.select(names):
-            time_wait_rows: Iterable[Row] = ()
-            if not node.lacks_namespace:
-                time_wait_rows = self._query(node, lambda sock: closed_rows(sock, self._buffer))
-            for row in time_wait_rows:
-                if unmap_address(row.source) != unmap_address(row.target):  # not over loopback
-                    peer_id = ids_by_address.get(row.target)
-                    peer = None if peer_id is None else nodes_by_index[node_of(peer_id)].name
-                    ports = {int.from_bytes(port, "big") for port in (row.port, row.peer_port)}
-                    closed.update((node.name, peer, port) for port in ports & declared)
+            for row in self._time_wait_rows(node):
+                peer_id = ids_by_address.get(row.target)
+                peer = None if peer_id is None else nodes_by_index[node_of(peer_id)].name
+                ports = {int.from_bytes(port, "big") for port in (row.port, row.peer_port)}
+                closed.update((node.name, peer, port) for port in ports & declared)
             yield None
         return [list(row) for row in closed]
+
+    def _time_wait_rows(self, node: WatchedNode) -> Iterable[Row]:
+        """Return the TIME_WAIT sockets in a node's namespace, except those from an address to itself."""
+        if node.lacks_namespace:
+            return ()
+        socket_rows = self._query(node, lambda sock: closed_rows(sock, self._buffer))
+        return (row for row in socket_rows if unmap_address(row.source) != unmap_address(row.target))
 
     def _group_by_namespace(self) -> dict[tuple[int, int], _SharedNamespace]:
         """Group the nodes that have an explicit PID list by network namespace (``identity``).

@@ -69,6 +69,32 @@ def bound_ports() -> dict[int, int]:
     return ports
 
 
+def _match_udp(version: int) -> tuple[bytes, ...]:
+    """Build the nftables expressions that match the UDP packets of one IP version."""
+    register = nft.REG32_00
+    if version == 4:
+        load_protocol = nft.load_network(9, 1, register)  # byte 9 of the IPv4 header
+    else:
+        load_protocol = nft.load_meta(nft.META_L4PROTO, register)
+    return load_protocol, nft.same(register, bytes([socket.IPPROTO_UDP]))
+
+
+def _count_flow(version: int, set_id: int) -> tuple[bytes, ...]:
+    """Build the nftables expressions that count a packet in the set ``flows``, by its addresses and ports."""
+    _, _, source_offset, address_size = _VERSIONS[version]
+    # The key is assembled in consecutive registers of four bytes each.
+    source_register = nft.REG32_00
+    target_register = source_register + address_size // 4
+    ports_register = target_register + address_size // 4
+    return (
+        # The addresses are loaded separately, because the kernel has a fast path for up to four bytes.
+        nft.load_network(source_offset, address_size, source_register),
+        nft.load_network(source_offset + address_size, address_size, target_register),
+        nft.load_transport(0, 4, ports_register),  # the first four bytes of the UDP header are both ports
+        nft.count_in_set("flows", set_id, source_register, _EXPIRY_MS),
+    )
+
+
 class UdpCounters:
     """The counters of the namespace in which the object is created. Its methods raise OSError.
 
@@ -112,7 +138,7 @@ class UdpCounters:
 
     def _commands(self, version: int) -> list[bytes]:
         """Build the table that counts the packets of one IP version by addresses and ports."""
-        family, address_type, source_offset, address_size = _VERSIONS[version]
+        family, address_type, _, address_size = _VERSIONS[version]
         # The key's type and length. It concatenates both addresses and a 32-bit value that holds both ports.
         # nftables encodes a concatenation with 6 bits for each part's type.
         key_type = (
@@ -120,27 +146,10 @@ class UdpCounters:
             2 * address_size + 4,
         )
         set_id = 1
-        # The key is assembled in consecutive registers of four bytes each.
-        register = nft.REG32_00
-        ports_register = register + 2 * address_size // 4
-        # The kernel has a fast path for loads of up to four bytes.
-        load_addresses = (
-            nft.load_network(source_offset + start, address_size, register + start // 4)
-            for start in (0, address_size)
-        )
-        # Byte 9 of an IPv4 header is the protocol.
-        match_udp = (
-            nft.load_network(9, 1, register) if version == 4 else nft.load_meta(nft.META_L4PROTO, register),
-            nft.same(register, bytes([socket.IPPROTO_UDP])),
-        )
-        count_flow = (
-            *load_addresses,
-            nft.load_transport(0, 4, ports_register),
-            nft.count_in_set("flows", set_id, register, _EXPIRY_MS),
-        )
+        count_flow = _count_flow(version, set_id)
         flags = nft.SET_TIMEOUT | nft.SET_DYNAMIC
         # Each selector matches packets to count, and gets its own rule. The default is all UDP packets.
-        selectors = self._selectors or [match_udp]
+        selectors = self._selectors or [_match_udp(version)]
         return [
             nft.table(self._name, family=family, owned=True),
             nft.new_set(self._name, "flows", set_id, key_type, flags=flags, family=family),

@@ -135,14 +135,26 @@ class UnidentifiedFlows:
         """
         ports = self._open_ports(node, state)
         if ports and not state.counters:
-            with self._nodes.inside(node):
-                state.counters = {
-                    hook_name: UdpCounters(f"_{node.index}_{hook_name}", hook)
-                    for hook_name, hook in _HOOKS.items()
-                }
+            self._start_counting(node, state)
         if state.counters:
             state.next_poll = monotonic() + _POLL_S
+        # Keep the known senders only for the ports that are still open.
         state.senders = {port: state.senders.get(port, set()) for port in ports}
+        return self._inbound_rows(node, state, ports) + self._outbound_rows(node, state, peers_across_cut)
+
+    def _start_counting(self, node: WatchedNode, state: _NodeState) -> None:
+        """Create the node's flow counters, one for each direction, inside its network namespace."""
+        with self._nodes.inside(node):
+            state.counters = {
+                direction: UdpCounters(f"_{node.index}_{direction}", hook)
+                for direction, hook in _HOOKS.items()
+            }
+
+    def _inbound_rows(self, node: WatchedNode, state: _NodeState, ports: set[int]) -> list[list[Any]]:
+        """Return the ``udp_unidentified`` rows of the flows to ``ports`` from an address of no known node.
+
+        For the other flows to these ports, add the sending nodes to ``state.senders``.
+        """
         rows = []
         for source, _, source_port, port, packets in self._flows(node, state, "in"):
             if port not in ports:
@@ -151,6 +163,13 @@ class UnidentifiedFlows:
                 state.senders[port].update(sender.name for sender in senders)
             else:
                 rows.append([node.name, "in", port, source_port, source.hex(), packets])
+        return rows
+
+    def _outbound_rows(
+        self, node: WatchedNode, state: _NodeState, peers_across_cut: set[str]
+    ) -> list[list[Any]]:
+        """Return the ``udp_unidentified`` rows of the flows to no known node, or to ``peers_across_cut``."""
+        rows = []
         for _, target, source_port, port, packets in self._flows(node, state, "out"):
             receivers = {receiver.name for receiver in self._nodes_at(target, port)}
             if not receivers or receivers & peers_across_cut:

@@ -81,30 +81,35 @@ class GrpcTranslator:
         return self._send(do, {**fields, "fetch": self._register(fields.get("fetch") or ())}, within_s)
 
     def _register(self, entries: Sequence[Mapping[str, Any]]) -> list[Mapping[str, Any]]:
-        """Replace the polled gRPC queries; return the entries for the agent, with serialized requests.
-
-        A query's ``service`` converts between JSON and protobuf.
-        """
+        """Replace the polled gRPC queries; return the entries for the agent, with serialized requests."""
         polled: dict[str, _Polled] = {}
         agent_entries: list[Mapping[str, Any]] = []
         for entry in entries:
             if "grpc" in entry:
                 key = _query_key(entry)
-                schema = self._schema(entry)  # from the query's descriptor set, if it names one
-                query = polled[key] = _Polled(dict(entry))
-                if schema is not None:
-                    with suppress(InvalidQuery):  # reported with the first sample
-                        query.service = Service(entry["grpc"], schema, files={}, fetch=None)
-                # Without a descriptor set, reuse the previous query's types until they are reloaded.
-                elif key in self._polled and self._polled[key].entry["grpc"] == entry["grpc"]:
-                    query.service, query.is_stale = self._polled[key].service, True
-                # Keep the previous query's last response, because the agent omits unchanged responses.
-                query.received = self._polled.get(key, query).received
+                query = polled[key] = self._new_query(entry, previous=self._polled.get(key))
                 agent_entries.append({**entry, **self._request_fields(query)})
             else:
                 agent_entries.append(entry)
         self._polled = polled
         return agent_entries
+
+    def _new_query(self, entry: Mapping[str, Any], previous: _Polled | None) -> _Polled:
+        """Create the state of a polled gRPC query, which replaces ``previous``, the query with its key.
+
+        Its ``service``, which converts between JSON and protobuf, comes from the descriptor set that the
+        entry names. Without one, the previous query's service is reused until the types are reloaded.
+        """
+        schema = self._schema(entry)
+        query = _Polled(dict(entry))
+        if schema is not None:
+            with suppress(InvalidQuery):  # reported with the first sample
+                query.service = Service(entry["grpc"], schema, files={}, fetch=None)
+        elif previous is not None and previous.entry["grpc"] == entry["grpc"]:
+            query.service, query.is_stale = previous.service, True
+        if previous is not None:
+            query.received = previous.received  # keep the last response: the agent omits unchanged ones
+        return query
 
     def _schema(self, entry: Mapping[str, Any]) -> Schema | None:
         """Load the descriptor set that a query names; None if it has none. Raises LinkError if invalid."""
@@ -138,7 +143,11 @@ class GrpcTranslator:
     # -- samples
 
     def decode(self, sample: Mapping[str, Any]) -> dict[str, Any]:
-        """Return a sample with its gRPC responses as JSON. Never waits, so a link's reader may call it."""
+        """Return a sample with its gRPC responses as JSON. Never waits, so a link's reader may call it.
+
+        A sample has two mappings by query key. ``answers`` has True for a response, or else the reason for
+        the failure. ``bodies`` has the responses that changed since the previous sample.
+        """
         answers, bodies = dict(sample.get("answers", {})), dict(sample.get("bodies", {}))
         for key, polled in self._polled.items():
             # A node with a new process (``born``) may have other protobuf types.
@@ -147,9 +156,8 @@ class GrpcTranslator:
             if key in bodies:
                 polled.received, polled.decoded_by = bodies[key], None
                 bodies[key] = ""
-            # The outcome is True for a response, or else the reason for the failure.
             outcome = answers.get(key)
-            if outcome == SCHEMA_PENDING:
+            if outcome == SCHEMA_PENDING:  # the agent has no serialized request to send yet
                 answers[key] = polled.error
                 self._load_types_in_background(key, polled, received="")
             elif outcome is True:

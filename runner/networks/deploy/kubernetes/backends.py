@@ -83,26 +83,30 @@ class NamespaceBackend(Backend):
         resources = self._api_resources(meanwhile)
         rendered = list(self.render(resources, meanwhile))
         checked_objects = self._checked(rendered, resources)
-        # If the manifests define the Namespace, its labels and annotations are kept.
-        namespace_metadata = (
-            manifest["metadata"] for manifest in self._confined(rendered) if manifest["kind"] == "Namespace"
-        )
-        metadata: Json = next(namespace_metadata, {})
+
+        metadata = self._namespace_metadata(rendered)
         self._namespace.create(metadata, meanwhile, agents=agent_namespace(self.network.place))
         self._watch = self._driver.watch_containers(self._namespace, self.ledger)
         for secret in self.deploy.copy_secrets or ():
             self._namespace.copy_secret(secret, agent_namespace(self.network.place))
+
         rollout = Rollout(
             self._namespace, self.network.groups, report, meanwhile, may_fail=self.deploy.allows_failure
         )
-        checked_objects = self._install(checked_objects, resources, rollout, run / "logs", meanwhile)
+        installed = self._install(checked_objects, resources, rollout, run / "logs", meanwhile)
         # Await readiness only if no probe can depend on set-up steps or on nodes that a later step starts.
         has_later_steps = bool(self.network.setup) or any(group.waits for group in self.network.groups)
         rollout.wait_for_nodes(ready=not has_later_steps)
-        image_digests = self._pull(checked_objects, rollout)
-        self._driver.installation = Installation(
-            self._namespace, checked_objects, image_digests, run / "logs"
-        )
+        image_digests = self._pull(installed, rollout)
+        self._driver.installation = Installation(self._namespace, installed, image_digests, run / "logs")
+
+    def _namespace_metadata(self, rendered: Sequence[Json]) -> Json:
+        """Return the metadata, such as labels, of the first Namespace that the manifests define, or {}."""
+        for manifest in self._confined(rendered):
+            if manifest["kind"] == "Namespace":
+                metadata: Json = manifest["metadata"]
+                return metadata
+        return {}
 
     def sync_ledger(self) -> None:
         """Wait for the running tasks, and for the last changes of the namespace's pods and Jobs."""
@@ -322,17 +326,25 @@ class HelmBackend(NamespaceBackend):
         try:
             self._rendered = self._chart.template(self.name, capabilities, meanwhile)
         except Missing:
-            # The chart may need the result of a lookup. The agents' namespace has the Secrets to be copied.
-            agents_namespace, rendered = agent_namespace(self.network.place), []
-            with suppress(NetworkError):
-                self._namespace.cluster.about()  # without a context, Helm would use the current one
-                rendered = self._chart.dry_run(agents_namespace, meanwhile)
+            rendered = self._render_on_server(meanwhile)
             if not rendered:
                 raise
-            self._rendered = [
-                objects.with_namespace(manifest, agents_namespace, self.name) for manifest in rendered
-            ]
+            self._rendered = rendered
         yield from self._rendered
+
+    def _render_on_server(self, meanwhile: Meanwhile) -> list[Json]:
+        """Render the chart in a server-side dry run, in which its lookups work; return [] if that fails.
+
+        The trial's namespace does not exist yet, so the dry run uses the agents' namespace, which has the
+        Secrets to be copied. The resulting objects are moved to the trial's namespace.
+        """
+        agents_namespace = agent_namespace(self.network.place)
+        rendered: Sequence[Json] = []
+        with suppress(NetworkError):
+            # Require a response from the cluster first: without a context, Helm would use the current one.
+            self._namespace.cluster.about()
+            rendered = self._chart.dry_run(agents_namespace, meanwhile)
+        return [objects.with_namespace(manifest, agents_namespace, self.name) for manifest in rendered]
 
     def undo_record(self) -> Mapping[str, Any]:
         """Return the data for ``remove``, with the Helm release and its folder of temporary files.
@@ -393,7 +405,11 @@ class HelmBackend(NamespaceBackend):
         logs: Path,
         meanwhile: Meanwhile,
     ) -> list[Json]:
-        """Install the release with Helm, and return its objects without the delete hooks."""
+        """Install the release with Helm, and return its objects without the delete hooks.
+
+        ``checked_objects`` is not used, because Helm may render the chart again: the callback checks the
+        objects that it will install. ``tick`` takes the place of ``meanwhile`` while Helm runs.
+        """
         with rollout.installing(logs) as tick:
             release = self._chart.install(
                 self.name,
