@@ -115,8 +115,8 @@ class Network:
         """Inject a fault, written as a timeline step, and wait up to 15 s for evidence of its effect.
 
         ``lasting`` is the step's ``for``; by default, the fault lasts until it is healed. A partition across
-        hosts takes 5 s to verify. Activities, admin requests, twins and storage faults need preparation, so
-        they work only in a timeline. Raises InputError.
+        hosts takes 5 s to verify. Activities, admin requests, twins and some storage faults need preparation,
+        so they work only in a timeline. Raises InputError.
         """
         __tracebackhide__ = True
         faults = catalogue()

@@ -43,6 +43,8 @@ class Hold:
     """When the present failure of a complete hold began, while it may still be a transient."""
     last_met: float = -inf
     _measuring_since: float | None = None
+    _extension_s: float = 0.0
+    """How much longer than ``length_s`` the present hold must last, because an average was backdated."""
 
     def feed(self, t: float, found: Finding) -> None:
         """Process the condition's result (``found``) at the next sample, taken at ``t``.
@@ -69,8 +71,10 @@ class Hold:
             start = met_from(t, found, measuring_since)
             if start <= self.limit + EPSILON:  # a hold must start by the deadline
                 self.start = start
+                # An average shows failures late, so the backdated time does not count towards the length.
+                self._extension_s = t - start if found.is_average else 0.0
         if self.start is not None:
-            is_long_enough = t - self.start >= self.length_s - EPSILON
+            is_long_enough = t - self.start >= self.length_s + self._extension_s - EPSILON
             self.complete = is_long_enough and is_confirmed(found, self.start)
 
     def _interrupt(self, t: float, finding: Finding) -> None:
@@ -96,8 +100,8 @@ class Hold:
 
     @property
     def awaits_progress(self) -> bool:
-        """Whether an unconfirmed recovery requires progress, so that it may outlast its window."""
-        return self.is_open and self._needs_rise
+        """Whether an unconfirmed recovery needs more blocks or requests, and so may outlast its window."""
+        return self.is_open and (self._needs_rise or self._extension_s > 0)
 
     def outlasts(self, closes: float, t: float) -> bool:
         """Return whether a window that closes at ``closes`` must still be watched at ``t``.

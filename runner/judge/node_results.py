@@ -21,14 +21,27 @@ class NodeResults:
     """The start time and result of each period, in order."""
     _ends: list[float] = field(default_factory=list)
     """The time of each period's last sample."""
+    hold_extension_s: float = 0.0
+    """The time by which the latest pass of an average was backdated; it does not count towards a hold."""
 
     @property
     def answer(self) -> Answer:
         """The latest result."""
         return self._spans[-1][1]
 
-    def feed(self, t: float, answer: Answer, reason: str, measured_from: float | None = None) -> None:
-        """Record the result of one sample. A pass also covers unknown results since ``measured_from``."""
+    def feed(
+        self,
+        t: float,
+        answer: Answer,
+        reason: str,
+        measured_from: float | None = None,
+        *,
+        is_average: bool = False,
+    ) -> None:
+        """Record the result of one sample. A pass also covers unknown results since ``measured_from``.
+
+        ``is_average`` marks a result that shows failures late.
+        """
         self.reason = self.last[answer] = reason
         # ``_spans`` has the (start, result) of each period, and ``_ends`` the time of its last sample.
         if self._spans and self._spans[-1][1] is answer:  # the latest period continues
@@ -41,6 +54,8 @@ class NodeResults:
             pending_since, previous_answer = self._spans[-1]
             if previous_answer is Answer.UNKNOWN:
                 start = min(t, max(measured_from, pending_since))
+        if is_average and answer is Answer.HELD:
+            self.hold_extension_s = t - start
         self._spans.append((start, answer))
         self._ends.append(t)
 

@@ -144,6 +144,7 @@ def _replay_hold(frame: Frame, node_results: NodeResults, *, allows_gaps: bool) 
     A long gap in the results interrupts the hold, unless ``allows_gaps`` is set.
     """
     hold = frame.new_hold()
+    hold.length_s += node_results.hold_extension_s
     previous_answer = None
     for start, end, answer in _known_periods(node_results, frame.sample_s):
         # Periods with the same result are joined across short gaps, so this gap is a long one.

@@ -397,7 +397,7 @@ class Window:
             results = self.nodes.get(node)
             if results is None:
                 results = self.nodes[node] = NodeResults()
-            results.feed(t, answer, reason, finding.measured_from)
+            results.feed(t, answer, reason, finding.measured_from, is_average=finding.is_average)
 
     def unchecked_nodes(self) -> list[str]:
         """Return the nodes that have only unknown results in this window.

@@ -104,6 +104,8 @@ class Evidence:
     """For a rate: the start of the period over which it was measured."""
     confirmations: Mapping[str, float] | None = None
     """For progress: ``confirmed`` by node, so that ``share`` can count the nodes of several layers."""
+    is_average: bool = False
+    """Whether the result averages a period that ends now, so that a new failure shows only later."""
 
 
 class Needs(NamedTuple):

@@ -55,6 +55,8 @@ class Finding(NamedTuple):
     causes: tuple[Cause, ...] = ()
     measured_from: float | None = None
     """For a rate: the start of the period over which it was measured."""
+    is_average: bool = False
+    """Whether the result averages a period that ends now, so that a new failure shows only later."""
 
 
 # It was a dataclass in commit 655a1e8, so predicates may pass it to ``dataclasses.replace``.

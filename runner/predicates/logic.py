@@ -48,6 +48,7 @@ def conjunction(parts: Sequence[Finding]) -> Finding:
         measured_from=max(
             (part.measured_from for part in parts if part.measured_from is not None), default=None
         ),
+        is_average=any(part.is_average for part in parts),
         error=next((part.error for part in parts if part.error), ""),
         # The request time of rarely polled facts applies only if all the worst findings have one.
         polled=max(poll_times) if len(poll_times) == len(worst) else None,

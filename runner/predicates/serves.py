@@ -107,10 +107,7 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
         return self
 
     def examine_load(self, load: WorkloadHistory, view: View) -> Evidence:
-        """Compare the success rate and the latency of the latest requests with those before the faults.
-
-        ``baseline.busy`` means that the load generator was late or short of CPU during the earlier requests.
-        """
+        """Compare the success rate and the latency of the latest requests with those before the faults."""
         running = view.judged(self)
         if not running:
             return Evidence(nodes={})
@@ -140,6 +137,38 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
             return Evidence(pending=Gap(text, sending_remedy(load)))
         late_s = load.late_s(recipients, start, now)
         evidence = self._compare_with_baseline(load, recent, expected, late_s, view)
+        cpu_pressure = load.busy_share(start, now)
+        if gap := self._busy_host_gap(evidence, recent, expected, baseline, cpu_pressure, view):
+            return gap
+        if view.phase == "after":
+            resumed = service_start(spans.values(), self._limit_ms(expected.latencies.median_ms, view))
+            resumed_in_time = start < resumed < now and resumed <= view.deadline
+            if evidence.summary:  # a summary means a pass
+                evidence = replace(evidence, measured_from=resumed, is_average=True)
+            elif resumed_in_time and self._passes_since(resumed, spans, load, baseline, view):
+                # Only requests from before the recovery fail. Wait until they have left the average.
+                text = f"service resumed at {view.at(resumed)}, but too few requests were due since then"
+                return Evidence(pending=Gap(text, MORE_REQUESTS))
+        if evidence.counterexample:
+            note = _failing_nodes_note(recent_by_node)
+            evidence = replace(evidence, counterexample=evidence.counterexample + note)
+        requests = Coverage("requests per sample", recent.due - recent.missed)
+        return replace(evidence, coverage=(requests,))
+
+    def _busy_host_gap(
+        self,
+        evidence: Evidence,
+        recent: Tally,
+        expected: ExpectedService,
+        baseline: Baseline,
+        cpu_pressure: float,
+        view: View,
+    ) -> Evidence | None:
+        """Return a coverage gap if a busy host can explain the pass or failure in ``evidence``.
+
+        ``baseline.busy`` means that the load generator was late or short of CPU before the faults, and
+        ``cpu_pressure`` is the pressure on its host during the ``recent`` requests.
+        """
         # A summary means a pass. It must not depend on a baseline that a busy host made worse.
         if (
             evidence.summary
@@ -148,7 +177,6 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
         ):
             text = "but the host was short of CPU before the faults, so the baseline is unreliable"
             return _gap(f"{evidence.summary}; {text}", MORE_CPU)
-        cpu_pressure = load.busy_share(start, now)
         if (
             evidence.counterexample
             and cpu_pressure > BUSY
@@ -156,21 +184,7 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
         ):
             text = f"but the load generator's host was short of CPU (CPU pressure {in_percent(cpu_pressure)})"
             return _gap(f"{evidence.counterexample}; {text}", MORE_CPU)
-        if view.phase == "after":
-            resumed = service_start(spans.values(), self._limit_ms(expected.latencies.median_ms, view))
-            if evidence.summary:
-                evidence = replace(evidence, measured_from=resumed)
-            elif start < resumed <= view.deadline and self._passes_since(
-                resumed, spans, load, baseline, view
-            ):
-                # Only the requests from before the recovery fail. Wait until they have left the average.
-                text = f"service resumed at {view.at(resumed)}, but too few requests were due since then"
-                return Evidence(pending=Gap(text, MORE_REQUESTS))
-        if evidence.counterexample:
-            note = _failing_nodes_note(recent_by_node)
-            evidence = replace(evidence, counterexample=evidence.counterexample + note)
-        requests = Coverage("requests per sample", recent.due - recent.missed)
-        return replace(evidence, coverage=(requests,))
+        return None
 
     def _passes_since(
         self,

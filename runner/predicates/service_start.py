@@ -8,7 +8,7 @@ from runner.workload.history import ACKNOWLEDGED, Stream, latency_ms
 
 
 def service_start(spans: Iterable[tuple[Stream, float, float]], limit_ms: float) -> float:
-    """Return the time by which every serving node had begun to acknowledge requests within ``limit_ms``.
+    """Return the time since which the serving nodes have acknowledged every request within ``limit_ms``.
 
     Each span is one node's requests, with the start and end of the period to examine.
     """
@@ -16,17 +16,20 @@ def service_start(spans: Iterable[tuple[Stream, float, float]], limit_ms: float)
 
 
 def _node_service_start(stream: Stream, start: float, end: float, limit_ms: float) -> float:
-    """Return when the period's first request that was served in time was due, if it followed a failure.
+    """Return when the request after the node's last failure is due, or ``start`` if there was no failure.
 
-    Otherwise return ``start``: either the node was already serving, or it served no request in time, as a
-    read-only replica does. The success rate and the latency decide whether that is acceptable.
+    Also return ``start`` if the node served no request in the period, as a read-only replica does. The
+    success rate and the latency decide whether that is acceptable.
     """
-    numbers = range(stream.from_(start), min(stream.from_(end), len(stream.outcomes)))
-    first_served = next((n for n in numbers if _is_served(stream.outcomes[n], limit_ms)), None)
-    if first_served is None:
+    first = stream.from_(start)
+    numbers = range(first, min(stream.from_(end), len(stream.outcomes)))
+    if not any(_is_served(stream.outcomes[number], limit_ms) for number in numbers):
         return start
-    was_already_serving = first_served > 0 and _is_served(stream.outcomes[first_served - 1], limit_ms)
-    return start if was_already_serving else stream.due(first_served)
+    # Include the request before the period: if it failed, service was first seen at the next one.
+    for number in reversed(range(max(first - 1, 0), numbers.stop)):
+        if not _is_served(stream.outcomes[number], limit_ms):
+            return stream.due(number + 1)
+    return start
 
 
 def _is_served(outcome: int, limit_ms: float) -> bool:

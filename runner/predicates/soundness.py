@@ -63,6 +63,7 @@ def decide(evidence: Evidence, view: View, needs: Needs) -> Finding:
         error=evidence.error,
         causes=evidence.causes,
         measured_from=evidence.measured_from,
+        is_average=evidence.is_average,
     )
     return _allowing_for_lost_host(finding, view, needs) if view.now.lost else finding
 

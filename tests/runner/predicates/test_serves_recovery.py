@@ -88,3 +88,30 @@ def test_recovery_time_is_when_a_new_primary_first_accepts_a_write(rate):
 
 def test_recovery_is_unknown_if_the_window_closes_before_enough_requests_succeed():
     assert recovery(outage_until(6.0), rate=1.5, hold="2s").verdict == "unknown"
+
+
+@pytest.mark.parametrize(
+    ("share", "failure", "fails_from"),
+    [("90%", "slow", 4.6), ("50%", "refused", 4.6), ("20%", "refused", 2.6)],
+)
+def test_failure_that_the_average_shows_late_still_interrupts_the_hold(share, failure, fails_from):
+    def answer(node, t):
+        return FAILURES["refused"] if t < 1 else FAILURES[failure] if t > fails_from else OK
+
+    result = recovery(answer, rate=2.0, that={"serves": {"share": share}}, within="5s", hold="3s")
+    assert result.verdict != "held"
+    assert "held" not in {node.verdict for node in result.nodes.values()}
+
+
+def test_brief_return_of_service_does_not_date_a_recovery_that_missed_its_deadline():
+    def answer(node, t):
+        return OK if 1 < t < 2.5 or t > 6 else FAILURES["refused"]
+
+    result = recovery(answer, rate=2.0, that={"serves": {"share": "20%"}}, within="5s", hold="3s")
+    assert result.verdict != "held"
+
+
+def test_hold_is_followed_beyond_its_window_if_the_average_passed_late():
+    result = recovery(outage_until(2.2), rate=2.0, within="7s", hold="3s")
+    assert result.verdict == "held", result.reason
+    assert 2.2 <= result.recovery_s <= 4.2
