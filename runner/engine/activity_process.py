@@ -199,8 +199,7 @@ class ActivityProcess:
         for line in process.stdout:
             with suppress(ValueError):  # the worker was killed in the middle of a line
                 self._queue_event({"event": "beside", "answer": json.loads(line)})
-        code = process.wait()
-        cause = f"was killed by {signal.Signals(-code).name}" if code < 0 else f"exited with code {code}"
+        cause = _describe_exit(process.wait())
         short_log_path = os.path.join(*self._log.parts[-2:])
         reason = f"the activity worker process {cause}; see {short_log_path}"
         self._queue_event({"event": "beside", "process": process, "why": reason})
@@ -212,3 +211,13 @@ def _write(requests: queue.SimpleQueue[bytes | None], pipe: IO[bytes]) -> None:
         while (request := requests.get()) is not None:
             pipe.write(request)
             pipe.flush()
+
+
+def _describe_exit(code: int) -> str:
+    """Describe how a process ended. A negative ``code`` is the signal that killed it."""
+    if code >= 0:
+        return f"exited with code {code}"
+    try:
+        return f"was killed by {signal.Signals(-code).name}"
+    except ValueError:  # most real-time signals have no name
+        return f"was killed by signal {-code}"

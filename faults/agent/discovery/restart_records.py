@@ -59,7 +59,11 @@ class RestartRecord:
         if (previous_record := self._undo_record) is not None:
             # Write the new record first, so that the killed node is never without one.
             self._undo_record = None
-            self.record_undo()
+            try:
+                self.record_undo()
+            except OSError:
+                self._undo_record = previous_record  # it is still open, so ``done`` must close it
+                raise
             self._undo.done(previous_record)
 
     def done(self) -> None:

@@ -26,6 +26,7 @@ from runner.chaostoolkit.activities.process_tree import (
     pidfd_open,
     reap,
     set_parent_death_signal,
+    signal_name,
 )
 
 MAX_LINE_BYTES = 16_384
@@ -235,7 +236,7 @@ def _describe_exit(child: int) -> str:
     if status is None or status.si_code == os.CLD_EXITED:
         return f"its process exited with code {status.si_status if status else '?'}"
     oom_hint = " (possibly by the OOM killer)" if status.si_status == signal.SIGKILL else ""
-    return f"its process was killed by {signal.Signals(status.si_status).name}{oom_hint}"
+    return f"its process was killed by {signal_name(status.si_status)}{oom_hint}"
 
 
 def _memory_mb(pid: int) -> float:

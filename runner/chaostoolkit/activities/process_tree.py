@@ -85,3 +85,11 @@ def reap() -> tuple[set[int], bool]:
         if pid == 0:
             return reaped, True
         reaped.add(pid)
+
+
+def signal_name(number: int) -> str:
+    """Return a name such as ``SIGKILL``, or ``signal 36`` for a real-time signal that has none."""
+    try:
+        return signal.Signals(number).name
+    except ValueError:
+        return f"signal {number}"

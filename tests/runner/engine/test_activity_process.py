@@ -62,12 +62,15 @@ def pid_of(worker: WorkerHarness, hangs: list[Any]) -> int:
     return int(found[0]["output"]["stdout"])
 
 
-def test_killed_worker_is_restarted(worker):
+@pytest.mark.parametrize(
+    ("number", "name"), [(signal.SIGKILL, "SIGKILL"), (signal.SIGRTMIN + 2, f"signal {signal.SIGRTMIN + 2}")]
+)
+def test_killed_worker_is_restarted(worker, number, name):
     hangs = worker.run("sleep", "300", within_s=400)
-    os.kill(pid_of(worker, hangs), signal.SIGKILL)
+    os.kill(pid_of(worker, hangs), number)
     worker.until(hangs)
     assert hangs[0]["status"] == "failed"
-    assert "was killed by SIGKILL; see " in hangs[0]["why"]
+    assert f"was killed by {name}; see " in hangs[0]["why"]
     again = worker.run("echo", "here")
     worker.until(again)
     assert again[0]["output"]["stdout"] == "here\n"
