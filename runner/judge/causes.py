@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import replace
 
 from runner.judge.expressions import leaves
@@ -12,7 +13,7 @@ from runner.records.cause import BOUND, Cause
 from runner.scenario.model import Is, Named
 
 
-def causes_of(window: Window, members: list[Resolution]) -> tuple[Cause, ...]:
+def causes_of(window: Window, members: Sequence[Resolution]) -> tuple[Cause, ...]:
     """Return the causes of a violated window, given the result of each of its members.
 
     If only the members' conjunction is violated, each member that failed at some time is a cause.

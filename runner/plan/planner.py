@@ -14,7 +14,7 @@ from dataclasses import dataclass, field, replace
 from types import MappingProxyType
 from typing import Any
 
-from faults.fault import ChoiceError, Chosen, NodeInfo, Pool, Undecided
+from faults.fault import ChoiceError, Chosen, NodeInfo, Pool, Undecided, Unit
 from faults.node_pool import GraphReader
 from runner.networks.baseline_links import LinksError, baseline_rules
 from runner.plan import spans, times
@@ -479,7 +479,7 @@ def _schedule_occurrence(
 
 
 def _timing(
-    step: Step, name: str, number: int, at_s: float, unit_names: tuple[str, ...], state: _PlannerState
+    step: Step, name: str, number: int, at_s: float, unit_names: tuple[Unit, ...], state: _PlannerState
 ) -> spans.Timing:
     """Convert a step's timing settings to seconds, for its occurrence that starts at ``at_s``.
 

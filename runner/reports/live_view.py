@@ -110,7 +110,7 @@ def _axis_end(scene: RunState, steps: Sequence[Event], now: float) -> float:
     The axis covers the present and all faults with a second to spare, and the last window (``scene.until``).
     A fault without an end is given 5 s.
     """
-    ends = (step["end"] if step.get("end") is not None else step["start"] + 5 for step in steps)
+    ends: list[float] = [step["end"] if step.get("end") is not None else step["start"] + 5 for step in steps]
     return max(max([now, *ends]) + 1, scene.until or 0.0)
 
 
