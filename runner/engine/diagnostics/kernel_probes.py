@@ -133,8 +133,8 @@ class _Target:
 def _in_child(work: Callable[[], None]) -> None:
     """Run ``work`` in a forked process, because the clock tracer is a separate process too.
 
-    An OSError is raised again here. Any other failure is taken for a failed vDSO patch, and raises
-    ValueError.
+    An OSError with an errno is raised again here. One without, a ValueError or death by a signal is taken for
+    a failed vDSO patch, and raises ValueError.
     """
     pid = os.fork()
     if pid == 0:

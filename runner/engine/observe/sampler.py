@@ -103,7 +103,7 @@ class Sampler:
     ) -> None:
         """Extract facts from a log line that matched ``pattern``, and keep them for the node's next sample.
 
-        ``t`` is the line's time on the run clock, and ``wall_of`` gives the wall-clock time on a node's host.
+        ``t`` is the line's monotonic time, which ``wall_of`` converts to the wall clock of a node's host.
         ``skipped`` means that the agent dropped earlier lines.
         """
         record = self.records[node]
