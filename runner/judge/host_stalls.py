@@ -423,7 +423,7 @@ class StallReview:
     def _recently_disrupted_s(self, window: Window, predicate: Predicate, failed_at: float) -> float:
         """Return the total length of the disruptions within the block gap that ends at ``failed_at``.
 
-        That gap is the time without a block after which the progress check ``predicate`` fails.
+        That gap estimates how long the progress check ``predicate`` takes to notice a halt.
         """
         phase_factor = 2 if window.phase == "during" else 1  # ``during`` allows twice as long a gap
         gap_s = phase_factor * INTERVALS * self._interval_s(predicate)
