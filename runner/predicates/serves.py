@@ -22,7 +22,7 @@ from faults.fields import (
 )
 from runner.predicates.evidence import Coverage, Evidence, Gap
 from runner.predicates.request_baseline import ExpectedService, expected_service, measure_baseline, total
-from runner.predicates.service_start import service_start
+from runner.predicates.service_start import failed_after_serving, service_start
 from runner.predicates.share import PercentField, names
 from runner.predicates.targets import refuse_pick
 from runner.predicates.view import View
@@ -141,11 +141,15 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
         if gap := self._busy_host_gap(evidence, recent, expected, baseline, cpu_pressure, view):
             return gap
         if view.phase == "after":
-            resumed = service_start(spans.values(), self._limit_ms(expected.latencies.median_ms, view))
-            resumed_in_time = start < resumed < now and resumed <= view.deadline
+            limit_ms = self._limit_ms(expected.latencies.median_ms, view)
+            resumed = service_start(spans.values(), limit_ms)
             if evidence.summary:  # a summary means a pass
                 evidence = replace(evidence, measured_from=resumed, is_average=True)
-            elif resumed_in_time and self._passes_since(resumed, spans, load, baseline, view):
+            elif (
+                start < resumed <= view.deadline
+                and not failed_after_serving(spans.values(), limit_ms)
+                and self._passes_since(resumed, spans, load, baseline, view)
+            ):
                 # Only requests from before the recovery fail. Wait until they have left the average.
                 text = f"service resumed at {view.at(resumed)}, but too few requests were due since then"
                 return Evidence(pending=Gap(text, MORE_REQUESTS))

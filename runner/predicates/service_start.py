@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from itertools import pairwise
 
 from runner.workload.history import ACKNOWLEDGED, Stream, latency_ms
 
@@ -13,6 +14,19 @@ def service_start(spans: Iterable[tuple[Stream, float, float]], limit_ms: float)
     Each span is one node's requests, with the start and end of the period to examine.
     """
     return max(_node_service_start(stream, start, end, limit_ms) for stream, start, end in spans)
+
+
+def failed_after_serving(spans: Iterable[tuple[Stream, float, float]], limit_ms: float) -> bool:
+    """Return whether a node served a request within ``limit_ms``, but failed a later one in its span.
+
+    Each span is one node's requests, with the start and end of the period to examine.
+    """
+    for stream, start, end in spans:
+        outcomes = stream.outcomes[stream.from_(start) : stream.from_(end)]
+        served = (_is_served(outcome, limit_ms) for outcome in outcomes)
+        if any(earlier and not later for earlier, later in pairwise(served)):
+            return True
+    return False
 
 
 def _node_service_start(stream: Stream, start: float, end: float, limit_ms: float) -> float:

@@ -115,3 +115,12 @@ def test_hold_is_followed_beyond_its_window_if_the_average_passed_late():
     result = recovery(outage_until(2.2), rate=2.0, within="7s", hold="3s")
     assert result.verdict == "held", result.reason
     assert 2.2 <= result.recovery_s <= 4.2
+
+
+def test_second_outage_between_two_samples_restarts_the_hold():
+    def answer(node, t):
+        return FAILURES["refused"] if t < 1 or 3.05 < t < 3.35 else OK
+
+    result = recovery(answer, rate=50.0)
+    assert result.verdict == "held", result.reason
+    assert result.recovery_s >= 3.35
