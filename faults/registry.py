@@ -117,12 +117,17 @@ class LazyRegistry(Mapping[str, Class]):
         self._literal = literal
 
     def __getitem__(self, name: str) -> Class:
-        """Import the module that declares a name, or all modules if none does, and return the class."""
+        """Return the class with this name, importing as few modules as possible. Raises KeyError.
+
+        A class registers itself in ``_known`` when its module is imported. First import the modules whose
+        source has the name in a class header. If the name is still unknown, import all modules.
+        """
         for module in self._declaring.get(name, ()):
             import_module(module)
-        # With ``literal``, the class headers list every name, so importing more modules would find nothing.
-        # The exception is an empty ``_declaring``, which can mean that the sources are unreadable.
-        if name not in self._known and not (self._literal and self._declaring):
+        # With ``literal``, every name is in a class header, so importing more modules would find nothing.
+        # But if no header was found at all, the sources may be unreadable.
+        headers_list_all_names = self._literal and bool(self._declaring)
+        if name not in self._known and not headers_list_all_names:
             self._import_all()
         return self._known[name]
 

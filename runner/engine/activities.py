@@ -169,9 +169,11 @@ class Activities:
             yield "rollback", rollback
 
     def _with_position(self, kinds: tuple[str, ...], activity: Mapping[str, Any], text: str) -> str:
-        """Format the problem ``text`` with the position of an external program of one of these ``kinds``.
+        """Format the problem ``text`` with the file position at which the scenario declares the faulty item.
 
-        ``activity`` names the program. It is an activity, or a worker's reply with the name in ``about``.
+        The item is looked up by name among the scenario's external programs of these ``kinds``, such as
+        "probe". ``activity`` supplies the name: it is either the activity itself, or a worker's reply, which
+        has the name in ``about``. If nothing matches, only the scenario's file is named.
         """
         name = activity.get("about") or activity.get("name")
         candidates = [

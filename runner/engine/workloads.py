@@ -93,18 +93,23 @@ class WorkloadController:
         return missing_variables((request.ask for request in requests), "workload")
 
     def on_sample(self, nodes: Mapping[str, Any]) -> None:
-        """Do the workloads' periodic work for a sample, whose entries by node are ``nodes``. Raises
-        LinkError.
+        """Do the workloads' periodic work after a sample. Raises LinkError.
 
         While the workloads run, refresh rejected credentials and relay acknowledged keys to other hosts.
-        Before they start, record each node's height, which determines the first block to search for writes.
+        Before they start, record the nodes' heights. ``nodes`` has the sample's entry for each node.
         """
         if self._refused:
             self._live.if_reachable(self._refresh_credentials)
         if self._unrelayed_acks and not self._stopped:
             self._live.if_reachable(self._relay_acknowledged_keys)
-        if self._running_by_id or not self._loads:
-            return
+        if not self._running_by_id and self._loads:
+            self._record_heights(nodes)
+
+    def _record_heights(self, nodes: Mapping[str, Any]) -> None:
+        """Remember each node's block height, so that the search for writes can skip the earlier blocks.
+
+        ``nodes`` has a sample's entry for each node. Its first fact among ``HEIGHTS`` gives the height.
+        """
         for name, entry in nodes.items():
             facts = entry.get("facts") or {}
             value = next((facts[fact] for fact in HEIGHTS if facts.get(fact) is not None), None)
@@ -137,24 +142,23 @@ class WorkloadController:
         return bool(self._loads) and not self._running_by_id
 
     def pending_reason(self, now: float, hold_s: float) -> str:
-        """Describe what the steady state still needs from the workloads; empty if nothing.
+        """Describe what the steady state is still waiting for from the workloads; empty if nothing.
 
-        ``hold_s`` is the default hold of ``before`` expectations, which must be measured under load.
-
-        When the clients of a workload become ready, that time is recorded and journaled.
+        Each workload goes through two stages. First, its clients must get their first responses; this call
+        records and journals the end of that stage. Then its lookup self-tests must finish, and the ``before``
+        expectations must have had time to hold under load. ``hold_s`` is their default hold time.
         """
         units, reasons = self._live.driver.network.units, []
         windows = (within_and_hold(expectation, units, hold_s) for expectation in self._before_expectations)
         longest_hold_s = max((hold for _, hold in windows), default=0.0)
         for name, warm_up in self._warm_ups.items():
-            # First wait for the clients' first responses. ``ready`` is the time at which that wait ended.
+            # ``ready`` is the time at which the first stage ended.
             if warm_up.ready is None:
                 if awaited := warm_up.awaited_client(now):
                     reasons.append(f"workload '{name}' needs {awaited}")
                     continue
                 warm_up.ready = now
                 emit(self._live.write, LoadControlEvent, t=now, load=name, request="send")
-            # Then wait for the read-back self-test, and for the longest hold time.
             if awaited := warm_up.awaited_control(now):
                 reasons.append(f"workload '{name}' needs {awaited}")
             elif now < warm_up.ready + longest_hold_s:
@@ -188,11 +192,13 @@ class WorkloadController:
             self._start_streams(workload, workload.nodes, first_numbers={})
 
     def _create_warm_up(self, workload: RunningWorkload) -> WarmUp:
-        """Create a workload's warm-up, which waits for the first responses and self-tests the lookups.
+        """Create the warm-up that a workload must complete before the steady state is reached.
 
-        A lookup is the ``read`` or ``find`` request that retrieves a written key. Its self-test must reject a
-        key that was never sent. Nodes that start later, and streams whose first request is
-        ``FIRST_REQUESTS_S`` or more after the workload's start, are not awaited.
+        The warm-up waits for the senders' first responses. It also waits for a self-test of each key lookup
+        (``read`` or ``find``), in which a node must reject a key that was never sent.
+
+        Two kinds of node would delay it, and are left out: nodes that a later step starts, and senders whose
+        first request is not due within ``FIRST_REQUESTS_S``.
         """
         load = workload.load
         late_nodes = {
@@ -264,14 +270,14 @@ class WorkloadController:
     def _hand_over(self, workload: RunningWorkload, node: str) -> None:
         """Replace a node's request stream, because the node has moved or its credentials have changed.
 
-        The old stream ends, and the new one begins, at the first request that is due ``HAND_OVER_S`` from
-        now.
-
-        A stream's requests are numbered, and a node that only serves reads uses the number 0. ``eye``
-        addresses the agents' monitor processes, which send the requests.
+        Requests are numbered, and both streams switch at the same number, so that none is skipped or sent
+        twice. It is the first request that is due at least ``HAND_OVER_S`` from now, which gives the agents
+        time to prepare. ``eye=True`` addresses their monitor processes.
         """
-        is_sender = node in workload.senders
-        first_number = workload.number(node, self._live.clock.now() + HAND_OVER_S) if is_sender else 0
+        first_number = 0  # for a node that only serves reads
+        if node in workload.senders:
+            switch_at = self._live.clock.now() + HAND_OVER_S
+            first_number = workload.number(node, switch_at)
         first_numbers = {node: first_number}
         for load_id in workload.ids:
             self._live.driver.link.request("hand_over", eye=True, load=load_id, of=first_numbers)
@@ -323,11 +329,14 @@ class WorkloadController:
     def _collect_outcomes(
         self, workload: RunningWorkload, updates: Mapping[str, Any], *, needs_keys: bool
     ) -> None:
-        """Collect each node's acknowledged writes, and note the nodes that reject the credentials.
+        """Store the acknowledged writes of an agent's report, and note the nodes that reject the credentials.
 
-        The writes are kept for the read-back, and for relaying if the workload is split across hosts or
-        hand-overs. ``needs_keys`` is whether the warm-up still needs them.
+        ``updates`` has each node's new request outcomes. All acknowledged writes are kept for the final
+        read-back. If the workload runs in several parts, the other parts may need the keys too: for
+        read-after-write checks, or for the warm-up's self-tests (``needs_keys``). The keys are then also
+        queued for relaying.
         """
+        # Each host runs its own part, and each hand-over starts another part with a new ID.
         is_split = workload.several_hosts or len(workload.ids) > 1
         for node, update in updates.items():
             if update.get("acked"):

@@ -56,17 +56,20 @@ class Webhook:
         self._rate_limit_delay_s = rest_s
 
     def send(self, events: Sequence[Event]) -> float | None:
-        """Post the events' notices and return None. If rate-limited, defer them and return the delay.
+        """Turn the events into notices, and post them. Raises RetryableError, PermanentError.
 
-        Raises RetryableError, PermanentError.
+        Return None once they are posted. If the rate limit allows no message yet, keep the notices for a
+        later call, and return the seconds to wait.
         """
         # A retry passes the same batch again, which must not be processed twice.
         if events is not self._last_batch:
             self._pending_notices += [notice for event in events for notice in self._notices.of(event)]
             self._last_batch = events
         # Only a new message consults the rate limiter. A retry of unsent payloads does not.
-        if self._pending_notices and not self._unsent_bodies and (rest_s := self._rate_limit_delay_s()) > 0:
-            return rest_s
+        if self._pending_notices and not self._unsent_bodies:
+            wait_s = self._rate_limit_delay_s()
+            if wait_s > 0:
+                return wait_s
         # ``close`` only flushes the pending notices; the webhook stays usable.
         self.close()
         return None

@@ -44,19 +44,21 @@ def _crashes(index: JournalIndex) -> Iterator[Incident]:
 
 
 def _conflict(index: JournalIndex, history: History, memory: FactHistory) -> Iterator[Incident]:
-    """Yield the lowest height at which members of the network finalized different blocks.
+    """Yield an incident for the lowest height at which nodes finalized different blocks, if there is one.
 
-    ``memory`` is the history of the network or of one layer. Yield nothing if there is no conflict.
+    ``memory`` is the fact history of the network or of one layer. Only the network's members are compared.
     """
     ledger = memory.ledgers.get(FINAL)
-    for height in sorted(ledger.forked) if ledger else ():
-        # For each block at this height: the members that reported it, with the time of each report.
-        reports = [
-            {node: reporters[node] for node in history.roster.members if node in reporters}
-            for reporters in ledger.reports[height].values()
-        ]
-        # A side is the members that agree on one block. The largest side comes first.
-        sides = sorted(filter(None, reports), key=len, reverse=True)
+    if not ledger:
+        return
+    for height in sorted(ledger.forked):
+        # A side is the members that reported the same block, as node → time of its first report.
+        sides = []
+        for reporters in ledger.reports[height].values():
+            side = {node: reporters[node] for node in history.roster.members if node in reporters}
+            if side:
+                sides.append(side)
+        sides.sort(key=len, reverse=True)
         if len(sides) > 1:
             # The conflict began when a second block was first reported.
             first_report_times = sorted(min(side.values()) for side in sides)

@@ -64,10 +64,12 @@ def _caveats_of_pass(window: Window, track: Track, samples: Sequence[SampleResul
 
 
 def _undecided_flaps(window: Window, samples: Sequence[SampleResult]) -> Resolution | None:
-    """Return unknown if a series of flaps gave no result for long enough to hide a violation.
+    """Return unknown if the flaps of a fault were too short for the condition to give a result.
 
-    A flap is one active period of a flapping fault. It has no result if all its findings came too ``early``.
-    Return None if the fault does not flap, or if results were frequent enough.
+    A flap is one active period of a flapping fault. For example, a check on progress may need 3 s, so in a
+    flap of 1 s each of its findings is too ``early``. One such flap is harmless. But once consecutive ones
+    add up to more than the stall time and ``tolerate``, they could hide a violation. Return None otherwise,
+    or if the fault does not flap.
     """
     frame, undecided_s = window.frame, 0.0
     flaps = frame.spans if len(frame.spans) > 1 else ()
@@ -79,7 +81,6 @@ def _undecided_flaps(window: Window, samples: Sequence[SampleResult]) -> Resolut
             undecided_s = 0.0
             continue
         undecided_s += closes - opens
-        # ``stall_s`` is the time that a check on progress needs to give a result.
         if flap_findings and undecided_s > max(frame.stall_s, frame.tolerate_s):
             timeline_s = closes - frame.zero
             text = f"no result in the flaps up to {timeline_s:.1f} s: {flap_findings[-1].reason}"
@@ -104,9 +105,11 @@ def _untolerated(window: Window, samples: Sequence[SampleResult]) -> list[Sample
 def _untolerated_in_span(
     window: Window, samples: Sequence[SampleResult], opens: float, closes: float
 ) -> list[SampleResult]:
-    """Return the failures and gaps from ``opens`` to ``closes`` that ``tolerate`` does not allow.
+    """Return the results from ``opens`` to ``closes`` that ``tolerate`` does not excuse.
 
-    An interruption is a series of consecutive samples, each of which is violated or a gap in the observation.
+    An interruption is a series of consecutive samples that are violated or unobserved (gaps). If it contains
+    an unbroken violation that outlasts ``tolerate``, those samples are returned. If it merely may have lasted
+    too long, an unknown result is returned for it.
     """
     frame = window.frame
     untolerated: list[SampleResult] = []
@@ -114,13 +117,13 @@ def _untolerated_in_span(
     held_times = [sample.t for sample in span_samples if sample.answer is Answer.HELD]
     for interruption in rules.runs(span_samples, _fails):
         untolerated += _overlong_failures(interruption, frame.tolerate_s)
-        # Gaps count if the passes around them are too far apart to rule out such a failure. Each of
-        # those passes is allowed to be one sampling interval away from the interruption.
+        # A gap could hide an overlong failure if the passes around the interruption are too far apart.
+        # Allow one sampling interval on each side.
         held_before = max((t for t in held_times if t <= interruption[0].t), default=opens)
         held_after = min((t for t in held_times if t > interruption[-1].t), default=closes)
         if held_after - held_before > frame.tolerate_s + 2 * frame.sample_s:
             untolerated += [sample for sample in interruption if sample.is_gap]
-        # An interruption that may have lasted too long, or that lasts to the end of the run, is unknown.
+        # The result is unknown if the interruption as a whole is too long, or if the run ends during it.
         if interruption[-1].t - interruption[0].t > frame.tolerate_s + EPSILON:
             untolerated.append(_as_open_ended_gap(interruption[0], "poll more often ('every' in 'observe')"))
         elif window.phase == "always" and interruption[-1] is span_samples[-1]:
@@ -199,11 +202,11 @@ def _violation(window: Window, track: Track, violations: list[SampleResult]) -> 
 
 
 def _resolve_cumulative(window: Window, track: Track) -> Resolution:
-    """Resolve a condition on the window's whole history, which its last evaluation decides.
+    """Decide a condition on the window's whole history, such as "this log line appears".
 
-    ``track.awaits_witness`` means that the condition requires an event, rather than forbidding one. A missing
-    event is a violation, and the absence of a forbidden one a pass, only if the window was observed to its
-    end.
+    Each evaluation covers everything so far, so the last one decides. An event that was seen is certain. But
+    "no event was seen" is reliable only if the window was observed to its end; otherwise the result is
+    unknown. That applies both to a required event that is missing and to a forbidden one that is absent.
     """
     finding, frame = track.last, window.frame
     if finding is None:
@@ -211,7 +214,8 @@ def _resolve_cumulative(window: Window, track: Track) -> Resolution:
     # With ``exactly`` or ``at most``, an unobserved event could change the result either way.
     if _has_capped_share(track) and not frame.cut_short and (unobserved := window.unobserved_end()):
         return unobserved
-    is_event_missing = finding.answer is Answer.VIOLATED and track.awaits_witness
+    requires_event = track.awaits_witness
+    is_event_missing = finding.answer is Answer.VIOLATED and requires_event
     if is_event_missing and (undecided := _unknown_if_incomplete(window, finding.reason)):
         return undecided
     if finding.answer is Answer.VIOLATED:
@@ -229,7 +233,7 @@ def _resolve_cumulative(window: Window, track: Track) -> Resolution:
     if finding.answer is not Answer.HELD:
         return unknown(finding.reason, finding.remedy)._replace(coverage=finding.coverage)
     # No forbidden event was seen, but one may have come after the last sample.
-    if not track.awaits_witness and (unobserved := window.unobserved_end()):
+    if not requires_event and (unobserved := window.unobserved_end()):
         return unobserved
     return Resolution(
         Answer.HELD, finding.reason, distance=0.0, coverage=finding.coverage, caveats=finding.caveats

@@ -44,14 +44,17 @@ def labels_resemble(expected: Mapping[str, str], labels: Mapping[str, str]) -> b
 def _names_resemble(expected: str, name: str) -> bool:
     """Return whether the metric name ``expected`` may be a misspelling of the exposed ``name``.
 
-    The four tests are, in order: one typing error, a mistyped suffix such as ``_total``, a missing namespace
-    prefix, and another order of the words.
+    A metric's family is its name without a suffix such as ``_total``.
     """
     expected_family, family = family_of(expected).lower(), family_of(name).lower()
     return (
+        # One typing error: ``block_hieght`` for ``block_height``.
         _is_typo(expected_family, family)
+        # A mistyped suffix: ``blocks_totl`` for ``blocks_total``.
         or any(_is_typo(expected, family + suffix) for suffix in FAMILY_SUFFIXES)
+        # A missing prefix: ``block_height`` for ``chain_block_height``.
         or ("_" in expected and family.endswith(f"_{expected_family}"))
+        # Another word order: ``height_block`` for ``block_height``.
         or sorted(expected_family.split("_")) == sorted(family.split("_"))
     )
 

@@ -39,7 +39,8 @@ def signatures() -> dict[str, Any]:
 def evaluate(expression: Node, document: Any, *, partial: bool = False) -> Any:
     """Evaluate a parsed expression; return None if the result is unknown. Raises JMESPathError.
 
-    ``partial`` accepts a list that lacks the items for which a filter is unknown.
+    A filter such as ``peers[?score > `0`]`` cannot decide on a peer without a ``score``, and drops it. The
+    resulting list may be incomplete, so it is unknown. With ``partial``, that list is returned anyway.
     """
     interpreter = _Interpreter(_OPTIONS)
     result = interpreter.visit(expression, document)
@@ -85,9 +86,13 @@ class _Interpreter(TreeInterpreter):
         return value is None or (isinstance(value, list) and (self.incomplete or None in value))
 
     def visit_comparator(self, node: Node, value: Any) -> Any:
-        """Compare two values. An unknown operand makes the result unknown, unless compared with null."""
+        """Evaluate a comparison. If an operand is unknown, so is the result.
+
+        A comparison with null is the exception, because it asks whether a field is missing. But once a filter
+        has dropped an item that it could not decide on (``incomplete``), that item may be the missing value.
+        Such a comparison is then unknown too.
+        """
         operands = [self.visit(child, value) for child in node["children"]]
-        # After a filter has dropped an undecidable item (``incomplete``), None may not mean absence.
         compares_with_null = any(map(_is_null, node["children"])) and not self.incomplete
         if not compares_with_null and any(map(self._is_unknown, operands)):
             return None
@@ -109,7 +114,11 @@ class _Interpreter(TreeInterpreter):
         return None if truth is None else not truth
 
     def visit_and_expression(self, node: Node, value: Any) -> Any:
-        """Evaluate ``&&``. With an unknown left side, the result is known only if the right is false."""
+        """Evaluate ``left && right``, where None is unknown.
+
+        ``unknown && false`` is false. With any other right side, an unknown left side makes the result
+        unknown.
+        """
         left = self.visit(node["children"][0], value)
         if _truth(left) is False:
             return left
@@ -119,8 +128,9 @@ class _Interpreter(TreeInterpreter):
     def visit_or_expression(self, node: Node, value: Any) -> Any:
         """Evaluate ``left || right``, which is both a logical "or" and the syntax for a default value.
 
-        If the left side is unknown (None), the right side is the result if it is true, a literal false, or
-        the default for a missing field. Otherwise the result is unknown.
+        The two uses differ if the left side is unknown (None). If the field ``peers`` is missing, ``peers ||
+        'none'`` gives the default. But ``peers > minimum || synced`` is true if the right side is true, and
+        otherwise unknown.
         """
         first, second = node["children"]
         left = self.visit(first, value)
@@ -132,7 +142,8 @@ class _Interpreter(TreeInterpreter):
         # The left side is unknown. A literal false is an explicit default; a computed one decides nothing.
         if right is False:
             return False if second["type"] == "literal" else None
-        return None if _is_condition(first) else right
+        is_logical_or = _is_condition(first)
+        return None if is_logical_or else right
 
     def visit_projection(self, node: Node, value: Any) -> Any:
         """Evaluate a projection. It is unknown, not empty, if the list has items but none has the field."""

@@ -36,18 +36,21 @@ class IntervalIndex(Generic[Item]):
         self._count += 1
 
     def within(self, first_s: float, last_s: float) -> list[Item]:
-        """Return the items that overlap ``[first_s, last_s]``, in insertion order."""
+        """Return the items that overlap ``[first_s, last_s]``, in insertion order.
+
+        The index has several grids, each of which divides the time axis into numbered cells of one width. An
+        item is stored in the cell that contains its start, in a grid whose cells are longer than the item. So
+        only the cells in the range, and the one before them, can have an overlapping item.
+        """
         overlapping = []
-        # For each width, the time axis is divided into numbered cells. An item is stored in the cell that
-        # contains its start, and is shorter than that cell.
         for width, cells in self._cells.items():
-            # Start one cell earlier, because an item may extend from there into the range.
             first_cell, last_cell = first_s // width - 1, last_s // width
             # Visit the cells in the range, or all existing cells if those are fewer.
-            is_narrow = last_cell - first_cell < len(cells)
-            candidates = (
-                (first_cell + i for i in range(int(last_cell - first_cell) + 1)) if is_narrow else cells
-            )
+            if last_cell - first_cell < len(cells):
+                cell_count = int(last_cell - first_cell) + 1
+                candidates = [first_cell + offset for offset in range(cell_count)]
+            else:
+                candidates = list(cells)
             for cell in candidates:
                 overlapping += [
                     (position, item)

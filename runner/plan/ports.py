@@ -19,7 +19,11 @@ def ports_of(plan: Plan) -> dict[str, Mapping[str, int]]:
 
 
 def port_errors(plan: Plan, occurrence: PlannedOccurrence) -> Iterator[str]:
-    """Report ports that cannot be blocked: reserved ports, and names unknown to both link ends."""
+    """Yield an error for each port that a fault is meant to block, but cannot.
+
+    A port number cannot be blocked if Seatrial reserves it. A port name, such as ``p2p``, cannot be blocked
+    on a link if neither of the link's two nodes defines that name.
+    """
     if not (blocked := occurrence.fault.blocked_ports()):
         return
     ports = ports_of(plan)
@@ -28,13 +32,11 @@ def port_errors(plan: Plan, occurrence: PlannedOccurrence) -> Iterator[str]:
             yield f"port {port} cannot be blocked individually: Seatrial uses it to monitor links"
         if not isinstance(port, str):
             continue
-        # On each side, the nodes that do not define this port name.
-        first_side, second_side = (
-            [node for node in side if port not in ports.get(node, {})]
-            for side in occurrence.chosen.sides.values()
-        )
-        # Find a link whose two ends both lack the port.
-        pair = next(((a, b) for a in first_side for b in second_side if a != b), None)
+        # The fault affects the links between two sides. Find a link whose two ends both lack the port.
+        first_side, second_side = occurrence.chosen.sides.values()
+        first_without_port = [node for node in first_side if port not in ports.get(node, {})]
+        second_without_port = [node for node in second_side if port not in ports.get(node, {})]
+        pair = next(((a, b) for a in first_without_port for b in second_without_port if a != b), None)
         if pair is not None:
             defined = ", ".join(sorted({name for node in pair for name in ports.get(node, {})})) or "none"
             yield (

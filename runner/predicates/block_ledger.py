@@ -67,12 +67,19 @@ class Ledger:
 
     @property
     def has_grown(self) -> bool:
-        """Whether the chain is above height 0, and is known to have grown during the run."""
-        # ``before`` has an entry for each node whose tip has moved, but a wipe removes that entry.
-        moved_or_wiped = bool(self.before or self._reported_after_wipe)
-        # Otherwise, only one tip that all nodes share indicates a chain that stood still. Different tips show
-        # growth, and no tips at all mean that blocks were only read by height.
-        return self.max_height > 0 and (moved_or_wiped or len(set(self.tip.values())) != 1)
+        """Whether the chain is above height 0, and is known to have grown during the run.
+
+        Without a recorded move of a tip, the chain counts as standing still only if all nodes share one tip.
+        Different tips show growth. No tips at all mean that blocks were only read by height.
+        """
+        moved_nodes = self.before.keys()
+        wiped_nodes = self._reported_after_wipe.keys()  # a wipe erases the record of a node's moves
+        if self.max_height <= 0:
+            return False
+        if moved_nodes or wiped_nodes:
+            return True
+        distinct_tips = set(self.tip.values())
+        return len(distinct_tips) != 1
 
     def flush(self) -> None:
         """Apply the queued block reports (``_fresh``) to each node's hashes by height.
@@ -109,9 +116,11 @@ class Ledger:
         return replaced or None
 
     def _record_reorg(self, node: str, *, tip_height: int, lowest_replaced: int | None) -> None:
-        """Add a reorg's range of heights to ``rewrites``, and forget the node's blocks above its new tip.
+        """Record a node's reorg in ``rewrites``, and forget the node's blocks above its new tip.
 
-        ``lowest_replaced`` is None if no block was replaced: the tip only fell, abandoning those above it.
+        ``lowest_replaced`` is the lowest height that got a new hash, or None if the tip only fell. For
+        example, if the tip falls from 10 to 7, the blocks 8 to 10 are abandoned, so the lowest changed height
+        is 8.
         """
         lowest_changed = tip_height + 1 if lowest_replaced is None else lowest_replaced
         self.rewrites.setdefault(node, []).append((lowest_changed, tip_height))
@@ -141,7 +150,12 @@ class Ledger:
                 yield node, replaced
 
     def _are_new_heights(self, nodes: Sequence[str], points: list[Point], tip: Point) -> bool:
-        """Return whether the blocks' heights are new to all these nodes, and add no fork below the tip."""
+        """Check the precondition for recording a report of several nodes in one batch.
+
+        ``points`` are the report's (height, hash) blocks. None of the ``nodes`` may have reported one of
+        these heights before. No block except the ``tip`` may add a second or further hash to its height. And
+        no height may be listed twice.
+        """
         for height, digest in points:
             by_hash = self.reports.get(height)
             if not by_hash:
@@ -150,14 +164,15 @@ class Ledger:
                 return False
             if not all(reporters.keys().isdisjoint(nodes) for reporters in by_hash.values()):
                 return False
-        # No height may be listed twice.
-        return len(points) == 1 or len(dict(points)) == len(points)
+        has_distinct_heights = len(points) == 1 or len(dict(points)) == len(points)
+        return has_distinct_heights
 
     def _extending_nodes(self, nodes: Sequence[str], lowest: int, tip: Point) -> Sequence[str]:
-        """Return those of ``nodes`` for which a report certainly just appends blocks to the current chain.
+        """Select the nodes for which a shared report can be recorded in one fast batch.
 
-        The report has blocks from the height ``lowest`` up to ``tip``, a (height, hash) pair. The returned
-        nodes can be updated in one batch; the others must be recorded one by one.
+        The ``nodes`` all reported the same blocks, from the height ``lowest`` up to the (height, hash)
+        ``tip``. A node qualifies if these blocks certainly just extend its current chain. For example, the
+        blocks 8 and 9 extend a chain that ends at 7. The caller records the other nodes one by one.
         """
         old_tips = set(map(self.tip.get, nodes))
         all_tips_are_lower = all(old_tip is not None and old_tip[0] < lowest for old_tip in old_tips)
@@ -174,8 +189,8 @@ class Ledger:
                 for node in nodes
                 if node in self.tip and node not in self._possibly_diverged and self.tip[node][0] < lowest
             ]
-        # With forks, a report can invalidate the hashes of earlier reporters. That depends on the order of
-        # the nodes, so return either all of them or none.
+        # With forks, recording one node can discard the hashes of others, so the nodes' order matters. A
+        # partial batch would change that order, so select either all nodes or none.
         if not all_tips_are_lower or self._is_disputed(nodes, tip):
             return ()
         no_height_skipped = all(old_tip is not None and old_tip[0] + 1 == lowest for old_tip in old_tips)
@@ -184,11 +199,12 @@ class Ledger:
         return () if self._may_skip_to_other_fork(nodes, lowest, tip_opens_fork=tip_opens_fork) else nodes
 
     def _may_skip_to_other_fork(self, nodes: Sequence[str], lowest: int, *, tip_opens_fork: bool) -> bool:
-        """Return whether any of the nodes may have switched forks in heights that it did not report.
+        """Return whether any of the nodes may have switched to another fork without being observed.
 
-        The nodes have just reported blocks from the height ``lowest`` up. A node that skipped heights to get
-        there is suspected if the reported tip is itself a new fork (``tip_opens_fork``), or if the most
-        recently discovered fork is not below the node's known chain.
+        The nodes have just reported blocks from the height ``lowest`` up. A switch can hide in heights that a
+        node skipped: for example in 6 and 7, if its tip was 5 and ``lowest`` is 8. There must also be a fork
+        to switch to. That is the reported tip itself (``tip_opens_fork``), or the most recently discovered
+        fork, unless it lies below the node's known blocks.
         """
         self.flush()
         for node in nodes:
@@ -201,10 +217,11 @@ class Ledger:
         return False
 
     def _is_disputed(self, nodes: Sequence[str], tip: Point) -> bool:
-        """Check whether ``nodes`` and the tip's earlier reporters may disagree on the tip's ancestors.
+        """Return whether nodes that report the same ``tip`` may have different earlier blocks on record.
 
-        A side is a set of nodes with the same hashes at recent forks, so only one node per side is compared.
-        With more than ``FEW_SIDES`` sides, the tip counts as disputed without a comparison.
+        The ``nodes``, which report the tip now, are compared with each other and with its earlier reporters.
+        To save work, they are grouped into sides: nodes that have the same hashes at the recent forks. Only
+        one node per side is compared. With more than ``FEW_SIDES`` sides, return True without comparing.
         """
         if tip in self.disputed:
             return True
@@ -215,18 +232,18 @@ class Ledger:
         if len(sides) == 1 and None not in sides:
             return False
         self.flush()  # computing a side needs up-to-date chains
-        one_node_per_side = {
-            self._side(node): node for node in (*earlier_reporters, *nodes) if node in self.chain
-        }.values()
+        node_by_side = {self._side(node): node for node in (*earlier_reporters, *nodes) if node in self.chain}
+        one_node_per_side = node_by_side.values()
         if len(one_node_per_side) > FEW_SIDES:
             return True
         return any(self._differ(a, b, below=tip_height) for a, b in combinations(one_node_per_side, 2))
 
     def _side(self, node: str) -> int:
-        """Return an ID that nodes share if they have the same hashes at the most recently forked heights.
+        """Return a number that identifies which side of the recent forks a node is on.
 
-        The ID starts at 0, and each of the node's blocks at such a height derives a new ID from the previous
-        one. The result is cached.
+        Two nodes get the same side ID if they have the same hashes at the last ``FORKS`` forked heights. One
+        comparison of IDs then replaces a comparison of all those hashes. The ID is built like a rolling hash:
+        it starts at 0, and each such block turns it into the next ID. The result is cached.
         """
         side = self._sides.get(node)
         if side is None:
@@ -242,19 +259,20 @@ class Ledger:
         return self._known_sides.setdefault((side, height, digest), len(self._known_sides) + 1)
 
     def _take_side(self, nodes: Iterable[str], height: int, digest: str) -> None:
-        """Update the cached side IDs of nodes that reported this hash at a forked height.
+        """Record that the nodes chose the block ``digest`` at a forked height, by updating their side IDs.
 
-        Nodes have the same side ID if they have the same hashes at forked heights. A node without a cached ID
-        gets one on demand.
+        A side ID is a cached number that nodes share if they chose the same blocks at the forks. Nodes
+        without a cached ID are skipped, because ``_side`` computes theirs when it is needed.
         """
         sides = self._sides
         sides.update({n: self._next_side(sides[n], height, digest) for n in nodes if n in sides})
 
     def _extend(self, t: float, nodes: Sequence[str], points: list[Point], tip: Point) -> None:
-        """Record blocks that only extend the nodes' chains, replacing and invalidating nothing.
+        """Append the same new blocks to the chains of several nodes at once.
 
-        The ``nodes`` reported the (height, hash) blocks ``points``, up to ``tip``, at time ``t``. The blocks
-        reach each node's own table of hashes only at the next ``flush``.
+        The ``nodes`` reported the (height, hash) blocks ``points``, up to ``tip``, at time ``t``. The caller
+        has checked that these blocks replace nothing. For speed, the per-node tables ``latest`` and ``chain``
+        are not updated here: the blocks are queued in ``_fresh`` until the next ``flush``.
         """
         report_times = dict.fromkeys(nodes, t)
         for height, digest in points:
@@ -264,7 +282,8 @@ class Ledger:
             # The height is forked, so record which side these nodes are on.
             if len(by_hash) > 1:
                 self._take_side(nodes, height, digest)
-            for node in self._reported_after_wipe.keys() & report_times.keys():
+            wiped_reporters = self._reported_after_wipe.keys() & report_times.keys()
+            for node in wiped_reporters:
                 self._reported_after_wipe[node].add(height)
         self._fresh.append((nodes, dict(points)))
         self._move_tips(t, nodes, tip)
@@ -272,9 +291,13 @@ class Ledger:
         self.max_height = max(self.max_height, highest)
 
     def _move_tips(self, t: float, nodes: Sequence[str], tip: Point) -> None:
-        """Set the nodes' tip, and store the time ``t`` with each node's previous height in ``before``."""
+        """Give the nodes a new tip at time ``t``, and remember when and from which height each one moved.
+
+        For example, if n1 moves from height 7 at 12 s, ``self.before["n1"]`` becomes (12, 7).
+        """
         # For speed, nodes with the same previous height share one entry. Usually that is all of them.
-        entry_by_old_height = {height: (t, height) for height, _ in {self.tip[node] for node in nodes}}
+        old_tips = {self.tip[node] for node in nodes}
+        entry_by_old_height = {height: (t, height) for height, _ in old_tips}
         if len(entry_by_old_height) == 1:
             (shared_entry,) = entry_by_old_height.values()
             self.before.update(dict.fromkeys(nodes, shared_entry))
@@ -321,15 +344,19 @@ class Ledger:
         return replaced
 
     def shared_heights(self, among: set[str]) -> tuple[dict[str, int], dict[str, list[int]]]:
-        """Return node → its greatest shared height, and node → the greater heights that only it reported.
+        """Find how far up each node's blocks can be compared with those of another node in ``among``.
 
-        A height is shared if at least two nodes in ``among`` reported a hash for it, equal or not.
+        A height is shared if at least two of these nodes reported a hash for it, equal or not. Return two
+        mappings: node → its greatest shared height, and node → the heights above that, which only it
+        reported. For example, if n1 reported the heights 5 to 7 and n2 only 5, the result is ``{n1: 5, n2:
+        5}`` and ``{n1: [7, 6]}``.
         """
         shared: dict[str, int] = {}
         unshared: dict[str, list[int]] = {}
         remaining = among & self.latest.keys()  # the nodes for which no shared height is found yet
         for height in sorted(self.reports, reverse=True):
-            reporters = among & set().union(*self.reports[height].values())
+            reporters_by_hash = self.reports[height]
+            reporters = among & set().union(*reporters_by_hash.values())
             # A wiped node counts only at the heights that it has reported since the wipe.
             eligible = {
                 node
@@ -356,13 +383,10 @@ class Ledger:
         *,
         reorganised: bool,
     ) -> None:
-        """Add a report's blocks to the node's current chain, discarding hashes that may no longer be on it.
+        """Add a report's blocks to the node's current chain, after discarding hashes that may be outdated.
 
-        ``points`` are the reported (height, hash) blocks, and ``tip`` and ``old_tip`` the node's tip in this
-        report and before it. ``reorganised`` means that the report replaced a block or lowered the tip.
-
-        ``self.chain[node]`` starts as an alias of ``self.latest[node]``, to which the caller has already
-        added the blocks. It becomes a separate dict once hashes are discarded.
+        ``points`` are the reported (height, hash) blocks. ``tip`` is the node's new tip, and ``old_tip`` its
+        previous one. ``reorganised`` means that the report replaced a block or lowered the tip.
         """
         chain = self.chain[node]
         lowest, highest = min(points)[0], max(points)[0]
@@ -378,6 +402,8 @@ class Ledger:
             # unknown, so no earlier hash can be trusted.
             chain = self.chain[node] = {}
             self._possibly_diverged.add(node)
+        # The caller has already added the blocks to ``latest``. Until hashes are first discarded, the chain
+        # is that same dict.
         if chain is not self.latest[node]:
             chain.update(points)
         self.max_height = max(self.max_height, highest)
@@ -386,30 +412,34 @@ class Ledger:
             self._invalidate_ancestors(node, tip)
 
     def _may_have_switched_forks(self, chain: dict[int, str], old_height: int, new_height: int) -> bool:
-        """Check whether a node that skipped from ``old_height`` to ``new_height`` may have switched forks.
+        """Estimate whether a node switched to another fork in heights that it did not report.
 
-        ``chain`` is the node's current chain, as height → hash. ``forked`` has the heights at which nodes
-        reported different hashes, in order of discovery.
+        The node's reports jumped from ``old_height`` to ``new_height``. ``chain`` is its chain before the
+        jump, as height → hash. For example, after a jump from 5 to 8, block 8 may descend from another block
+        5 than the one in ``chain``. If this returns True, the caller discards the node's earlier hashes.
         """
         if not self.forked:
             return False
-        last_fork_height, first_known_height = self.forked[-1], next(iter(chain))
+        forked_heights = self.forked  # in order of discovery
+        last_fork_height, first_known_height = forked_heights[-1], next(iter(chain))
         if last_fork_height < first_known_height:
             return False  # the fork is below all of the node's known blocks
         if new_height <= self.max_height:
             return True  # this height was reported before, so the node may have adopted that branch
-        # The node now leads. It is taken to have kept its branch if it had already built on its own block at
-        # one of the last two forks.
+        # No node has reported a block this high. Assume that the node kept its branch if it had already
+        # extended its own side of one of the last two forks.
         has_built_on_fork = any(
-            fork_height in chain and fork_height < old_height for fork_height in self.forked[-2:]
+            fork_height in chain and fork_height < old_height for fork_height in forked_heights[-2:]
         )
         return not has_built_on_fork
 
     def _invalidate_ancestors(self, node: str, tip: Point) -> None:
-        """Handle a tip whose reporters disagree on earlier blocks: discard those blocks from their chains.
+        """Discard the blocks below a tip if the tip's reporters have different ancestors on record.
 
-        Nodes with the same tip hash must have the same ancestors. If their recorded ancestors differ, some of
-        the nodes had an unobserved reorg, but it is not known which. The tip is then added to ``disputed``.
+        Nodes with the same tip hash must have the same ancestors. Suppose that n1 and n2 both report block 9,
+        but earlier reported different blocks 7. Then one of them had an unobserved reorg. It is not known
+        which, so the blocks below 9 are discarded from the current chains of both, and the tip is marked as
+        ``disputed``.
 
         ``node`` has just reported the tip. It is compared with up to ``WITNESSES`` other nodes that still
         have the tip on their current chain.
@@ -437,7 +467,11 @@ class Ledger:
                 self._sides.pop(reporter, None)  # the cached ID of its side of the forks is outdated
 
     def _differ(self, a: str, b: str, below: int) -> bool:
-        """Check whether two nodes differ at the latest fork under ``below`` that both reported."""
+        """Return whether the nodes ``a`` and ``b`` are on different branches under the height ``below``.
+
+        One height decides: the most recently discovered fork under ``below`` at which both have a block. Only
+        the last ``FORKS`` forks are searched. Without such a height, return False.
+        """
         chain_a, chain_b = self.chain[a], self.chain[b]
         for height in islice(reversed(self.forked), FORKS):
             if height < below and height in chain_a and height in chain_b:
@@ -445,11 +479,11 @@ class Ledger:
         return False
 
     def fork_depth(self, node: str, among: Collection[str]) -> Depth:
-        """Return bounds on the length of the shorter branch, if the node has forked from others in ``among``.
+        """Estimate how many blocks deep the fork between a node and the other nodes in ``among`` is.
 
-        The fork is the lowest height at which one of those nodes (a rival) has another hash on its current
-        chain. The branches are at least as long as from that height up, and at most as long as from the last
-        common block up. Without a fork, the depth is 0.
+        The fork is at the lowest height at which some of those nodes (the rivals) have another hash than
+        ``node``. Its depth is the length of the shorter branch, or 0 if there is no fork. The result is a
+        lower and an upper bound, because not every height is observed.
         """
         self.flush()
         chain = self.chain.get(node, {}) if node in self.tip else {}
@@ -458,23 +492,27 @@ class Ledger:
             rival_hashes = self.reports[height].keys() - {chain[height]}
             for digest in sorted(rival_hashes):
                 # A reporter of this hash is a rival only if the hash is still on its current chain.
-                reporters = (
-                    peer for peer in self.reports[height][digest] if peer in among and peer in self.tip
-                )
-                if rivals := [peer for peer in reporters if self.chain[peer].get(height) == digest]:
+                rivals = [
+                    peer
+                    for peer in self.reports[height][digest]
+                    if peer in among and peer in self.tip and self.chain[peer].get(height) == digest
+                ]
+                if rivals:
                     return self._shorter_branch(node, rivals, height)
         return Depth()
 
     def _shorter_branch(self, node: str, rivals: Sequence[str], fork_height: int) -> Depth:
         """Return bounds on the length of the shorter of two branches: the node's and its rivals'.
 
-        ``rivals`` are the nodes that have another block than ``node`` at ``fork_height``. For speed, the last
-        common block is sought only among the first ``WITNESSES`` of them.
+        ``rivals`` are the nodes that have another block than ``node`` at ``fork_height``. The branches may
+        have split earlier, at an unobserved height. For example, let the last common block be 5,
+        ``fork_height`` 8, and the lower tip 9. The shorter branch then has at least 2 blocks (8 and 9) and at
+        most 4 (6 to 9).
         """
         lower_tip_height = min(self.tip[node][0], max(self.tip[other][0] for other in rivals))
+        # For speed, search only a few of the rivals for the last common block.
         ancestor = self._common_height(node, rivals[:WITNESSES], fork_height)
         if EMPTY not in self.chain[node].values():
-            # The branches split somewhere above their last known common block, at ``fork_height`` at most.
             return Depth(
                 least=max(0, lower_tip_height - fork_height + 1), most=max(0, lower_tip_height - ancestor)
             )
@@ -531,11 +569,11 @@ class Ledger:
         return None
 
     def may_be_reorg(self, a: str, b: str, height: int, since: float) -> bool:
-        """Return whether the differing hashes of two nodes at a height may stem from a reorg, not a fork.
+        """Return whether two nodes may differ at a height only because one of their hashes is outdated.
 
-        If both nodes had a reorg after the previous sample, at time ``since``, one node's old hash is being
-        compared with the other's new one. That is possible if the first hash was reported by ``since``, its
-        reporter has since moved to a tip above ``height``, and the second hash was reported after ``since``.
+        ``since`` is the time of the previous sample. Suppose that n1 reported hash X for height 7 by then.
+        Afterwards, both nodes have a reorg: n2 reports hash Y for height 7, while n1 jumps to height 8
+        without reporting 7 again. X and Y look like a fork, although both nodes may be on the same chain.
         """
         reports = self._conflict(a, b, height)
         if not reports:
@@ -543,8 +581,9 @@ class Ledger:
         (first_time, first_reporter), (second_time, _) = reports
         if not first_time <= since < second_time:
             return False
-        # ``before`` has (time of the last change of the tip, previous height) by node.
-        tip_changed_at, _ = self.before.get(first_reporter, (since, 0))
+        # The first hash can be outdated only if its reporter has since moved past the height.
+        last_tip_moves = self.before  # node → (time of the move, previous height)
+        tip_changed_at, _ = last_tip_moves.get(first_reporter, (since, 0))
         if tip_changed_at <= since or self.tip[first_reporter][0] <= height:
             return False
         # Nodes that already differed at the previous sample are on a lasting fork.
@@ -564,10 +603,12 @@ class Ledger:
 
         Return an empty list if the blocks are equal, or if either node has none.
         """
-        node_by_hash = {self.latest.get(node, {}).get(height, EMPTY): node for node in (a, b)}
-        if len(node_by_hash) < 2 or EMPTY in node_by_hash:
+        hash_a = self.latest.get(a, {}).get(height, EMPTY)
+        hash_b = self.latest.get(b, {}).get(height, EMPTY)
+        if hash_a == hash_b or EMPTY in (hash_a, hash_b):
             return []
-        return sorted((self.reports[height][digest][node], node) for digest, node in node_by_hash.items())
+        a_reported_at, b_reported_at = self.reports[height][hash_a][a], self.reports[height][hash_b][b]
+        return sorted([(a_reported_at, a), (b_reported_at, b)])
 
     def slot_conflict(self, a: str, b: str, since: float) -> int | None:
         """Return the height at which one of two nodes has a block and the other an empty slot, or None.
@@ -586,14 +627,16 @@ class Ledger:
         return height if reported_empty_at >= since else None
 
     def reported_chain(self, node: str, tip: Point, lag: int, since: float) -> ReportedChain:
-        """Return a node's chain at ``tip``, for comparison with other nodes within ``lag`` heights.
+        """Bundle a node's ``tip`` and hashes, so that they can be compared with those of other nodes.
 
-        If the tip advanced after the previous sample (``since``), by at most ``MAX_SKIPPED``, the result also
-        has the previous height. Chains that grow fast are compared at that height.
+        The comparison may use the heights up to ``lag`` below the tip. A fast chain can grow by more than
+        that between two samples. So if the tip advanced after the previous sample, at time ``since``, the
+        result also offers the node's previous height. An advance by more than ``MAX_SKIPPED`` does not count.
         """
         self.flush()
         # The default stands for a tip that has never moved: its time is not after ``since``.
-        advanced_at, previous_height = self.before.get(node, (since, 0))
+        last_tip_moves = self.before
+        advanced_at, previous_height = last_tip_moves.get(node, (since, 0))
         tip_height, _ = tip
         advanced_recently = advanced_at > since and tip_height - MAX_SKIPPED <= previous_height <= tip_height
         return ReportedChain(

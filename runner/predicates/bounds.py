@@ -38,14 +38,15 @@ def needs_of(bound: Bound, graph: str | None = None) -> Needs:
 def examine_bound(
     view: View, bound: Bound, targets: Targets, share: str, graph: str | None = None
 ) -> Evidence:
-    """Compare each target with the bound; a bound on the whole graph applies to the targets' subgraph.
+    """Check a bound, such as ``height > 5`` or ``diameter <= 3``, for the targets.
 
-    ``share`` is how many of the targets must meet the bound, such as ``all``. A graph that the nodes report
-    may be examined twice, with and without the edges that only one end lists; the worse result counts.
+    Most facts are checked at each target, and ``share`` says how many targets must pass, such as ``all``.
+    ``degree`` and the ``GRAPH_FACTS`` are computed from the graph that ``graph`` names.
     """
     graph = graph or _default_graph(view, bound.fact)
     if bound.fact not in (*GRAPH_FACTS, "degree"):
         return _examine_each_node(view, bound, view.judged(targets), share, graph)
+    # If only one end of an edge lists it, try the graph with and without it. The worse result counts.
     return at_both_ends(view, graph, lambda graph_view: _on_graph(graph_view, bound, targets, share, graph))
 
 
@@ -125,14 +126,18 @@ def _default_graph(view: View, fact: str) -> str:
 
 
 def _examine_whole_graph(view: View, bound: Bound, targets: tuple[str, ...], graph: str) -> Evidence:
-    """Compare the component count, diameter or edge connectivity of the targets' subgraph with the bound."""
+    """Check a bound on the graph that the targets form, such as ``diameter <= 3``.
+
+    The fact is ``components``, ``diameter`` or the edge connectivity. The result concerns the graph as a
+    whole, so a failure is a ``counterexample`` rather than a list of nodes.
+    """
     if not targets:
-        return Evidence(nodes={})
+        return Evidence(nodes={})  # there is nothing to check
     measured = _measure_graph(view, bound.fact, targets, graph)
     if measured is None:
         return GRAPH_UNOBSERVED
     value, detail = measured
-    if value is None:
+    if value is None:  # a disconnected graph has no diameter, which fails any bound
         return Evidence(counterexample=detail)
     (outcome, text), distance = examine_value(view, bound, value)
     if outcome is Observed.GAP:
@@ -140,7 +145,8 @@ def _examine_whole_graph(view: View, bound: Bound, targets: tuple[str, ...], gra
     if outcome is Observed.MISMATCH:
         detail += f", {bound} wanted"
     if bound.fact == "components":
-        detail += f" ({BY.get(graph, 'in the graph ' + graph)})"
+        graph_description = BY.get(graph, "in the graph " + graph)
+        detail += f" ({graph_description})"
     return Evidence(
         summary=detail,
         counterexample=detail if outcome is Observed.MISMATCH else "",

@@ -126,7 +126,7 @@ class FactHistory:
         self.late_intervals: Mapping[str, Interval] = {}
         """Intervals that only the whole journal shows, because the steady state was too short."""
         self.possible_gaps_s: Mapping[str, float] = {}
-        """The longest natural gap of each fact that only the whole journal shows to rise irregularly."""
+        """Fact → its longest normal pause between rises, if the whole journal shows irregular rises."""
         self.random_facts: frozenset[str] = frozenset()
         """The facts that are declared to rise at random intervals."""
         self.has_final_audit = False
@@ -205,17 +205,18 @@ class FactHistory:
         self._record_blocks_and_numbers(t, grouped, sampled=sampled)
 
     def _record_blocks_and_numbers(self, t: float, grouped: SampleChanges, *, sampled: bool) -> None:
-        """Record a sample's blocks and numbers, and any decreases. A tip's height counts as a number too.
+        """Record the blocks and the numeric facts of a sample, and note each number that fell.
 
-        ``sampled`` is false for facts from log lines.
+        A block fact is also recorded as a number: its tip's height. For example, ``head = [7, hash]`` gives
+        the number 7 for ``head``. ``sampled`` is false for facts from log lines.
         """
         nodes_by_number = grouped.numbers()  # (fact, number) → the nodes that reported it
-        # Each group has the nodes that reported the same blocks of the fact ``group.name``.
-        for group in grouped.points():
+        for group in grouped.points():  # each group of nodes reported the same blocks of one fact
             self._record_points(t, group)
             if group.tip:
                 tip_height, _ = group.tip
-                key = group.name, tip_height
+                block_fact = group.name
+                key = block_fact, tip_height
                 if key in nodes_by_number:
                     nodes_by_number[key] = [*nodes_by_number[key], *group.nodes]
                 else:
@@ -351,9 +352,13 @@ class FactHistory:
         key = (fact_names, t)
         if key in self._highest:
             return self._highest[key]
-        all_series = (series for fact in fact_names for series in self.series(fact).values())
-        values = (value for series in all_series for value in series.values[: bisect_right(series.times, t)])
-        maximum = max((value for value in values if value is not None), default=None)
+        maximum: float | None = None
+        for fact in fact_names:
+            for series in self.series(fact).values():
+                count_up_to_t = bisect_right(series.times, t)
+                for value in series.values[:count_up_to_t]:
+                    if value is not None and (maximum is None or value > maximum):
+                        maximum = value
         # Only a result for the past is final, and can be cached.
         if t < self._until:
             self._highest[key] = maximum

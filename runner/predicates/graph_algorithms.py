@@ -70,12 +70,15 @@ def components(edges: Edges, nodes: tuple[str, ...]) -> Components:
 
 @lru_cache(maxsize=16)
 def reach_components(reach: Reach, nodes: tuple[str, ...]) -> Components:
-    """Return the sets of mutually reachable nodes, including over relays, largest first."""
+    """Return the sets of nodes that can reach each other, directly or through other nodes, largest first.
+
+    ``reach`` has groups of nodes, and the (source, target) indexes of the groups whose links are cut.
+    """
     from faults.conditions.cuts import LinkCut
     from faults.model import LinkRule, NetworkModel
 
-    blocks, cut = reach
-    rules = tuple(LinkRule(blocks[i], blocks[j], LinkCut()) for i, j in sorted(cut))
+    groups, cut_pairs = reach
+    rules = tuple(LinkRule(groups[source], groups[target], LinkCut()) for source, target in sorted(cut_pairs))
     return tuple(NetworkModel(nodes, rules=rules).components(among=nodes))
 
 
@@ -111,8 +114,10 @@ def diameter(edges: Edges, nodes: tuple[str, ...]) -> int | None:
         return None
     adjacent = neighbours(edges, nodes)
     longest = 0
+    # Search breadth-first from each node. The frontier has the nodes that were reached last.
     for start in nodes:
-        visited, frontier, hops = frozenset((start,)), frozenset((start,)), -1
+        visited = frontier = frozenset([start])
+        hops = -1  # the first round handles the start itself, which is 0 hops away
         while frontier:
             hops += 1
             frontier = frozenset().union(*(adjacent[n] for n in frontier)) - visited
@@ -140,7 +145,13 @@ def block_of(reach: Reach) -> Mapping[str, int]:
 
 
 def as_reach(cuts: Mapping[str, Any] | None, nodes: tuple[str, ...] = ()) -> Reach:
-    """Parse ``{"blocks": [[names]], "cut": [[i, j]]}``. None gives one uncut block of ``nodes``."""
+    """Parse a description of which nodes can reach each other. Return (node groups, cut pairs of groups).
+
+    For example, ``{"blocks": [["a", "b"], ["c"]], "cut": [[0, 1]]}`` has two groups, and packets from group 0
+    to group 1 are dropped. Without ``cuts``, all ``nodes`` form one group, and nothing is cut.
+    """
     if not cuts:
         return (frozenset(nodes),), frozenset()
-    return tuple(frozenset(b) for b in cuts["blocks"]), frozenset((i, j) for i, j in cuts["cut"])
+    groups = tuple(frozenset(group) for group in cuts["blocks"])
+    cut_pairs = frozenset((source, target) for source, target in cuts["cut"])
+    return groups, cut_pairs

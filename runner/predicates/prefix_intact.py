@@ -53,10 +53,12 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
         return (self.fact,)
 
     def examine(self, view: View) -> Evidence:
-        """Compare each target's finalized chain with the blocks from before the fault.
+        """Check that each target still has the blocks that it finalized before the fault.
 
-        A node's anchor is its last finalized block from before the fault. The node passes if nothing refutes
-        its prefix, and the anchor was read again or the node shares a later block with such a node.
+        A node fails if it has lost or replaced such a block. But a pass needs positive proof, which the
+        node's anchor gives: its last finalized block from before the fault. A hash covers all earlier blocks,
+        so an anchor that is read again and found unchanged confirms the whole prefix. A node also passes if
+        it shares a later block with a confirmed node.
         """
         ledger = view.memory.ledgers.get(self.fact)
         if ledger is None:
@@ -154,12 +156,13 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
 
     @staticmethod
     def _replaced_block(ledger: Ledger, node: str, fault_times: list[float]) -> NodeEvidence | None:
-        """Return a mismatch if the node has a block other than the one from before a fault, or else None.
+        """Return a mismatch if the node has replaced a block that was finalized before a fault, or else None.
 
-        Only the heights at which several hashes were reported (``forked``) can have such a block.
-        ``fault_times`` has the starts of the faults in order.
+        ``fault_times`` has the starts of the faults in order. For example, some node reports hash X for
+        height 7 at 5 s, and a fault starts at 10 s. If ``node`` now has a hash for height 7 that no node had
+        reported by 10 s, it has replaced X.
         """
-        for height in ledger.forked:
+        for height in ledger.forked:  # only these heights have more than one hash
             # Hash → when any node first reported it at this height.
             first_reported = {
                 digest: min(reporters.values()) for digest, reporters in ledger.reports[height].items()
@@ -193,32 +196,40 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
         return any(decrease.node == node for decrease in later)
 
     def _is_confirmed(self, view: View, ledger: Ledger, node: str) -> bool:
-        """Return whether the node's last pre-fault block (its anchor) was recently shown to be unchanged."""
+        """Return whether there is current proof that a node still has its blocks from before the fault.
+
+        The proof concerns the node's anchor, its last block from before the fault. Either the anchor is still
+        the node's tip, or it was recently read again and found unchanged.
+        """
         anchor, tip = self._anchor(view, node), ledger.tip.get(node)
         if anchor is None or tip is None:
             return False
         tip_height, tip_hash = tip
-        # ``view.begun`` is the start of the fault, and ``reports`` has the time of each first report.
-        if tip_height >= anchor and ledger.reports[tip_height][tip_hash][node] <= view.begun:
-            return True  # the node reported its present tip before the fault, so the tip is the anchor
-        # The blocks that the node returned again show until when its anchor was certainly intact.
+        fault_start = view.begun
+        if tip_height >= anchor:
+            tip_first_reported_at = ledger.reports[tip_height][tip_hash][node]
+            if tip_first_reported_at <= fault_start:
+                return True  # the tip is still the anchor
         rereads = view.memory.confirmations[self.fact, node]
-        confirmed_until = rereads.intact_until(node, anchor, view.begun, ledger)
+        confirmed_until = rereads.intact_until(node, anchor, fault_start, ledger)
         if self._decreased_after(view, node, confirmed_until):
             return False  # the node has replaced blocks since, to an unknown depth
         # The confirmation must be from inside the window, after any restart, and within the last few samples.
-        return confirmed_until >= max(self._earliest(view, node), view.now.t - VALID_SAMPLES * view.sample_s)
+        oldest_valid = max(self._earliest(view, node), view.now.t - VALID_SAMPLES * view.sample_s)
+        return confirmed_until >= oldest_valid
 
     def _unconfirmed(self, view: View, ledger: Ledger, node: str, confirmed: set[str]) -> NodeEvidence | None:
-        """Examine a node whose last pre-fault block was not read again; return None if the node is exempt.
+        """Decide the outcome of a node whose anchor, its last pre-fault block, has not been read again.
 
-        That block is the node's anchor. A node below its anchor's height is exempt, except in an ``after``
-        window. Any other node is pending while the first re-read is not due yet. After that, it passes only
-        if it shares a recent block with one of the ``confirmed`` nodes, whose anchors were read again.
+        A node that is below its anchor's height is still catching up after a wipe. That is a mismatch in an
+        ``after`` window. In other windows, return None, which leaves the node out of the check.
+
+        Any other node gets a few samples for its anchor to be read again. After that, it passes only if it
+        shares a recent block with one of the ``confirmed`` nodes, whose anchors were found unchanged.
         """
         anchor = self._anchor(view, node)
         height, _ = ledger.tip.get(node, _NO_TIP)
-        if anchor is not None and height < anchor:  # a wiped node has to catch up only by a deadline
+        if anchor is not None and height < anchor:
             behind_text = f"{self.fact} is at {height}, at {anchor:g} before"
             return (Observed.MISMATCH, behind_text) if view.phase == "after" else None
         text = f"did not return its {self.fact} block from before the fault again"
@@ -233,10 +244,12 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
         return Observed.GAP, text
 
     def _outcome_before_reread(self, view: View, waiting_since: float) -> Observed:
-        """Return the outcome of a node whose pre-fault block is not yet due to be read again.
+        """Return the outcome of a node that is still waiting for its pre-fault block to be read again.
 
-        It is normally pending. But under ``not``, or a share such as "at most", an intact prefix is the
-        failure. A wait at the start of the window could hide that failure, so it is a gap.
+        The outcome is normally pending, which is harmless. But under ``not``, or with a share such as "at
+        most 1", the expectation fails if prefixes are intact. They might be intact only while the window's
+        first samples are still pending. So a wait that began (``waiting_since``) with the window is then a
+        gap, except in an ``after`` window.
         """
         intact_is_failure = view.negated or parse_share(self.share).is_capped
         window_start = max(view.span_start, view.begun)
@@ -247,10 +260,12 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
     def _shares_block(
         ledger: Ledger, node: str, others: set[str], *, min_height: float, since: float
     ) -> bool:
-        """Return whether one of the ``others`` reported a current block of the node, from ``min_height`` up.
+        """Return whether one of the ``others`` has reported a block that the node currently has.
 
-        Hashes commit to their ancestors, so both nodes then have the same chain up to that block. The node's
-        current blocks are its tip, and those of its last few that it first reported from ``since`` on.
+        A hash covers all earlier blocks, so both nodes then have the same chain up to that block. The block
+        must be at ``min_height`` or above. The candidates are the node's tip and its last few blocks. A block
+        other than the tip counts only if the node first reported it at the time ``since`` or later, because
+        an older report may be outdated.
         """
         tip_height, tip_hash = ledger.tip.get(node, _NO_TIP)
         last_blocks = islice(reversed(ledger.latest[node].items()), RECENT_BLOCKS)

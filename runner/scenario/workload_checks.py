@@ -22,12 +22,14 @@ if TYPE_CHECKING:
 
 
 def check_workload_predicates(loads: Sequence[Workload], context: Context) -> None:
-    """Report each workload predicate that the declared workloads (``loads``) cannot support.
+    """Report each predicate, such as ``no_stale_read``, that the scenario's workloads cannot support.
 
-    ``context.of_loads`` has the predicates with their document paths. ``predicate.load`` is the name of the
-    workload to check, or None for all. ``predicate.lookup`` names the workload request that it needs.
+    ``loads`` are the workloads. A predicate needs a workload of the right type, and that workload must have
+    the lookup request that the predicate uses: ``read`` or ``find``.
     """
-    for predicate, loc in context.of_loads:
+    workload_predicates = context.of_loads
+    for predicate, loc in workload_predicates:
+        # ``predicate.load`` names the workload to check, or is None for all.
         matching = [workload for workload in loads if predicate.load in (None, workload.name)]
         # A predicate may apply only to register workloads, or only to workloads with unique keys.
         applicable = [
@@ -48,13 +50,15 @@ def check_workload_predicates(loads: Sequence[Workload], context: Context) -> No
                 f"'{predicate.name}' needs unique keys, but workload '{matching[0].name}' overwrites its keys"
             )
             context.report.add(loc, f"{text}: use 'linearizable', or add a workload without 'register'")
-        elif predicate.lookup == "read" and (
-            without_read := [workload.name for workload in applicable if not workload.read]
-        ):
-            text = f"'no_stale_read' needs a read request for workload '{without_read[0]}': give it a 'read'"
-            context.report.add(loc, text)
-        elif predicate.lookup == "find" and (reason := _unsupported_reason(predicate, applicable)):
-            context.report.add(loc, reason)
+        elif predicate.lookup == "read":
+            without_read = [workload.name for workload in applicable if not workload.read]
+            if without_read:
+                text = f"'no_stale_read' needs a read request for workload '{without_read[0]}'"
+                context.report.add(loc, f"{text}: give it a 'read'")
+        elif predicate.lookup == "find":
+            reason = _unsupported_reason(predicate, applicable)
+            if reason:
+                context.report.add(loc, reason)
 
 
 def check_availability(
@@ -102,15 +106,15 @@ def check_waiting(
     aborts: Sequence[Abort],
     context: Context,
 ) -> None:
-    """Reject conditions that wait for a predicate which is only evaluated after the run.
+    """Reject each condition that the run would wait for forever, because it is evaluated only after the run.
 
-    ``drafts`` are the parsed steps, and ``expected`` the parsed expectations. A predicate that is evaluated
-    after the run has ``afterwards`` set.
+    The run waits for triggers, abort conditions and ``before`` expectations. ``drafts`` are the parsed steps,
+    and ``expected`` the parsed expectations.
     """
     for loc, expression in _awaited_conditions(drafts, expected, aborts):
-        if name := next(
-            (predicate.name for predicate in _predicates(expression) if predicate.afterwards), None
-        ):
+        post_run_names = [predicate.name for predicate in _predicates(expression) if predicate.afterwards]
+        if post_run_names:
+            name = post_run_names[0]
             text = (
                 f"'{name}' is evaluated only after the run, so it cannot be used in a trigger, an abort "
                 "condition or 'before'"

@@ -44,9 +44,10 @@ def is_address(text: str) -> bool:
 
 
 def probe_ports(alike: int) -> list[int]:
-    """Return the heartbeat and scan UDP ports of all nodes that share a namespace and an address.
+    """Return the UDP ports that heartbeats and reachability scans use at one address.
 
-    ``alike`` is the number of those nodes. Each has its own slot, which offsets its ports.
+    ``alike`` is the number of nodes that share this address and its namespace. Each needs its own two ports,
+    so each further node's ports are ``_PORT_STEP`` higher. For example, two nodes use 9, 19, 29 and 39.
     """
     return [base + _PORT_STEP * slot for slot in range(alike) for base in _BASE_PORTS]
 
@@ -120,9 +121,10 @@ class WatchedNodes:
         """The declared ports of all nodes, including nodes on other hosts."""
 
     def on_change(self, call: Callable[[frozenset[str]], None]) -> None:
-        """Register a callback for the names of nodes whose namespace or address changes.
+        """Register a callback that is told when nodes change their network namespace or address.
 
-        For local nodes it runs before the change. Their sockets become invalid.
+        ``call`` receives the names of those nodes, whose sockets become invalid. For nodes on this host, it
+        runs before the change, while their old namespaces are still open.
         """
         self._listeners.append(call)
 

@@ -47,10 +47,10 @@ class Workload:
         request: Request,
         most: int,
     ) -> None:
-        """Create the streams and readers of a ``load`` request, and schedule them with ``turns``.
+        """Set up the workload that a ``load`` request describes, and schedule its first requests.
 
-        A stream sends the requests for one node. ``turns`` is the scheduler that sends each request when it
-        is due, and ``most`` is the connection limit of each transport.
+        The workload has one stream per node, which sends that node's requests. ``turns`` is the scheduler
+        that sends each request when it is due. ``most`` is the connection limit of each transport.
         """
         fields = request.fields
         self.name = str(fields["load"])
@@ -86,8 +86,9 @@ class Workload:
             self.close()
             raise
         for stream in self._streams:
-            # Request 0 is due at ``first``. A stream taken over from another host starts at number ``sent``.
-            next_request_at = stream.first + stream.sent * interval_s
+            # A stream that was taken over from another host starts at a number above 0.
+            request_zero_at, next_number = stream.first, stream.sent
+            next_request_at = request_zero_at + next_number * interval_s
             turns.add(next_request_at, stream.send)
         for chain_reader in self._chain_readers:
             self._timers.append(loop.at(start_at, chain_reader.step))

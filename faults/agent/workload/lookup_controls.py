@@ -104,9 +104,13 @@ class Control:
         if key == _NEVER_SENT:
             self._record_unsent_outcome(outcome)
         elif kind in (ACKED, TWICE):  # the written key was found
-            self._found_key, self._just_found, self._failure = key, True, ""
-        else:  # back off before the next attempt
-            self._just_found, self._failure, self._errors = False, reason, []
+            self._found_key = key
+            self._just_found = True
+            self._failure = ""
+        else:  # the written key was not found, so back off before the next attempt
+            self._just_found = False
+            self._failure = reason
+            self._errors = []  # the node may be failing, so its errors for the never-sent key prove nothing
             self._next_at = at + min(_MAX_RETRY_S, _RETRY_S * self._attempts)
         self._waiting = False
         # After a written key, look up the never-sent key, unless that already has a result.
@@ -120,13 +124,16 @@ class Control:
         return self._found_key, self._rejects_unsent, bool(self._failure)
 
     def _record_unsent_outcome(self, outcome: Outcome) -> None:
-        """Decide from a lookup of the never-sent key whether the node rejects it, as it should.
+        """Decide from a lookup of the never-sent key whether the node rejects that key, as it should.
 
-        A definite response decides at once. An error (``UNKNOWN``) counts as a rejection once it has come
-        ``_ROUNDS`` times. If it was the same each time, it is remembered as the way to say "not found".
+        A definite response decides at once. But some nodes report a missing key with an error, which could
+        also mean that the node is failing. So an error counts as a rejection only after ``_ROUNDS``
+        repetitions. If it was the same error each time, later lookups treat it as "not found".
         """
         kind, reason = outcome
-        if kind not in (UNKNOWN, UNSENT):  # ``UNSENT``: the lookup itself could not be sent
+        # ``UNKNOWN`` is an error, and ``UNSENT`` means that the lookup itself could not be sent.
+        is_definite = kind not in (UNKNOWN, UNSENT)
+        if is_definite:
             self._rejects_unsent = kind in (REFUSED, WRONG)
         # An error counts only if the node has just found a written key, which shows that it is healthy.
         elif kind == UNKNOWN and self._just_found:

@@ -24,11 +24,21 @@ def mentions(raw: Any, names: Collection[str]) -> bool:
 
 
 def inline_definitions(resolved: Mapping[str, Any], steps: Collection[str]) -> dict[str, Any]:
-    """Return a resolved scenario in which each definition that depends on a step is written out."""
-    independent, inlined = dict(resolved.get("define") or {}), dict[str, Any]()
+    """Return a scenario whose ``define`` section no longer refers to any of the ``steps``.
+
+    Chaos Toolkit validates that section without the steps, so such a reference would be an error. For
+    example, if the definition ``ready`` mentions the step ``split``, ``ready`` is removed from ``define``,
+    and each use of it is replaced by its content. ``resolved`` is the scenario as plain data.
+    """
+    independent = dict(resolved.get("define") or {})
+    inlined: dict[str, Any] = {}
     # A definition may depend on a step through another definition, so repeat until no more are found.
-    while dependent := [name for name, raw in independent.items() if mentions(raw, {*steps, *inlined})]:
-        inlined |= {name: independent.pop(name) for name in dependent}
+    while True:
+        dependent = [name for name, raw in independent.items() if mentions(raw, {*steps, *inlined})]
+        if not dependent:
+            break
+        for name in dependent:
+            inlined[name] = independent.pop(name)
 
     def expand(raw: Any) -> Any:
         """Replace the names of inlined definitions by their content, in conditions and in ``roll``."""

@@ -107,7 +107,9 @@ class _NodeAudit:
         self._query = chain.lookup.definition
         self._slots = chain.slots.fresh_copy()
         # Read first the height that all nodes have, then the pre-fault blocks (newest first), then the rest.
-        heights = dict.fromkeys([*shared[:1], *chain.anchors.heights()[::-1], *shared[1:]])
+        common_tip, other_shared_heights = shared[:1], shared[1:]
+        pre_fault_heights = chain.anchors.heights()
+        heights = dict.fromkeys([*common_tip, *reversed(pre_fault_heights), *other_shared_heights])
         self._heights = [
             height for height in heights if chain.last_height is not None and height <= chain.last_height
         ]

@@ -39,9 +39,11 @@ Pair = tuple[str, str]
 
 
 def watched_pairs(models: Iterable[NetworkModel], names: tuple[str, ...], seed: int) -> list[Pair]:
-    """Choose two node pairs per ordered pair of groups in each model, or fewer above ``MAX_PAIRS``.
+    """Choose the (sender, receiver) node pairs that exchange heartbeats, so that each cut can be verified.
 
-    A group is a set of nodes that a model's link rules treat alike. A small network gets all its pairs.
+    A small network gets all its pairs. A larger one gets ``PAIRS_PER_LINK`` pairs from each group of nodes to
+    each group, where a group is a set of nodes that the faults in one of the ``models`` treat alike. If that
+    exceeds ``MAX_PAIRS``, one pair each is tried. If that is still too many, a random subset is used.
     """
     if len(names) * (len(names) - 1) <= ALL_PAIRS_LIMIT:
         return [(source, target) for source in names for target in names if source != target]
@@ -74,7 +76,10 @@ def _choose_pairs(
 def _add_random_pairs(
     pairs: dict[Pair, None], sources: list[str], targets: list[str], rng: random.Random, wanted: int
 ) -> None:
-    """Add random pairs to the ordered set ``pairs`` until ``wanted`` lead from ``sources`` to ``targets``."""
+    """Add random (source, target) pairs to ``pairs`` until it has ``wanted`` pairs between these two groups.
+
+    Pairs that are already present count. ``pairs`` is a dict that serves as an ordered set.
+    """
     pair_count = sum(1 for a, b in pairs if a in set(sources) and b in set(targets))
     for _ in range(20):  # the attempts are limited, because there may be too few distinct pairs
         if pair_count >= min(wanted, len(sources) * len(targets)):
@@ -146,17 +151,19 @@ class ReachabilityMonitor:
         return len(self._names) <= MAX_SCANNED_NODES and not self._link.several
 
     def watch(self, plan: Plan, *, restart: bool = False) -> None:
-        """Configure heartbeats for all planned faults, keeping the pairs already watched.
+        """Make the agents exchange the heartbeats that are needed to verify all faults in the plan.
 
-        An unchanged configuration is sent again only with ``restart``, which is needed after nodes have
-        moved to other hosts.
+        Heartbeats are only ever added, so pairs that are already watched stay watched. If nothing has
+        changed, no request is sent, unless ``restart`` is set. That is needed after nodes have moved to other
+        hosts.
         """
         self._warn_if_unverifiable(plan)
         models = [change.model for change in changes(plan)]
         pairs = watched_pairs(models or [NetworkModel(self._names)], self._names, self._seed)
-        # A probe is (sender, receiver, port). It has its own heartbeats, and its pair is watched too.
+        # A probe is a heartbeat to one specific port: (sender, receiver, port). Its pair is watched too.
         planned_probes = self._measurements.probes(plan, models)
-        probes = [*self._probed, *(probe for probe in planned_probes if probe not in self._probed)]
+        new_probes = [probe for probe in planned_probes if probe not in self._probed]
+        probes = [*self._probed, *new_probes]
         pairs += [(a, b) for a, b, _ in probes if (a, b) not in pairs]
         self._measurements.schedule_baselines(plan)
         # The delay and loss that heartbeats must tolerate, so that a slow or lossy link does not look cut.
@@ -166,7 +173,9 @@ class ReachabilityMonitor:
         )
         if unchanged and not restart:
             return
-        all_pairs = [*self._watched, *(pair for pair in pairs if pair not in set(self._watched))]
+        already_watched = set(self._watched)
+        new_pairs = [pair for pair in pairs if pair not in already_watched]
+        all_pairs = [*self._watched, *new_pairs]
         self._request_heartbeats(all_pairs, probes, tolerances)
         self._watched, self._probed, self._tolerances = all_pairs, probes, tolerances
         self._is_slow = False
@@ -185,8 +194,12 @@ class ReachabilityMonitor:
         self._link.request("watch", eye=True, pairs=rows, hz=20, patience=tolerances, within_s=20, **ports)
 
     def _warn_if_unverifiable(self, plan: Plan) -> None:
-        """Announce each new fault occurrence that cannot be verified on these hosts."""
-        if not self._link.several:  # only probes between hosts can lack a route
+        """Journal a warning for each fault whose effect cannot be verified between these hosts.
+
+        Each occurrence of a fault is checked only once, and identical warnings from one call are merged.
+        """
+        has_several_hosts = self._link.several
+        if not has_several_hosts:  # only probes between hosts can lack a route
             return
         unchecked = [
             occurrence for occurrence in plan.occurrences if occurrence.name not in self._checked_occurrences
@@ -200,10 +213,10 @@ class ReachabilityMonitor:
             emit(self._write, ProgressEvent, text=f"warning: {text}")
 
     def _expect_silence(self, *, resend: bool = False) -> None:
-        """Notify the agents of the heartbeats that the active partitions should drop.
+        """Tell the agents which heartbeats the active cuts should drop.
 
-        If a link is lossy at any time in the plan, only a long run of lost heartbeats is reported. A shorter
-        cut of that link would otherwise look as if packets had passed.
+        This matters only if the plan degrades some link. The agents then tolerate lost heartbeats, and report
+        only a long series of losses. A short cut would go unreported, unless the agents know to expect it.
 
         With ``resend``, the list is sent even if it has not changed.
         """
@@ -217,7 +230,8 @@ class ReachabilityMonitor:
         if resend or cut != self._expected_cut:
             with suppress(LinkError):  # the cut then stays unverified
                 self._link.request("silence", eye=True, cut=cut, within_s=2)
-                self._expected_cut, self._is_slow = cut, False
+                self._expected_cut = cut
+                self._is_slow = False  # this request also restores the normal heartbeat rate
 
     def set_quiet(self, quiet: bool) -> None:
         """Slow the heartbeats down in a quiet period, if they all pass and scans report reachability."""

@@ -28,12 +28,12 @@ Connection = tuple[str, str, str]
 
 
 def reset_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -> ClaimResult:
-    """Verify one connection reset. A reset leaves nothing to heal.
+    """Verify that one reset destroyed the connections between its nodes.
 
-    It is confirmed if the agents destroyed connections, some were listed beforehand, and none survived.
+    There are two sources. The agents report how many connections they destroyed and how many are left.
+    Independently, the runner lists the connections before and after the reset. A survivor in either source
+    disproves the reset. To confirm it, both sources must have seen connections.
     """
-    # The agents report the connections that they destroyed (``resets``). The runner lists the connections
-    # before and after the reset independently (``checks``).
     resets = _reported_resets(index, occurrence, interval.start)
     checks = _survivor_checks(index, occurrence, interval.start)
     if not resets:
@@ -50,7 +50,7 @@ def reset_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval)
     if remaining_count:
         summary += f", {remaining_count} left"
     had_connections = bool(destroyed_count or remaining_count)
-    all_destroyed = not remaining_count if had_connections else None
+    all_destroyed = (remaining_count == 0) if had_connections else None
     evidence = [Evidence("connections", "none left", summary, reset_at, all_destroyed)]
     if checks:
         evidence.append(_survivor_evidence(count_before, survivors, reset_at))

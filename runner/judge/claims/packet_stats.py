@@ -274,21 +274,24 @@ def _compare_probability(parameter: str, case: MeasuredPair, level: float) -> Ma
 
 
 def quantile(c: LinkCondition, q: float) -> float:
-    """Return the ``q`` quantile of the packet delay under the link condition ``c``, in seconds."""
-    # Reordered packets skip the delay. The others are uniform within the jitter.
+    """Return the delay, in seconds, below which the fraction ``q`` of packets stay under the condition ``c``.
+
+    Reordered packets skip the delay, so they are the fastest fraction. The delays of the others are spread
+    evenly from ``delay - jitter`` to ``delay + jitter``.
+    """
     if q < c.reorder:
         return 0.0
-    # Interpolate from the shortest delay over a span of twice the jitter, by the rank among delayed packets.
-    return c.delay_s - c.jitter_s + 2 * c.jitter_s * (q - c.reorder) / (1 - c.reorder)
+    shortest_delay_s, delay_range_s = c.delay_s - c.jitter_s, 2 * c.jitter_s
+    delayed_fraction = 1 - c.reorder
+    return shortest_delay_s + delay_range_s * (q - c.reorder) / delayed_fraction
 
 
 def _compare_delay_or_jitter(parameter: str, case: MeasuredPair) -> Match:
-    """Compare the measured increase in delay or jitter over the baseline with the expected increase.
+    """Check whether a link's delay or jitter rose over the baseline by the expected amount.
 
-    The result is inconclusive unless the measurement is closer to the expected increase than to that of the
-    alternative condition.
-
-    ``parameter`` is "delay_s" or "jitter_s".
+    ``parameter`` is "delay_s" or "jitter_s". An increase outside the tolerance is a mismatch. An increase
+    within it must also be closer to the expected value than to the alternative, which is the condition to
+    rule out, such as "no fault". Otherwise the result is inconclusive.
     """
     stats, baseline = case.stats, case.base
     if stats.median is None or stats.p90 is None:

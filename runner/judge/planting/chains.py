@@ -33,9 +33,11 @@ def _progress(node: RecordedNode, counters: Collection[str]) -> dict[str, Any]:
 
 
 def _tips(events: Events, nodes: Collection[str], at: float, counters: Collection[str]) -> dict[str, Any]:
-    """Return each progress fact's highest value at ``at``, or its first value if that is later.
+    """Return how far the nodes' chain has got at the time ``at``, as progress fact → value.
 
     The progress facts are the [height, hash] pairs, ``height``, and the numeric facts named in ``counters``.
+    Each gets the highest of the nodes' last values before ``at``. If a fact is first reported only later, its
+    first value stands in.
     """
     latest: dict[str, dict[str, Any]] = {}  # fact → node → its last value before ``at``
     first: dict[str, Any] = {}  # fact → its first value, if it had none before ``at``
@@ -129,10 +131,11 @@ class Ceiling:
         return kept
 
     def apply(self, t: float, node: RecordedNode) -> tuple[Mapping[str, Any], Entry]:
-        """Apply the limits to one node in the sample at ``t``.
+        """Hold one node's progress facts at their limits in the sample at ``t``.
 
-        Return the facts to overwrite, which are those above their limit and ``block_age``, and the node's
-        entry in the sample without the blocks above the limits.
+        Return the facts to overwrite, and the node's entry in the sample without the blocks above the limits.
+        For example, with a limit of 7 on ``height``, a node at height 9 gets ``{"height": 7}``. Its
+        ``block_age`` is then overwritten too, so that it keeps rising as on a halted chain.
         """
         limited = {
             fact: limit
@@ -140,7 +143,8 @@ class Ceiling:
             if _height_or_zero(node.facts.get(fact)) > _height_or_zero(limit)
         }
         self.changed.update(limited)
-        if isinstance(age := node.facts.get("block_age"), int | float):
+        age = node.facts.get("block_age")
+        if isinstance(age, int | float):
             # Remember the last real block age. While the chain is held back, add the time since then.
             if not limited or node.name not in self._ages:
                 self._ages[node.name] = t, age
@@ -157,15 +161,17 @@ def stop(
     counters: Collection[str],
     layers: Sequence[Collection[str]] = (),
 ) -> Planted | NotPlanted:
-    """Plant a halt: keep the nodes from passing the highest block that their layer has at ``at``.
+    """Edit a journal so that the chain appears to halt at the time ``at``.
 
-    The samples, the final audit and the workloads are all changed. ``counters`` names further numeric facts
-    that rise with the chain.
+    From then on, no node passes the highest block that the nodes had reached. The samples, the final audit
+    and the workloads are all changed to match. ``counters`` names further numeric facts that rise with the
+    chain. ``layers`` lists the nodes of each chain layer, such as an L1 and an L2.
     """
-    # ``layers`` lists the nodes of each chain layer. Nodes in the same layers share one ceiling.
+    # Heights of different layers are unrelated, so only nodes in the same layers share a ceiling.
     nodes_by_layers: dict[tuple[bool, ...], list[str]] = {}
     for node in nodes:
-        nodes_by_layers.setdefault(tuple(node in layer for layer in layers), []).append(node)
+        layer_membership = tuple(node in layer for layer in layers)
+        nodes_by_layers.setdefault(layer_membership, []).append(node)
     planted_events = events
     ceilings: dict[str, Ceiling] = {}  # node → the values beyond which its progress facts must not rise
     for members in nodes_by_layers.values():
@@ -208,10 +214,11 @@ class Rollback:
         self._rolled_back_facts: set[str] = set()
 
     def apply(self, t: float, node: RecordedNode) -> tuple[Mapping[str, Any], Entry]:
-        """Apply the rollback to the node in the sample at ``t``.
+        """Rewrite the node's part of the sample at ``t``, so that its progress facts appear to fall back.
 
-        A fact is rolled back by capping it in ``ceiling.limits``. Return the facts to overwrite and the
-        node's entry in the sample. Only a permanent rollback removes the higher blocks from that entry.
+        Each fact falls at its first poll from the rollback's time on: it gets a cap in ``ceiling.limits``. A
+        temporary rollback lifts the cap at the next poll. A permanent one keeps it, and also removes the
+        higher blocks from the node's entry. Return the facts to overwrite, and that entry.
         """
         # Roll back only facts that the node also reported in the previous sample: its first value after an
         # outage may be lower anyway, because its disk may have been wiped.
@@ -243,10 +250,11 @@ class Rollback:
 
 
 def _rollback_value(reported: list[Any], current: Any) -> Any | None:
-    """Return the latest value below both the previous and the current one, or None.
+    """Choose the value to which a progress fact falls back, or None if there is no lower one.
 
-    ``reported`` holds a fact's earlier values. If a numeric fact has no such value, use one less than the
-    lower of the two.
+    ``reported`` has the fact's earlier values in order. The result must be below both the last of them and
+    ``current``, so that it shows as a decrease. For example, after 5, 6 and 7 and with ``current`` 8, it is
+    6. If no earlier value is low enough, a number is made up. A block cannot be made up, as it needs a hash.
     """
     upper_bound = min(_height_or_zero(reported[-1]), _height_or_zero(current)) if reported else 0
     earlier = [value for value in reported if _height_or_zero(value) < upper_bound]
@@ -273,9 +281,11 @@ def roll_back(
 
 
 def fork(events: Events, node: str, at: float) -> Planted | NotPlanted:
-    """Plant a fork: give a different hash to each block that a node reports above its tips at ``at``.
+    """Edit a journal so that a node appears to build its own branch from the time ``at`` on.
 
-    A *tip* is the highest block of a fact such as ``head``. Each block, or *point*, is [height, hash].
+    For example, if the node's ``head`` is at height 7 at that time, each ``head`` block that it reports above
+    7 gets another hash, in the samples and in the final audit. A block, or *point*, is [height, hash]. A
+    *tip* is the highest block of a fact.
     """
     tips = _tips(events, [node], at, counters=())
     tip_heights = {fact: tip[0] for fact, tip in tips.items() if is_point(tip)}
@@ -303,9 +313,11 @@ def fork(events: Events, node: str, at: float) -> Planted | NotPlanted:
         """Return the node's forked tips in one sample, and its entry with the forked blocks."""
         if t < at:
             return {}, state.entry
-        current_tips = {fact: value for fact in tip_heights if is_point(value := state.facts.get(fact))}
         forked_tips = {}
-        for fact, tip in current_tips.items():
+        for fact in tip_heights:
+            tip: Any = state.facts.get(fact)
+            if not is_point(tip):
+                continue
             [forked_tip] = fork_blocks(fact, [tip])
             if forked_tip is not tip:
                 forked_tips[fact] = forked_tip

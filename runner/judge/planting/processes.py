@@ -99,9 +99,10 @@ def _process_history(events: Events, node: str) -> tuple[list[tuple[float, bool]
 
 
 def _next_running(events: Events, node: str, at: float) -> float | None:
-    """Return the first time from ``at`` on at which a node's process runs; None if observation ends first.
+    """Return the first time from ``at`` on at which a node's process runs, so that it can be crashed.
 
-    If the process does not run at ``at``, the time is ``_AFTER_START_S`` after it next starts or resumes.
+    If the process is down or paused at ``at``, the time is ``_AFTER_START_S`` after it next starts or
+    resumes. Return None if the samples end before that time.
     """
     changes, last_sample = _process_history(events, node)
     earlier_states = [is_running for t, is_running in changes if t <= at]
@@ -124,9 +125,11 @@ def _inserted(events: Events, event: Event) -> list[Event]:
 
 
 def _unresponsive(events: Events, node: str, start: float, end: float, error: str) -> list[Event]:
-    """Return the events with a node's responses in ``[start, end)`` replaced by ``error``.
+    """Return the events as they would be if a node failed every request in ``[start, end)`` with ``error``.
 
-    This changes the samples, the final audit and the workloads' requests.
+    This changes the samples, the final audit and the workloads' requests. A sample normally records only
+    changes, so the failure is written into the outage's first sample, and the node's full state into the
+    first sample after it. Keyframes, which repeat the whole state, get the failure too.
     """
     result = list(events)
     state = samples.RecordedNode(node)  # the node's state according to the original samples
@@ -138,15 +141,16 @@ def _unresponsive(events: Events, node: str, start: float, end: float, error: st
         if event["event"] != "sample":
             continue
         state.update(event)
-        # Only the outage and the first sample after it change, and only where the node was observed.
+        # ``answers`` is whether the node responds, or None if that is not observed.
         is_unobserved = state.answers is None and state.entry.get("answers") is None
-        if not (in_outage or was_in_outage) or is_unobserved:
+        is_affected = in_outage or was_in_outage
+        if not is_affected or is_unobserved:
             continue
         entries = {name: entry for name, entry in (event.get("nodes") or {}).items() if name != node}
-        # Samples record only changes, except for keyframes (``key``), which repeat the full state.
+        is_keyframe = event.get("key")
         if not in_outage:  # the outage has just ended
             entries[node] = _full_entry(state)
-        elif not was_in_outage or event.get("key"):
+        elif not was_in_outage or is_keyframe:
             entries[node] = {"answers": False, "why": error}
         result[index] = {**event, "nodes": entries}
         was_in_outage = in_outage
@@ -165,9 +169,11 @@ def _full_entry(state: samples.RecordedNode) -> dict[str, Any]:
 
 
 def _without_process(events: Events, node: str, start: float, end: float) -> list[Event]:
-    """Return the events with a node's process samples showing no process in ``[start, end)``.
+    """Return the events as they would be if no process of a node had been seen in ``[start, end)``.
 
-    The node's clock and usage measurements in that time are dropped.
+    A sample records only changes. So the outage's first sample is made to say that there is no process, and
+    the first sample after it restores the original values. Real changes in between are overwritten. The
+    node's clock and usage measurements in that time are dropped.
     """
     result = list(events)
     recorded: dict[str, Any] = {}  # the node's latest original value of each sample field
@@ -179,9 +185,8 @@ def _without_process(events: Events, node: str, start: float, end: float) -> lis
             # ``processes`` has each node's process state, and ``born`` its start time.
             changed_keys = [key for key in ("processes", "born") if node in (event.get(key) or ())]
             recorded |= {key: event[key][node] for key in changed_keys}
-            # Samples record only changes: write one when the outage begins or ends, and override those during
-            # it.
-            if in_outage != was_in_outage or (in_outage and changed_keys):
+            outage_begins_or_ends = in_outage != was_in_outage
+            if outage_begins_or_ends or (in_outage and changed_keys):
                 values = {"processes": "none", "born": None} if in_outage else recorded
                 edited = dict(event)
                 for key in recorded:

@@ -86,25 +86,31 @@ class StartupGrace:
         return True
 
     def _needs_longer(self, node: str, t: float) -> bool:
-        """Return whether a node may use its extended grace: it will become ready, or has just done so."""
+        """Return whether a slowly starting node is still excused at ``t``, beyond the standard grace.
+
+        A node that is not ready yet is excused only if it becomes ready later, so that a node that never
+        starts is not excused. A node that has just passed its readiness check is excused for a few more
+        samples, because its first response can come that much later.
+        """
         unready_since = self._unready_since.get(node)
-        if unready_since is None:  # The first response can follow the check by a few samples.
+        if unready_since is None:  # Its readiness is no longer awaited.
             return t <= self._ready_at.get(node, -inf) + resolution_s(self._memory.sample_s)
         if self._ready_times is None:  # In a live run, the node may still become ready.
             return True
         return any(ready_at > unready_since for ready_at in self._ready_times.get(node, ()))
 
     def state(self, node: str, t: float) -> Grace:
-        """Return whether a running node that is not ready yet is still within its start-up grace.
+        """Return whether a running node that is not ready yet is excused at ``t`` because it is starting.
 
-        The result is ``granted`` if the grace covers ``t``, ``unconfirmed`` if the node is within its longest
-        grace but is not known to become ready, and ``none`` if no grace applies. An expired grace is removed
-        from ``judged``, which has the start of each grace in progress.
+        The result is ``granted`` if the node is excused. It is ``unconfirmed`` if the node still has time to
+        start, but the journal does not show that it ever becomes ready. It is ``none`` if the node is not
+        starting or its time is up; the grace is then no longer tracked.
         """
-        began = self.judged.get(node)
+        grace_starts = self.judged
+        began = grace_starts.get(node)
         if began is None:
             return "none"
         if t - began > self.limits[node]:
-            del self.judged[node]
+            del grace_starts[node]
             return "none"
         return "granted" if self.excuses(node, began, t) else "unconfirmed"

@@ -37,11 +37,11 @@ class HostProbes:
         self._probes: dict[str, tuple[ExecStream, float]] = {}
 
     def unreachable_reason(self, host: str) -> str:
-        """Return why the host is unreachable, or an empty string if that is not known.
+        """Return why the API server cannot reach a host, or an empty string if that is not known.
 
-        A probe runs a no-op command on the host in the background. If the host's probe has failed, return the
-        cause, and leave the next probe to the next call. If it is still running, do nothing. Otherwise start
-        a new probe. The first call for a host, which is its first connection attempt, starts none.
+        Call this at each attempt to connect to the host. The answer comes from a probe, a no-op command that
+        runs on the host in the background: one call starts it, and a later call collects its result. Unless
+        that result is a failure, the next probe starts at once. The very first attempt needs no probe.
         """
         if host not in self._attempted_hosts:
             self._attempted_hosts.add(host)

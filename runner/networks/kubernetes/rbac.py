@@ -142,23 +142,30 @@ def require_for_deployment(cluster: Cluster, agents: str) -> None:
 
     Removal also needs to list the Jobs in the agents' namespace, ``agents``.
     """
-    for denial in (
+    denials = [
         *_missing_permissions(cluster, [_OWN_NAMESPACES], namespace=""),
         *_missing_permissions(cluster, [_OWN_JOBS], agents),
-    ):
-        raise NetworkError(f"{denial}: 'seatrial kube plan-rights --deploy' prints the required RBAC rules")
+    ]
+    if denials:
+        raise NetworkError(
+            f"{denials[0]}: 'seatrial kube plan-rights --deploy' prints the required RBAC rules"
+        )
 
 
 def grant_in_trial(cluster: Cluster, namespace: str, agents: str) -> Callable[[], str]:
-    """Give the user the trial role in a new namespace, if it needs that. Raises NetworkError.
+    """Give the user the permissions that a trial needs in its new namespace. Raises NetworkError.
 
-    Return a function to poll: it describes a missing permission until the API server has applied the role
-    binding, and then returns an empty string.
+    They come from binding the trial role. That is skipped if the user already has them, as an administrator
+    does, or may not bind the role.
+
+    A binding takes a moment to apply, so the result is a function to poll. It describes a permission that is
+    still missing, or returns an empty string once there is nothing to wait for.
     """
     # Two of the role's permissions serve as a sample of all.
     needed = [_RELEASE_RECORDS, _IN_TRIAL[0]]
-    if not any(_missing_permissions(cluster, needed, namespace)) or not _can_bind(cluster, agents):
-        return lambda: ""  # an administrator, or an account with the cluster-wide rules of an earlier version
+    lacks_permissions = any(_missing_permissions(cluster, needed, namespace))
+    if not lacks_permissions or not _can_bind(cluster, agents):
+        return lambda: ""
     trial_access.bind(cluster, namespace, ACCOUNT, agents)
     # The binding grants all permissions at once, so polling for one of them is enough.
     return lambda: next(_missing_permissions(cluster, _IN_TRIAL[:1], namespace), "")
@@ -176,7 +183,8 @@ def require_for_helm(cluster: Cluster, agents: str) -> None:
     # A user who can bind the trial role gets this permission in each trial's namespace.
     if _can_bind(cluster, agents):
         return
-    for denial in _missing_permissions(cluster, [_RELEASE_RECORDS], namespace=""):
+    denial = next(_missing_permissions(cluster, [_RELEASE_RECORDS], namespace=""), None)
+    if denial is not None:
         raise NetworkError(
             f"{denial}, which Helm needs: 'seatrial kube plan-rights --deploy' prints the required RBAC rules"
         )

@@ -82,19 +82,24 @@ class PodWatcher:
             self._handle_pod(pod, is_deleted=False)
 
     def _handle_pod(self, pod: Pod, *, is_deleted: bool) -> None:
-        """Handle a pod's new status: assign an unknown pod, or report a node's deleted or changed pod."""
+        """Handle a pod's new status, and notify the callbacks if the pod belongs to a node.
+
+        A pod without a node may be assigned to one. For a node's pod, ``changed`` is called if the pod was
+        deleted or its containers changed. ``updated`` is called for every status except a deletion.
+        """
         name = self._node_of.get(pod.uid)
         if name is None:
             self._assign_pod(pod, is_deleted=is_deleted)
             return
         previous, self._nodes[name] = self._nodes[name], pod
         # The node has lost its pod. A spare pod, which a rollout started early, may now take its place.
-        if (is_deleted or pod.leaving) and name not in self._lost:
+        is_going_away = is_deleted or pod.leaving
+        if is_going_away and name not in self._lost:
             self._lost.append(name)
             for spare in list(self._spare.values()):
                 self._assign_pod(spare, is_deleted=False)
         if self._node_of.get(pod.uid) != name:
-            return  # already replaced by another pod
+            return  # a spare pod has just replaced this one
         if is_deleted:
             self._changed(name, None)
             return

@@ -9,17 +9,21 @@ WORST_CASE_NOTE = "steps that wait for an activity are shown at their latest pos
 
 
 def worst_case_plan(plan: Plan) -> Plan:
-    """Return the plan with every activity running until its timeout.
+    """Return the plan as it would be if every activity ran until its timeout.
 
-    An activity runs outside the agents (``beside``), and is ``awaited`` until its end is known. Stop at the
-    first activity whose timeout would make the plan invalid.
+    A step that waits for an activity has no time until that activity ends. So the activities are ended one by
+    one, in the order of their timeouts; each end may schedule further ones. If an end would make the plan
+    invalid, return the plan so far.
     """
-    # End the activity that times out first, and look again: the new plan may start further activities.
-    while deadlines := [
-        (occurrence.start_s + occurrence.fault.longest_wait_s(), occurrence.name)
-        for occurrence in plan.occurrences
-        if occurrence.awaited and occurrence.fault.beside
-    ]:
+    while True:
+        # ``beside`` marks an activity outside the agents. ``awaited`` means that its end is open.
+        deadlines = [
+            (occurrence.start_s + occurrence.fault.longest_wait_s(), occurrence.name)
+            for occurrence in plan.occurrences
+            if occurrence.awaited and occurrence.fault.beside
+        ]
+        if not deadlines:
+            break
         deadline_s, name = min(deadlines)
         try:
             plan = finish(plan, name, deadline_s)

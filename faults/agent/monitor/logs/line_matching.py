@@ -112,10 +112,11 @@ def compile_patterns(described: Mapping[str, Any]) -> dict[str, Pattern]:
 
 
 def search(block: Block, patterns: Mapping[str, Pattern]) -> Iterator[tuple[str, Sequence[str] | None]]:
-    """Yield each pattern that matches, with its lines; with None if the block could not be searched.
+    """Search a block of log lines, and yield (pattern name, matching lines) for each pattern that matches.
 
-    The lines are also None if a regular expression does not match a part of an overlong line (``block.cut``),
-    since the whole line might match.
+    The lines are None if it is unknown whether the pattern matches. That happens if the search times out. It
+    also happens if a regular expression finds nothing in a fragment of an overlong line (``block.cut``),
+    because the whole line might match. Patterns that were already reported for this block are skipped.
     """
     text = container_logs.strip_escapes(block.text).decode("utf-8", "replace")
     for name, pattern in patterns.items():
@@ -224,18 +225,20 @@ class Splitter:
         return min((written.start for written in intervals if written), default=float("inf"))
 
     def flush(self, before: float) -> Iterator[Block]:
-        """Yield the unfinished lines whose unsearched text may date from the time ``before`` or earlier.
+        """Yield the unfinished lines that have waited too long for their end, so that they are searched too.
 
-        They must be searched too, because a program that dies does not finish its last line.
+        A program that dies does not finish its last line. A line is yielded if it has text that has not been
+        searched yet, and that may have been written by the time ``before``. The line is kept, as it may still
+        be continued.
         """
         for partial in (self._partial_line, *self._streams.values()):
             written = partial.unsearched
             if written and written.start <= before:
                 partial.unsearched = None
                 # Only the file's own last line may still have a container runtime's framing.
-                text = (
-                    container_logs.read(partial.text).text if partial is self._partial_line else partial.text
-                )
+                text = partial.text
+                if partial is self._partial_line:
+                    text = container_logs.read(text).text
                 yield Block(text, written, partial.matched)
 
 

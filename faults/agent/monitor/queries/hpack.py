@@ -84,17 +84,22 @@ class HeaderDecoder:
         self._table: deque[Header] = deque(maxlen=_DYNAMIC_ENTRIES)
 
     def decode(self, block: bytes) -> dict[str, str]:
-        """Return the headers of a block. Raises MalformedResponse."""
+        """Return the headers of a block. Raises MalformedResponse.
+
+        The leading bits of each field's first byte give its type (RFC 7541, section 6), and the remaining
+        bits begin an integer. ``1`` is a reference to a table entry, and ``001`` a new table size. All others
+        are literal headers, of which those with ``01`` are added to the table.
+        """
         data, headers = iter(block), []
         try:
             for first_byte in data:
-                if first_byte & 0x80:  # the name and value are in the table
-                    headers.append(self._table_entry(_decode_integer(first_byte, 0x7F, data)))
-                elif first_byte & 0xE0 == 0x20:  # a new table size
-                    _decode_integer(first_byte, 0x1F, data)
+                if first_byte & 0b1000_0000:  # the name and value are in the table
+                    headers.append(self._table_entry(_decode_integer(first_byte, 0b0111_1111, data)))
+                elif first_byte & 0b1110_0000 == 0b0010_0000:  # a new table size, which is ignored
+                    _decode_integer(first_byte, 0b0001_1111, data)
                 else:  # a literal value, and a name that is literal if its index is 0
-                    adds_to_table = first_byte & 0x40
-                    index = _decode_integer(first_byte, 0x3F if adds_to_table else 0x0F, data)
+                    adds_to_table = first_byte & 0b0100_0000
+                    index = _decode_integer(first_byte, 0b0011_1111 if adds_to_table else 0b0000_1111, data)
                     if index:
                         name, _ = self._table_entry(index)
                     else:
