@@ -101,15 +101,17 @@ class NetworkModel:
         return _combine(of_kind) if of_kind and source != target else None
 
     def on_links(self, kind: type[AtLink]) -> tuple[Blocks, dict[Pair, AtLink]]:
-        """Return the blocks for this kind of condition, and the condition of each pair of blocks.
+        """Return where one kind of link condition applies, as (blocks, condition by pair of block indexes).
 
-        Unaffected pairs are omitted, and blocks are ordered by their first node. The result is canonical: it
-        depends on the links' conditions, not on the rules that produced them.
+        A block is a set of nodes whose links all have the same condition. The pair (i, j) stands for the
+        links from block i to block j. Unaffected pairs are omitted, and blocks are ordered by their first
+        node.
+
+        The result depends only on the links' conditions, not on the rules that produced them.
         """
         rules = tuple(rule for rule in self.rules if isinstance(rule.condition, kind))
-        return replace(self, rules=rules)._link_blocks(
-            lambda conditions: _combine(cast(list[AtLink], conditions))
-        )
+        only_this_kind = replace(self, rules=rules)
+        return only_this_kind._link_blocks(lambda conditions: _combine(cast(list[AtLink], conditions)))
 
     # -- shortcuts for specific conditions
 
@@ -181,10 +183,12 @@ class NetworkModel:
     def _link_blocks(
         self, combine: Callable[[list[OnLinks]], LinkValue]
     ) -> tuple[Blocks, dict[Pair, LinkValue]]:
-        """Group the nodes into the largest blocks whose links have equal values.
+        """Describe all links compactly, by grouping the nodes whose links are alike into blocks.
 
-        ``combine`` reduces the conditions on one link to a value. Return the blocks, and the value of each
-        pair of blocks that has conditions.
+        ``combine`` reduces the conditions on one link to a value. Return the blocks, and the value for each
+        pair (i, j) of block indexes that has conditions. That value applies to every link from block i to
+        block j. For example, a delay between two data centres gives two blocks, and values for (0, 1) and (1,
+        0).
         """
         # Start from fine blocks, the node sets that all rules treat alike.
         fine_blocks = self.blocks()
@@ -199,11 +203,13 @@ class NetworkModel:
         values = {}
         for i, from_group in enumerate(groups):
             for j, to_group in enumerate(groups):
-                if len(blocks[i]) > 1 or i != j:
-                    # If i == j, this reads the link to another block of the group, or within its only block.
-                    value = value_matrix[from_group[0]][to_group[-1]]
-                    if value is not None:
-                        values[i, j] = value
+                if i == j and len(blocks[i]) <= 1:  # a single node has no link to itself
+                    continue
+                # Any link will do. Read from the first fine block to the last, so that if i == j, the link
+                # does not lead from a single node to itself.
+                value = value_matrix[from_group[0]][to_group[-1]]
+                if value is not None:
+                    values[i, j] = value
         return blocks, values
 
     def _conditions_between(self, blocks: Sequence[frozenset[str]]) -> dict[Pair, list[OnLinks]]:
@@ -248,9 +254,10 @@ class NetworkModel:
         return blocks, pairs
 
     def _cut_rows(self) -> tuple[tuple[frozenset[str], ...], list[int]]:
-        """Group the nodes into the largest blocks with identical cuts; return them and one bitset per block.
+        """Describe all cuts compactly, by grouping the nodes with identical cuts into blocks.
 
-        Bit j of bitset i is set if block i cannot send to block j.
+        Return the blocks, and one bitset (row) per block. Bit j of row i is set if block i cannot send to
+        block j. For example, a partition into two sides gives two blocks and the rows 0b10 and 0b01.
         """
         # Start from fine blocks, the node sets that all rules treat alike.
         fine_blocks = self.blocks()
@@ -264,16 +271,17 @@ class NetworkModel:
             # The fine blocks of a group have identical cuts, so the first one represents them all.
             representative = group[0]
             fine_row = fine_rows[representative]
-            row = mask(
+            cut_merged_blocks = [
                 merged_index
                 for merged_index, other in enumerate(representatives)
-                if other != representative and (fine_row >> other) & 1
-            )
+                if other != representative and (fine_row >> other) & 1  # is ``other`` in the bitset?
+            ]
             # The link from the group's first fine block to its last stands for all links within the group.
-            cut_within = (fine_row >> group[-1]) & 1
-            if len(block) > 1:  # a single node has no link to itself
+            is_cut_within = (fine_row >> group[-1]) & 1
+            if is_cut_within and len(block) > 1:  # a single node has no link to itself
                 own_index = len(merged_rows)
-                row |= cut_within << own_index
+                cut_merged_blocks.append(own_index)
+            row = mask(cut_merged_blocks)
             merged_rows.append(row)
         return blocks, merged_rows
 

@@ -19,13 +19,15 @@ class Variant:
     def admit(self, cell: Hashable, identity: Identity) -> list[str]:
         """Add a run to this variant if its inputs match, and return []. Otherwise return the differences.
 
-        ``identity`` describes the run's inputs, and ``cell`` its combination of parameter values. Runs of one
-        cell must agree in every input except the seed. Runs of different cells need agree only in the
-        programs, files and variables that both use.
+        ``identity`` describes the run's inputs. ``cell`` is its combination of parameter values in a sweep.
+
+        Runs of the same cell must agree in every input except the seed. Runs of different cells differ on
+        purpose. They only have to agree in the programs, files and variables that both use: for example, they
+        must not run two builds of the same program.
         """
         identity = replace(identity, settings={k: v for k, v in identity.settings.items() if k != "seed"})
-        cell_identity = self._cells.get(cell, identity)
-        # Across combinations, compare with one member of the group, preferably one that recorded programs.
+        cell_identity = self._cells.get(cell, identity)  # a cell's first run trivially matches itself
+        # One cell stands for all the others, preferably one that recorded its programs.
         reference = next((member for member in self._cells.values() if member.programs), None)
         reference = reference or next(iter(self._cells.values()), identity)
         if changes := differences(cell_identity, identity) or conflicts(reference, identity):
@@ -40,15 +42,18 @@ class Variant:
 
 
 def assign(variants: list[Variant], cell: Hashable, identity: Identity) -> int:
-    """Add a run to the first group with matching inputs, or to a new one; return the group's index.
+    """Add a run to the first variant whose inputs match, or to a new one. Return that variant's index.
 
-    ``cell`` identifies the run's combination of parameter values.
+    A variant is a group of runs with the same inputs. ``identity`` describes this run's inputs, and ``cell``
+    is its combination of parameter values.
     """
-    changes: list[str] = []
+    differences_from_first: list[str] = []
     for index, variant in enumerate(variants):
-        if not (mismatches := variant.admit(cell, identity)):
+        mismatches = variant.admit(cell, identity)  # adds the run if there are none
+        if not mismatches:
             return index
-        changes = changes or mismatches
-    variants.append(Variant(changes))
+        if index == 0:
+            differences_from_first = mismatches
+    variants.append(Variant(differences_from_first))
     variants[-1].admit(cell, identity)
     return len(variants) - 1

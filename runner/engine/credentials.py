@@ -57,11 +57,13 @@ def preload(scenario: Scenario) -> list[str]:
     folder = Path(scenario.folder)
     tls_settings = [*(query.tls for query in queries), *(ready.tls for ready in ready_checks)]
     for tls in dict.fromkeys(tls_settings):
+        if tls is None:
+            continue
         try:
-            if tls is not None:
-                resolve_tls(tls, folder, _without_substitution)
+            resolve_tls(tls, folder, _without_substitution)
         except TlsUnavailable as error:
-            if not isinstance(error.__cause__, FileNotFoundError):
+            is_file_missing = isinstance(error.__cause__, FileNotFoundError)
+            if not is_file_missing:
                 problems.append(str(error))
     for query in queries:
         problems += _preload_query(query, folder)
@@ -69,12 +71,17 @@ def preload(scenario: Scenario) -> list[str]:
 
 
 def _preload_query(query: Observe, folder: Path) -> list[str]:
-    """Read one query's credentials from files and the environment, and return their problems."""
+    """Read one query's credentials from files and the environment, and return a problem for each bad one.
+
+    Reading a credential registers it for redaction. A missing file is not a problem, because set-up or the
+    node may still write it.
+    """
     problems = []
     header_sources = (*query.headers.values(), query.token)
     for source in (*header_sources, *query.env.values(), query.login):
-        # A path with a node variable can be resolved only once the nodes exist.
-        if not isinstance(source, Mapping) or "$" in source.get("file", ""):
+        if not isinstance(source, Mapping):  # a literal value, or none
+            continue
+        if "$" in source.get("file", ""):  # a node variable can be resolved only once the nodes exist
             continue
         try:
             value = resolve_credential(source, folder, _without_substitution)

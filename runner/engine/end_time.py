@@ -38,10 +38,13 @@ def _occurrence_end(occurrence: PlannedOccurrence) -> float:
 
 
 def judged_at(plan: Plan, expectations: Iterable[Expectation], others: Iterable[Expectation]) -> float | None:
-    """Return the timeline time from which these expectations can be judged, or None if unknown.
+    """Return the timeline time from which ``expectations`` can be judged, or None if it is not known yet.
 
-    Without expectations, return when the faults can be judged. ``others`` are the run's own expectations. A
-    fault or window without an end lasts until the run ends, which is when their windows have closed.
+    That is shortly after their last window has closed. If ``expectations`` is empty, only the faults are to
+    be judged, which is possible shortly after the last one has ended.
+
+    A window or fault without an end lasts until the run ends. That time depends on ``others``, the run's own
+    expectations.
     """
     latest_s = 0.0
     run_end_s = closes_at(plan, others)

@@ -71,13 +71,13 @@ class SteadyStateWait:
         # Workloads start as soon as all nodes respond, since the steady state is measured under load.
         if live.loads.unstarted and (state.reached or live.watch.all_respond):
             live.loads.begin(now)
-        # Why the workloads are not ready yet, if they are not. ``learnt`` has the values that were measured
-        # while waiting for the steady state, such as the time for which it must hold.
-        workload_reason = live.loads.pending_reason(now, state.learnt.get("hold_s", 0.0))
+        measured_timings = state.learnt  # such as ``hold_s``, the time for which the steady state must hold
+        # Why the workloads are not ready yet, if they are not.
+        workload_reason = live.loads.pending_reason(now, measured_timings.get("hold_s", 0.0))
         self._warming_since = now if workload_reason else None
         if state.reached and not workload_reason:
             if live.run_control.may_begin():
-                live.begin_timeline(now, state.learnt)
+                live.begin_timeline(now, measured_timings)
         # An externally controlled run may temporarily lose a steady state that it had reached.
         elif state.failed and not live.run_control.tolerates_unsteady(now):
             live.end("abort", f"the steady state was not reached: {state.reason}")

@@ -50,10 +50,10 @@ def _evaluate(expression: That, view: View) -> Finding:
     if isinstance(expression, All):
         return conjunction([_evaluate(part, view) for part in expression.parts])
     if isinstance(expression, Not):
-        # 'within' allows a forbidden event until the window opens, but a required one may come before that.
-        return negation(
-            _evaluate(expression.inner, replace(view, first_onset=None, negated=not view.negated))
-        )
+        # A required event, such as a log line, counts from the fault's onset. Under 'not' the event is
+        # forbidden, but 'within' allows it until the window opens. Without the onset, it counts from then.
+        negated_view = replace(view, first_onset=None, negated=not view.negated)
+        return negation(_evaluate(expression.inner, negated_view))
     try:
         if filtered_targets := _targets_with_where(expression):
             return over_selections(
@@ -94,8 +94,9 @@ def _is_per_layer(predicate: Predicate) -> TypeGuard[NodePredicate]:
 def _parts(view: View, targets: Targets, needs: Needs) -> list[layer_split.Part]:
     """Split a check into one part for each layer of the network, such as consensus and execution clients.
 
-    A predicate with ``joins_layers`` that needs no facts gets a further part with all nodes, unless declared
-    participants already link the layers.
+    Some predicates (``joins_layers``) must also examine the nodes of all layers together, and get one more
+    part for that. This part is omitted if the predicate reads a fact, or if the scenario declares
+    participants, which already link the layers.
     """
     can_join_layers = isinstance(targets, Predicate) and targets.joins_layers
     checks_all_nodes_too = can_join_layers and not (needs.facts or view.roster.participants.declared)
@@ -109,8 +110,11 @@ def _examine_bound(view: View, leaf: Is) -> tuple[Evidence, Needs]:
 def _examine(view: View, declared: NodePredicate) -> tuple[Evidence, Needs]:
     """Return a predicate's evidence in one layer, and the observations that the predicate needs.
 
-    A fact about blocks is replaced by one that numbers the same blocks as ``head`` does. With
-    ``also_in_own_unit``, a counterexample in the fact as ``declared`` takes precedence.
+    ``declared`` is the predicate as the scenario wrote it. Its fact may first be converted to the unit of
+    ``head``: for example, ``finalized`` becomes ``finalized_slot`` where ``head`` counts slots.
+
+    Some violations show only in the original unit. A predicate with ``also_in_own_unit`` is therefore
+    examined with its original fact too, and a counterexample found there takes precedence.
     """
     check = _in_head_units(view, declared)
     evidence = cast(Evidence, check.examine(view))
@@ -166,14 +170,18 @@ def is_cumulative(that: That) -> bool:
 
 
 def awaits_witness(that: That, *, negated: bool = False) -> bool:
-    """Return whether an expression requires an event to occur, so that it can still become true."""
+    """Return whether an expression waits for an event, so that being false so far is not yet a failure.
+
+    For example, ``log`` waits for a matching line, and ``not: log`` waits for nothing. ``negated`` means that
+    the expression is under ``not``.
+    """
     if isinstance(that, All):
         return any(awaits_witness(part, negated=negated) for part in that.parts)
     if isinstance(that, Not):
         return awaits_witness(that.inner, negated=not negated)
     requires_event = isinstance(that, Named) and that.predicate.awaits_witness
     # Negation turns a required event into a forbidden one, and vice versa.
-    return requires_event is not negated
+    return not requires_event if negated else requires_event
 
 
 def is_irreversible(that: That) -> bool:
@@ -207,7 +215,11 @@ def required_nodes(expression: That, view: View) -> set[str]:
 
 
 def _exempt(leaf: Is | Named, view: View) -> frozenset[str]:
-    """Return the clients that need not meet a condition, because a partner client reports its facts."""
+    """Return the nodes that need not meet a condition, because another node reports its fact for them.
+
+    This happens within a participant that consists of several clients. For example, a validator client need
+    not report a height if the participant's consensus client does.
+    """
     if isinstance(leaf, Is):
         return layer_split.exempt_nodes(view, needs_of(leaf.bound, leaf.graph))
     # A predicate has exemptions if it is checked separately in each layer of clients, or asks for them.
@@ -216,15 +228,16 @@ def _exempt(leaf: Is | Named, view: View) -> frozenset[str]:
 
 
 def progress_limits(expression: That, view: View, tolerate_s: float) -> tuple[ProgressLimit, ...]:
-    """Return the longest halt that each required ``progress`` would let pass in the view's window.
+    """Return how long the chain could halt without failing each ``progress`` that an expression requires.
 
-    That is the pause which the predicate allows, plus the time for which the window ignores a failure: the
-    sampling resolution in an ``after`` window, and otherwise ``tolerate_s``. A ``before`` window has no
-    limits. Equal limits are listed once.
+    Each limit is the pause that the predicate allows, plus the time for which the window tolerates a failing
+    check. That time is the sampling resolution in an ``after`` window, and ``tolerate_s`` in the others.
+
+    A ``before`` window has no limits. Equal limits are listed once.
     """
     allowance_s = resolution_s(view.sample_s) if view.phase == "after" else tolerate_s
     checks = () if view.phase == "before" else _progress_checks(expression, view)
-    limits = (check.halt_limit(layer, allowance_s) for check, layer in checks)
+    limits = (check.halt_limit(layer_view, allowance_s) for check, layer_view in checks)
     return tuple(dict.fromkeys(limit for limit in limits if limit))
 
 
@@ -242,10 +255,17 @@ def progress_due(expression: That, view: View, tolerate_s: float) -> dict[str, f
 
 
 def _progress_checks(expression: That, view: View) -> Iterator[tuple[Predicate, View]]:
-    """Yield each required predicate that needs a fact to rise, with the view of each of its layers."""
-    for check in (leaf.predicate for leaf in conjuncts(expression) if isinstance(leaf, Named)):
+    """Yield each predicate, such as ``progress``, by which an expression requires a fact to rise.
+
+    A predicate is yielded once for each layer of clients in which it is checked, with the view of that layer.
+    """
+    for condition in conjuncts(expression):
+        if not isinstance(condition, Named):
+            continue
+        check = condition.predicate
         if check.required_rise() and _is_per_layer(check):
-            yield from ((check, part.view) for part in _parts(view, check, check.needs()))
+            for part in _parts(view, check, check.needs()):
+                yield check, part.view
 
 
 def progress_fact(expression: That) -> str:
@@ -261,21 +281,23 @@ def has_where(that: That) -> bool:
 
 
 def is_clean(that: That, view: View) -> bool:
-    """Return whether a cheap check shows that an expression is not violated.
+    """Return True if a cheap check shows that an expression is not violated at the view's instant.
 
-    False proves nothing. Only single predicates have such a check, and not those written for the earlier
-    ``judge`` interface.
+    False only means that the full evaluation is needed. That is always so for a bound, for a compound
+    expression, and for a legacy predicate that implements ``judge``.
     """
     if not isinstance(that, Named) or earlier_predicates.uses_judge(type(that.predicate)):
         return False
     check = that.predicate
-    # In a plain network, the layers of clients (such as consensus and execution) can be ignored.
+    # One check is enough unless the network has layers of clients, such as consensus and execution, and the
+    # predicate is checked separately in each.
     if view.memory.layers.is_plain or not _is_per_layer(check):
         return check.is_clean(view)
     layer_views = (part.view for part in _parts(view, check, check.needs()))
     if has_where(that):  # targets that are selected by their facts need the full evaluation
         return False
-    # Check each layer, with the fact both as declared and in the unit of ``head``, such as slots.
+    # The full evaluation may convert the fact to the unit of ``head`` (``finalized`` to ``finalized_slot``,
+    # for example), so both forms must be clean in each layer.
     return all(
         check.is_clean(layer_view) and _in_head_units(layer_view, check).is_clean(layer_view)
         for layer_view in layer_views
@@ -319,15 +341,18 @@ def patterns(scenario: Scenario) -> dict[str, str]:
 
 
 def required_facts(scenario: Scenario) -> frozenset[str]:
-    """Return a superset of the facts whose history the scenario needs."""
+    """Return the names of the facts whose history must be kept to judge a scenario.
+
+    The result may have extra names that are not facts, because any string field of a predicate may name one.
+    """
     facts = {"height", "head", "finalized"}
     for expression in expressions(scenario):
         for leaf in leaves(expression):
-            # Any string field of a predicate may name a fact.
-            values = vars(leaf.predicate).values() if isinstance(leaf, Named) else [leaf.bound.fact]
-            facts.update(value for value in values if isinstance(value, str))
             if isinstance(leaf, Named):
+                facts.update(value for value in vars(leaf.predicate).values() if isinstance(value, str))
                 facts.update(leaf.predicate.declared_facts())
+            else:
+                facts.add(leaf.bound.fact)
             graph = vars(_subject(leaf)).get("graph")
             facts.update(graph_needs(graph).facts)
     # Add each fact's counterpart in the unit of a group's ``head``: where ``head`` counts slots,

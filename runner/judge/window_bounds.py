@@ -110,9 +110,12 @@ def _check_frames(
 ) -> Iterator[Frame]:
     """Yield the windows of an expectation that a client added to a live run by calling ``expect()``.
 
-    The network is watched for ``within`` plus ``hold`` after the call. If the client gave ``within``, the
-    deadline counts from the last start or end of a fault, so that a late call does not extend it.
-    ``rolling`` names the steps that have ``roll``.
+    If the client gave ``within``, that time counts from the last start or end of a fault, so that a late call
+    does not extend the deadline. For example, with a heal at 10 s, a call at 14 s and ``within: 5s``, the
+    deadline is at 15 s. Without ``within``, a default time counts from the call.
+
+    In both cases, the network is watched for ``within`` plus ``hold`` after the call. ``rolling`` names the
+    steps that have ``roll``.
     """
     called_at = index.checks[expectation.name]
     ended_faults = {
@@ -130,9 +133,11 @@ def _check_frames(
         yield recovery_window(fault_name="", fault_began_at=called_at, opens=called_at, origin=CALL)
         return
     from_call = _counts_from_call(index.check_origins.get(expectation.name), within_s)
-    heal_times = (ended(index, proofs[name]) for name in ended_faults if name in proofs)
-    # ``within`` counts from the call, or else from the last heal before the call.
-    counts_from = called_at if from_call else max((t for t in heal_times if t is not None), default=-inf)
+    if from_call:
+        counts_from = called_at
+    else:  # from the last heal before the call
+        heal_times = [ended(index, proofs[name]) for name in ended_faults if name in proofs]
+        counts_from = max((t for t in heal_times if t is not None), default=-inf)
     # Build the ordinary windows without ``within``, and then apply it from that time.
     for frame in _frames(replace(expectation, within=None), index, proofs, units, rolling):
         if frame.why_unknown:  # there is no window to adjust
@@ -159,22 +164,28 @@ def _check_recovery_frame(
 ) -> Frame:
     """Return the recovery window for a call to ``expect()``, with its deadline ``within_s`` after ``opens``.
 
-    ``origin`` names the event at ``opens``. ``ended_faults`` are the faults that had ended by the call. The
-    window is watched for as long as if it had opened at the call, if that came later.
+    The call may come after the window has opened. That does not move the deadline, but it extends the time
+    for which the network is watched. For example, if the window opens at 10 s and the call comes at 14 s, the
+    network is watched for 4 s longer.
+
+    ``origin`` names the event at ``opens``. ``ended_faults`` are the faults that had ended by the call.
     """
     called_at = index.checks[expectation.name]
-    watched = _recovery_frame(expectation, index, fault_name, fault_began_at, max(called_at, opens), units)
-    _, watched_until = watched.spans[0]
+    # Build the window as if it opened no earlier than the call, which gives it the right end.
+    frame = _recovery_frame(expectation, index, fault_name, fault_began_at, max(called_at, opens), units)
+    _, watched_until = frame.spans[0]
     spans = ((opens, watched_until),)
     others = other_faults(index.occurrences.values(), ended_faults, opens, expectation.despite)
-    frame = watched.among(others)  # attach the other faults, which may excuse a relapse
+    frame = frame.among(others)  # attach the other faults, which may excuse a relapse
+    # Move the start and the deadline (``limit``) back to where they belong.
     return replace(frame, opens=opens, limit=opens + within_s, spans=spans, origin=origin)
 
 
 def _counts_from_call(origin: str | None, within_s: float) -> bool:
-    """Return whether a check's deadline counts from its call, because the client gave no ``within``.
+    """Return whether the deadline of an ``expect()`` counts from the call, rather than from a fault.
 
-    Older journals have no ``origin``, and show that only by the default value of ``within_s``.
+    It does if the client gave no ``within``. The journal records that case as the ``origin`` "call". Older
+    journals have no ``origin``, so for them it is assumed if ``within_s`` has the default value.
     """
     return origin == "call" if origin else within_s == CHECK_WITHIN_S
 
@@ -217,10 +228,13 @@ def _clipped(frame: Frame, opens: float, closes: float) -> Frame:
         return replace(_ended_too_soon(frame.occurrence), closes=closes)
     start, _ = spans[0]
     _, end = spans[-1]
-    # ``frame.claimed`` is the period in which forbidden events, such as crashes, count. It can begin before
-    # the first span. Keep that earlier start only if the restricted window includes the fault's onset.
-    includes_onset = frame.claimed is not None and opens <= frame.onsets[0]
-    event_period = (frame.claimed[0], end) if frame.claimed and includes_onset else None
+    # Forbidden events, such as crashes, count from the fault's injection, which precedes the first span.
+    # Keep that early start only if the restricted window includes the time at which the fault took effect.
+    full_event_period = frame.claimed
+    event_period: Span | None = None
+    if full_event_period is not None and opens <= frame.onsets[0]:
+        events_from, _ = full_event_period
+        event_period = events_from, end
     return replace(
         frame, opens=start, limit=start, closes=closes, spans=spans, origin=CALL, claimed=event_period
     )
@@ -248,7 +262,11 @@ def _not_steady(fault_name: str, index: JournalIndex) -> Frame:
 
 
 def _before(expectation: Expectation, index: JournalIndex, units: Mapping[str, float]) -> Frame:
-    """Return the ``before`` window: the hold period that ends at the steady state (``index.begun``)."""
+    """Return the window of a ``before: faults`` expectation.
+
+    The steady state is reached once these expectations have been true for some time, the hold. The window
+    covers that time, and so ends at the steady state (``index.begun``).
+    """
     if index.begun is None:
         return _not_steady("faults", index)
     hold_s = float(index.learnt.get("hold_s") or HOLD_S)
@@ -257,8 +275,8 @@ def _before(expectation: Expectation, index: JournalIndex, units: Mapping[str, f
     # The sample that completed the steady state counts; those after it belong to the faults.
     closes = index.begun + margin_s
     if sample_times := [t for t in index.samples if t <= closes]:
-        # Include at least the last sample, even if the hold is shorter, but do not open before the first.
-        opens = max(min(opens, sample_times[-1]), sample_times[0])
+        opens = min(opens, sample_times[-1])  # include the last sample, even if the hold is very short
+        opens = max(opens, sample_times[0])  # do not open before the first sample
     return Frame(
         "faults",
         opens=opens,
@@ -305,17 +323,17 @@ def ended(index: JournalIndex, proof: Proof) -> float | None:
 
 
 def _completion_times(index: JournalIndex, proof: Proof, planned_end: float) -> list[float]:
-    """Return the measured times that a fault's end must wait for, besides the fault's removal.
+    """Return the measured times at which a fault's last effects ended, which can be after its removal.
 
-    These are the times at which its last targets ran again or its activity finished, and those at which a
-    lasting change of version took effect.
+    A recovery window must not open before these times. For example, a ``kill`` is removed at 10 s, but its
+    node runs again only at 12 s. Likewise, an activity has to finish, and an upgrade has to take effect.
     """
     # The intervals that ended with the step. The others are lasting changes, such as an upgrade.
     finished = [
         interval for interval in proof.intervals if interval.end is not None and interval.end <= planned_end
     ]
     last_end = max((interval.end for interval in finished if interval.end is not None), default=planned_end)
-    # These effects are over only when the nodes run again or the activity finishes, so await their heals.
+    # The effects (claims) that can outlast the fault's removal, if the fault has any of them.
     awaited_claims = proof.occurrence.claims & {
         "activity",
         "down",
@@ -324,6 +342,7 @@ def _completion_times(index: JournalIndex, proof: Proof, planned_end: float) -> 
         "started",
         "version",
     }
+    # When those effects were seen to be over, in the intervals that ended last.
     healed_times = [
         result.healed_at
         for interval in finished
@@ -371,10 +390,12 @@ def _after(
 
 
 def _healed_at(index: JournalIndex, proofs: Sequence[Proof], opens: float) -> float:
-    """Return when the last of these faults was removed, but no later than the window ``opens``.
+    """Return when the last of these faults was removed, from which time forbidden events count.
 
-    A window opens only when the fault's nodes run again, which can be later. An instantaneous fault has no
-    removal, so it gives ``opens``.
+    A recovery window ``opens`` only when the fault's nodes run again, which can be after the removal. A crash
+    between those two times must not be missed.
+
+    The result is never later than ``opens``. An instantaneous fault has no removal, so it gives ``opens``.
     """
     last_fault = max(proofs, key=lambda proof: proof.occurrence.end or 0.0).occurrence
     has_duration = all(
@@ -389,7 +410,10 @@ def _healed_at(index: JournalIndex, proofs: Sequence[Proof], opens: float) -> fl
 def _during(
     expectation: Expectation, index: JournalIndex, proof: Proof, units: Mapping[str, float], *, rolls: bool
 ) -> Frame:
-    """Return the window in which a fault is active, with one span for each flap.
+    """Return the window of a ``during`` expectation: the time in which one fault occurrence is active.
+
+    Samples count only inside the window's spans. A fault that flaps (is switched on and off) has one span for
+    each activation, and any other fault has a single span.
 
     ``proof`` has the fault's occurrence and measurements. ``rolls`` is whether its step has ``roll``.
     """
@@ -399,7 +423,7 @@ def _during(
     active_periods = _active_periods(index, proof)
     first_start, last_end = min(start for start, _ in active_periods), max(end for _, end in active_periods)
     caveats: tuple[str, ...] = ()
-    # Several periods that are not flaps are the parts of a staggered fault, which share one span.
+    # A staggered fault, which reaches its targets one after another, also has several periods. Merge those.
     if not occurrence.flaps and len(active_periods) > 1:
         period, caveats = _staggered_period(expectation, index, occurrence, active_periods, rolls=rolls)
         active_periods = [period]
@@ -407,12 +431,14 @@ def _during(
     if not spans:
         return _ended_too_soon(occurrence.name)
     opens, closes = spans[0][0], spans[-1][1]
-    # Forbidden events, such as crashes, count for longer than the samples: from the command of the fault,
-    # unless ``within`` delays the window, until just before the last heal.
+    # Forbidden events, such as crashes, have their own timestamps, so they count in a wider period than the
+    # samples. It begins when the fault was commanded, unless ``within`` delays the window.
     events_from = window_times(expectation, units, onsets[0], ends=None).opens
-    if events_from == onsets[0]:  # there is no ``within``
+    is_delayed = events_from != onsets[0]
+    if not is_delayed:
         commanded_times = (interval.commanded or interval.start for interval in proof.intervals)
         events_from = min(first_start, *commanded_times)
+    # It ends just before the last heal, because a later event may be a reaction to that heal.
     events_until = max(closes, last_end - EVENT_DATING_S)
     return Frame(
         occurrence.name,
@@ -474,7 +500,13 @@ def _sampled_spans(
 
 
 def _active_periods(index: JournalIndex, proof: Proof) -> list[Span]:
-    """Return the periods in which the fault occurrence, or one of its staggered parts, is active."""
+    """Return the periods in which a fault occurrence is active, from its injection to its removal.
+
+    There is normally one period for each of the fault's intervals, such as each flap or each staggered part.
+    Two kinds of fault instead get one period for the whole step, because their intervals do not show when
+    they are active: those whose effect outlasts the step, and those that mix instant actions with outages, as
+    churn does.
+    """
 
     def heals_at(end: float | None) -> float:
         """Return when the removal of a fault with the planned ``end`` began, or else when the run stopped."""
@@ -489,8 +521,6 @@ def _active_periods(index: JournalIndex, proof: Proof) -> list[Span]:
     has_instant = any(interval.start == interval.end for interval in proof.intervals)
     mixes_instant_and_lasting = has_instant and bool(occurrence.claims - instantaneous_claims())
     if occurrence.end is not None and (occurrence.has_lasting_effect or mixes_instant_and_lasting):
-        # The intervals do not show when the fault is active if it mixes instants with outages, as churn does,
-        # or if its effect outlasts the step. Use the step's own duration instead.
         injection = index.model_timeline.near(occurrence.start)
         injected_at = injection.done if injection else occurrence.start
         return [(injected_at, heals_at(occurrence.end))]

@@ -130,10 +130,13 @@ class ExitAudit:
     def _check_unexplained_exit(
         self, node: str, ended: ContainerExit, *, is_repeat: bool, is_reachable: bool
     ) -> None:
-        """Emit ``crashed`` if an exit that the agent missed, or took for its own kill, may be a crash.
+        """Decide whether an exit that the container runtime recorded may be a crash; if so, emit ``crashed``.
 
-        ``is_repeat`` means that the agent killed a restarted instance during a fault, and ``is_reachable``
-        that the agent responds. The event's ``certain`` is false if a fault could also explain the exit.
+        The agent either missed this exit, or took it for its own kill of an instance that restarted during a
+        fault (``is_repeat``). ``is_reachable`` is whether the agent responds.
+
+        An out-of-memory kill is always a crash. Any other exit is judged by its code, and by whether the node
+        was stopped on purpose. The event's ``certain`` is false if a fault could also explain the exit.
         """
         was_stopped_on_purpose = is_repeat or ended.is_requested
         if ended.is_oom:
@@ -143,11 +146,11 @@ class ExitAudit:
                 with self._lock:
                     self._early_exits[node] += 1  # the agent may still report this exit once it reconnects
             elif not was_stopped_on_purpose and node not in self._kept_down:
-                # This may also be a late record of a fault's kill.
+                # No known stop explains the signal, but this may still be a late record of a fault's kill.
                 self._emit_crash(node, ended.code, certain=False)
         elif not was_stopped_on_purpose:
-            # A program may exit with code 0 when the kubelet stops it, and with any code after a fault's
-            # signal that an unreachable agent has yet to report.
+            # The program exited unexpectedly. Two doubts remain: code 0 may mean that the kubelet stopped it,
+            # and an unreachable agent may have yet to report that a fault signalled it.
             self._emit_crash(node, ended.code, certain=is_reachable and bool(ended.code))
         elif ended.code and ended.code != self._fault_codes.get(node):
             # This is not the code with which the program exited on a fault's signal, so it may have failed

@@ -49,34 +49,38 @@ class ChainComparison:
     lag: int
 
     def of(self, tips: Mapping[str, Point], *, needs_all: bool) -> Disagreement:
-        """Compare nodes with the highest tip of the chain on which most of them agree.
+        """Find the largest group of nodes that agree on a chain, and return the nodes that disagree with it.
 
-        The result lists the nodes that disagree (``nodes``), and among them those on another chain
-        (``rivals``). ``needs_all`` means that every node must agree.
+        The nodes are first compared with the highest of their ``tips``. That tip may be on a minority chain,
+        so the nodes on other chains (``rivals``) are then compared among themselves. This is repeated while
+        they could still form a larger group. ``needs_all`` means that every node must agree.
         """
-        best = disagreement = self._compare_with_highest(tips, needs_all=needs_all)
-        # The highest tip may be on a minority chain. While the rivals outnumber the largest agreeing group so
-        # far, compare them with each other to look for a larger group.
+        best = self._compare_with_highest(tips, needs_all=needs_all)
+        rivals = best.rivals
         while True:
-            best_group_size = len(tips) - len(best.nodes)
-            if len(disagreement.rivals) <= best_group_size:
+            best_group_size = len(tips) - len(best.nodes)  # ``nodes`` has those that disagree
+            if len(rivals) <= best_group_size:
                 break
-            rival_tips = {node: tips[node] for node in disagreement.rivals}
-            disagreement = self._compare_with_highest(rival_tips, needs_all=needs_all)
-            rival_group_size = len(rival_tips) - len(disagreement.nodes)
+            rival_tips = {node: tips[node] for node in rivals}
+            among_rivals = self._compare_with_highest(rival_tips, needs_all=needs_all)
+            rival_group_size = len(rival_tips) - len(among_rivals.nodes)
             if rival_group_size > best_group_size:
                 outliers = [node for node in tips if node not in rival_tips]
-                best = _with_outliers(disagreement, outliers, previous=best)
+                best = _with_outliers(among_rivals, outliers, previous=best)
+            rivals = among_rivals.rivals
         self._compare_older_blocks(tips, best)
         if best.behind:
             best.reason = "; ".join(filter(None, (best.reason, grouped(best.behind))))
         return best
 
     def _compare_with_highest(self, tips: Mapping[str, Point], *, needs_all: bool) -> Disagreement:
-        """Compare the nodes with the highest of these tips, marking those that lag or have forked.
+        """Return the nodes that lag behind the highest of these tips, or are on another chain.
 
-        ``tips`` maps each node to (height, hash). ``needs_all`` means that every node must agree. The
-        result's ``distance`` is the number of forked nodes or, if any node lags, the largest excess lag.
+        ``tips`` maps each node to (height, hash). A node lags if it is more than ``lag`` heights behind. The
+        other nodes are searched for forks first. ``needs_all`` means that every node must agree.
+
+        The result's ``distance`` measures the disagreement. If any node lags, it is the most heights by which
+        a node exceeds ``lag``. Otherwise it is the number of forked nodes.
         """
         disagreement = Disagreement()
         if len(set(tips.values())) == 1:
@@ -113,9 +117,12 @@ class ChainComparison:
         }
 
     def _compare_branches(self, tips: Mapping[str, Point], disagreement: Disagreement) -> Branch:
-        """Mark forked and incomparable nodes among those near the highest tip. Return the largest branch.
+        """Look for forks among the nodes near the highest tip, and return the largest branch.
 
-        A branch is a group of nodes on the same chain. Each smaller branch is compared with the largest.
+        A branch is a group of nodes on the same chain. Each smaller branch is compared with the largest, and
+        its nodes are added to ``disagreement``. They count as forked if the two branches conflict at some
+        height. They get a gap instead if no conflict is found, or if a reorg between two polls may explain
+        it.
         """
         ledger = self.ledger
         previous_sample_t, _ = self.view.memory.last_two_sample_times
@@ -124,11 +131,11 @@ class ChainComparison:
         }
         all_branches = branches(chains)
         main_branch, *other_branches = all_branches
-        lowest_comparable = min(height for height, _ in tips.values()) - self.lag
+        lowest_recent_height = min(height for height, _ in tips.values()) - self.lag
         for branch in other_branches:
             height = main_branch.fork(branch)
             # Without a recent height with two different hashes, look for a slot that only one side filled.
-            if height is None or height < lowest_comparable:
+            if height is None or height < lowest_recent_height:
                 height = self._slot_conflict(main_branch, branch)
             if height is None:
                 disagreement.nodes |= dict.fromkeys(branch.nodes, self._incomparable())
@@ -141,19 +148,23 @@ class ChainComparison:
         return main_branch
 
     def _compare_lagging_nodes(
-        self, tips: Mapping[str, Point], main: Sequence[str], disagreement: Disagreement, needs_all: bool
+        self,
+        tips: Mapping[str, Point],
+        leading_group: Sequence[str],
+        disagreement: Disagreement,
+        needs_all: bool,
     ) -> None:
-        """Mark the lagging nodes that have forked from the leading group, or cannot be compared with it.
+        """Determine whether the lagging nodes are also on another chain, and update ``disagreement``.
 
-        ``tips`` has the lagging nodes, and ``main`` the leading group in ascending order of height. Nodes
-        with the same tip are compared once, with the highest node of ``main``. ``needs_all`` means that every
-        node must agree.
+        ``tips`` has the lagging nodes. Each is compared with the highest node of ``leading_group``, which is
+        sorted by ascending height. Different hashes at the last height that both reported show a fork.
+        ``needs_all`` means that every node must agree.
         """
-        by_tip: dict[Point, list[str]] = {}
+        by_tip: dict[Point, list[str]] = {}  # nodes with the same tip need only one comparison
         for node, tip in tips.items():
             by_tip.setdefault(tip, []).append(node)
         ledger = self.ledger
-        leader = main[-1]
+        leader = leading_group[-1]
         incomparable: list[str] = []  # the nodes without a recent height in common with the leader
         largest_groups_first = sorted(by_tip.items(), key=lambda group: -len(group[1]))
         for (tip_height, _), nodes in largest_groups_first:
@@ -163,32 +174,32 @@ class ChainComparison:
                 continue
             own_hash, leader_hash = ledger.chain[nodes[0]][height], ledger.chain[leader][height]
             if own_hash and leader_hash and own_hash != leader_hash:
-                hashes = dict.fromkeys(main, leader_hash) | dict.fromkeys(nodes, own_hash)
+                hashes = dict.fromkeys(leading_group, leader_hash) | dict.fromkeys(nodes, own_hash)
                 self._add_fork(disagreement, height, nodes, hashes, main_hash=leader_hash)
             elif height < tip_height - self.lag:  # too old to show which chain they are on now
                 incomparable += nodes
-        # If the incomparable nodes outnumber the leading group, its tip may be an outlier's, so their lag
-        # proves nothing.
-        if len(incomparable) > len(main) and not needs_all:
+        # If the incomparable nodes outnumber the leading group, they may be the ones on the main chain. Being
+        # behind a minority is not a failure, so their lag becomes a gap.
+        if len(incomparable) > len(leading_group) and not needs_all:
             disagreement.nodes |= dict.fromkeys(incomparable, self._incomparable())
 
     def _compare_older_blocks(self, tips: Mapping[str, Point], disagreement: Disagreement) -> None:
-        """Mark nodes that agree on the tip but have different older blocks.
+        """Add the nodes that agree on the tip, but have different older blocks, to ``disagreement``.
 
-        This can only happen on a chain whose hashes do not commit to their ancestors. ``ledger.unchained``
-        has the heights at which that was seen. A difference is a fork if the nodes certainly still have those
-        blocks, and a gap if a reorg may have replaced them.
+        This can only happen on a chain whose hashes do not commit to their ancestors. A difference is a fork
+        if the nodes certainly still have those blocks, and a gap if a reorg may have replaced them.
         """
-        if self.ledger.unchained:
+        heights_with_differences = self.ledger.unchained
+        if heights_with_differences:
             self.ledger.flush()  # bring ``latest``, each node's hashes by height, up to date
         uncertain: dict[str, NodeEvidence] = {}
-        for height in sorted(self.ledger.unchained, reverse=True):
-            reported = (
-                (node, self.ledger.latest.get(node, {}).get(height))
-                for node in tips
-                if node not in disagreement.nodes
-            )
-            hashes = {node: digest for node, digest in reported if digest}
+        for height in sorted(heights_with_differences, reverse=True):
+            hashes: dict[str, str] = {}
+            for node in tips:
+                if node in disagreement.nodes:
+                    continue
+                if digest := self.ledger.latest.get(node, {}).get(height):
+                    hashes[node] = digest
             if len(set(hashes.values())) > 1:
                 uncertain |= self._judge_older_block(height, hashes, disagreement)
         # A node that is marked already keeps its mark.
@@ -199,9 +210,13 @@ class ChainComparison:
     ) -> dict[str, NodeEvidence]:
         """Decide whether the nodes' different ``hashes`` at a height below their tips prove a fork.
 
-        They do if nodes that certainly still have their block differ. Those outside the majority are then
-        marked in ``disagreement``. If instead the difference depends on blocks that a reorg may have
-        replaced, return a gap for each node with such a block.
+        A hash may be outdated, because a reorg may have replaced the block since the node reported it. There
+        are three cases:
+
+        - The hashes that are certainly current differ. This is a fork: add the nodes outside the majority to
+          ``disagreement``, and return no gaps.
+        - The hashes that are not known to be replaced all agree. Return no gaps.
+        - Otherwise the answer depends on the uncertain hashes. Return a gap for each node that has one.
         """
         retention = {node: self._retention(node, height) for node in hashes}
         kept = {node: digest for node, digest in hashes.items() if retention[node] == "kept"}
@@ -220,10 +235,12 @@ class ChainComparison:
         return {node: (Observed.GAP, reason) for node in hashes if retention[node] == "unknown"}
 
     def _retention(self, node: str, height: int) -> Literal["kept", "replaced", "unknown"]:
-        """Determine whether a node still has the hash that it last listed for a height.
+        """Determine whether a node still has the block that it last reported for a height.
 
-        Nodes list only their most recent blocks. If a reorg happens after the height has left that list, the
-        block counts as replaced if the reorg changed the whole list, and as unknown otherwise.
+        A node lists only its most recent blocks, such as the last 10. If it has a reorg after ``height`` has
+        left that list, the list does not show whether the reorg reached down that far. The block is taken as
+        replaced if the reorg changed all 10 listed blocks, and is unknown if it changed fewer. Without such a
+        reorg, the block is kept.
         """
         ledger = self.ledger
         list_length = ledger.unchained[height]  # the number of recent blocks that a node lists
@@ -273,9 +290,13 @@ class ChainComparison:
         )
 
     def _slot_conflict(self, branch: Branch, other_branch: Branch) -> int | None:
-        """Return a recent height at which one branch has a block and the other an empty slot, or None.
+        """Return the height of a fork in which one branch has a block and the other an empty slot, or None.
 
-        Each branch's report for that height is added to its ``chain``, so that the fork can be described.
+        Two chains that fill different slots may never have two different hashes at one height, so comparing
+        hashes would miss their fork. Only a recent report of an empty slot counts.
+
+        What each branch reported for that height is added to its ``chain``, so that the fork can be
+        described.
         """
         since = self.view.now.t - SLOT_SAMPLES * self.view.sample_s
         height = self.ledger.slot_conflict(branch.nodes[0], other_branch.nodes[0], since)

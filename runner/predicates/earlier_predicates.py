@@ -44,9 +44,9 @@ def uses_judge(cls: type[Predicate]) -> bool:
 
     Subclasses of ``NodeCheck`` and ``NetworkCheck`` never count, because they are newer than that interface.
     """
-    # The attributes of the most derived class that defines either method.
-    nearest_definitions = next(vars(base) for base in cls.__mro__ if {"judge", "examine"} & vars(base).keys())
-    return "examine" not in nearest_definitions and not issubclass(cls, NodeCheck | NetworkCheck)
+    # The most derived class that defines either method decides.
+    defining_class = next(base for base in cls.__mro__ if "judge" in vars(base) or "examine" in vars(base))
+    return "examine" not in vars(defining_class) and not issubclass(cls, NodeCheck | NetworkCheck)
 
 
 def decide(predicate: Predicate, view: View) -> Finding:
@@ -114,11 +114,13 @@ def _evidence(
     gaps: Mapping[str, NodeEvidence],
     facts_read: Mapping[str, set[str]],
 ) -> Evidence:
-    """Convert the result of a legacy ``judge`` to evidence.
+    """Convert the result of a legacy ``judge`` to evidence, so that missing observations are accounted for.
+
+    Such a predicate does not check that its inputs were observed. So a held result stands only for the
+    targets that were observed, and a violation becomes a gap if it may rest on a target that was not.
 
     ``gaps`` has the nodes that were not fully observed, and ``facts_read`` the facts that ``judge`` read, by
-    node. A held result needs observations of every target. A violation becomes a gap if it may rest on a
-    target in ``gaps``.
+    node.
     """
     evidence = Evidence(
         summary=finding.reason, distance=finding.distance, unit=finding.unit, overall=finding.overall
@@ -126,11 +128,13 @@ def _evidence(
     targets = view.judged(predicate) if isinstance(predicate, Targets) else view.running()
     unobserved = {node: gaps[node] for node in targets if node in gaps}
     is_cumulative = predicate.is_cumulative()  # whether it examines the whole window, not only this sample
-    # ``early`` claims that it is too soon for a result, and ``neutral`` that there is no target to check.
-    # Accept such a claim only if it is plausible. Otherwise the result is unknown.
-    if finding.answer is not Answer.VIOLATED and (finding.early or finding.neutral):
+    # The predicate may decline to judge, because it is too soon (``early``) or there is no target
+    # (``neutral``). Accept that only if it is plausible. Otherwise the result is unknown.
+    declines_to_judge = finding.answer is not Answer.VIOLATED and (finding.early or finding.neutral)
+    if declines_to_judge:
         default_hold_s = view.lately_s
-        if finding.early and view.now.t - view.span_start <= EARLY_HOLDS * default_hold_s:
+        window_just_opened = view.now.t - view.span_start <= EARLY_HOLDS * default_hold_s
+        if finding.early and window_just_opened:
             return replace(evidence, pending=Gap(finding.reason, "lengthen the window"))
         if not targets:
             return replace(evidence, nodes={})
@@ -179,9 +183,11 @@ def _overlay_gaps(
 
 
 def over_nodes(nodes: Mapping[str, Judged], share: str, *, held: str, **distance: Any) -> Finding:
-    """Combine the results of single nodes under ``share``, for a legacy predicate's ``judge`` to return.
+    """Combine the results of single nodes into one, for a legacy predicate's ``judge`` to return.
 
-    ``held`` is the reason to report if the result holds, and ``distance`` has further fields of the finding.
+    ``share`` says how many of the nodes must pass, such as ``all`` or ``50%``. ``held`` is the reason to
+    report if enough do. Otherwise the reason lists the nodes that are violated, or those that are unknown.
+    Other keyword arguments, such as ``distance`` and ``unit``, become fields of the finding.
     """
     if not nodes:
         return soundness.NO_TARGETS

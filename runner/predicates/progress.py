@@ -55,10 +55,13 @@ class Rise(NamedTuple):
 
 
 def rise(series: Series[float] | None, now: float, base: float, start: float = -inf) -> Rise | None:
-    """Measure a fact's increase from the time ``base`` to ``now``; None if the node does not report it now.
+    """Measure how much a node's fact increased from the time ``base`` to ``now``.
 
-    If the fact was not reported at ``base``, the measurement begins at its next report. The result also says
-    whether the fact changed more than once from the time ``start`` on.
+    ``series`` has the node's values. Return None if the node does not report the fact now. If it did not
+    report the fact at ``base``, the measurement begins at its next report.
+
+    ``start`` affects only the result's ``repeated``, which is true if the fact has changed more than once
+    since that time.
     """
     value = series.at(now) if series else None
     if series is None or value is None:
@@ -102,8 +105,9 @@ class IntervalPredicate(NodePredicate):
     def timing(self, view: View) -> Timing:
         """Return the fact's usual interval between rises, and the time without a rise that counts as a stall.
 
-        The interval is the declared or else the learned one. The stall time is ``INTERVALS`` times that, or
-        the longest natural gap if the intervals are random or irregular, and at least ``MIN_STALL_S``.
+        The interval is the declared ``interval``, or else the one learned from the network. The stall time is
+        ``INTERVALS`` such intervals, and at least ``MIN_STALL_S``. It is longer on a chain that has long
+        pauses even when healthy, as under proof of work.
         """
         learned = view.memory.interval(self.fact)
         if self.interval:
@@ -117,12 +121,17 @@ class IntervalPredicate(NodePredicate):
         regular = Timing(interval_s, max(MIN_STALL_S, INTERVALS * interval_s))
         if self.random is False:
             return regular
-        stall_s = max(regular.stall_s, self._longest_natural_gap_s(view, interval_s))
-        # Gaps that were seen only under faults may be natural too, but do not extend the stall time.
+        stall_s = max(regular.stall_s, self._longest_normal_pause_s(view, interval_s))
+        # Long pauses that were seen only under faults may be normal too. They do not extend the stall time,
+        # but a pause shorter than ``possible_gap_s`` is too uncertain to count as a failure.
         return Timing(interval_s, stall_s, possible_gap_s=view.memory.possible_gaps_s.get(self.fact, 0.0))
 
-    def _longest_natural_gap_s(self, view: View, interval_s: float) -> float:
-        """Return the longest time between two rises that is normal for the fact; 0 without an estimate."""
+    def _longest_normal_pause_s(self, view: View, interval_s: float) -> float:
+        """Return the longest time between two rises that a healthy chain may show; 0 without an estimate.
+
+        ``interval_s`` is the usual time between rises. If the rises are declared to be random, the result
+        follows from that time. Otherwise it is estimated from the intervals observed so far.
+        """
         if self.random or self.fact in view.memory.random_facts:
             # Allow the mean plus ``SPREADS`` standard deviations. In a Poisson process, the two are equal.
             return (1 + SPREADS) * interval_s
@@ -172,21 +181,22 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         return self
 
     def timing(self, view: View) -> Timing:
-        """Return the block interval, and a stall time that allows for slots that a fault leaves empty.
+        """Return the block interval and the stall time, which is longer if a fault leaves slots empty.
 
-        A slot stays empty if its proposer is stopped or unreachable. ``random: false`` disables this
-        allowance.
+        A slot gets no block if its proposer is stopped or unreachable. Several empty slots in a row must not
+        be mistaken for a stall. ``random: false`` disables this allowance.
         """
         timing = super().timing(view)
         if timing.interval_s is None or self.random is False or self.fact not in ("height", "head"):
             return timing
-        gap_slots = slot_timing.longest_gap(view, self.judged(view))
-        gap_s = gap_slots * timing.interval_s
-        # Such gaps occur only in 'during', where a pause may last twice the stall time. A stall time of half
-        # the gap therefore allows the whole gap.
-        if gap_s <= 2 * timing.stall_s:
+        slots_between_blocks = slot_timing.longest_gap(view, self.judged(view))  # 0 outside 'during'
+        pause_s = slots_between_blocks * timing.interval_s
+        # 'during' allows a pause of twice the stall time, so the stall time must be at least half the pause.
+        if pause_s <= 2 * timing.stall_s:
             return timing
-        return Timing(timing.interval_s, stall_s=gap_s / 2, possible_gap_s=max(gap_s, timing.possible_gap_s))
+        return Timing(
+            timing.interval_s, stall_s=pause_s / 2, possible_gap_s=max(pause_s, timing.possible_gap_s)
+        )
 
     def is_cumulative(self) -> bool:
         """Return True if a total increase (``gain``) is required, which is decided at the window's end."""
@@ -232,11 +242,7 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         # A node that may have reached ``gain`` while it was unobserved is a gap, not a failure.
         if self.gain is not None:
             nodes |= self._undated_gains(view, nodes)
-        # In a recovery: for each node, the latest start of the recovery that its rises confirm.
-        confirmations = self._confirmations(view, rises, timing)
-        # The evidence's ``distance`` is the largest increase that a failing node lacks.
-        failed = (node_rise for node_rise, (outcome, _) in outcomes.items() if outcome is Observed.MISMATCH)
-        shortfalls = (self._shortfall(node_rise, required_speed) for node_rise in failed)
+        confirmations = self._confirmations(view, rises, timing)  # empty outside ``after``
         # With ``rate``, report the start of the shortest period over which a node's speed was measured.
         measured_from = None
         if required_speed and outcomes:
@@ -246,12 +252,17 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
             nodes=nodes,
             share=self.share,
             remedy=_remedy(timing) if outcomes else "",
-            distance=max(shortfalls, default=0.0),
+            distance=self._largest_shortfall(outcomes, required_speed),
             unit="heights",
             confirmed=parse_share(self.share).latest(confirmations),
             confirmations=confirmations,
             measured_from=measured_from,
         )
+
+    def _largest_shortfall(self, outcomes: Mapping[Rise, NodeEvidence], required_speed: float) -> float:
+        """Return the most heights by which a failing node missed the required increase; 0 if none fails."""
+        failed = (node_rise for node_rise, (outcome, _) in outcomes.items() if outcome is Observed.MISMATCH)
+        return max((self._shortfall(node_rise, required_speed) for node_rise in failed), default=0.0)
 
     def _shortfall(self, node_rise: Rise, required_speed: float) -> float:
         """Return by how much a failing node missed the required increase: at least one height."""
@@ -259,18 +270,21 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         return max(1.0, required - node_rise.increase)
 
     def halt_limit(self, view: View, allowance_s: float) -> ProgressLimit | None:
-        """Return the longest halt that still passes: the allowed pause plus ``allowance_s``.
+        """Return how long the chain could halt without failing this check.
 
-        ``allowance_s`` is how long the window excuses failures. Return None if there is no such limit,
-        because a total ``gain`` is required or the block interval is unknown.
+        That is the pause which this predicate allows, plus ``allowance_s``, the time for which the window
+        tolerates a failing check. For example, a pause of 6 s and an allowance of 1 s give 7 s.
+
+        Return None if there is no such limit, because a total ``gain`` is required or the block interval is
+        unknown.
         """
         timing = self.timing(view)
         if self.gain is not None or timing.interval_s is None:
             return None
         speed = self.rate * self._usual_speed(view, timing) if self.rate else 0.0
         pause_s = self._max_pause_s(view, timing, speed)
-        # If the intervals may be irregular, a longer pause is only a coverage gap. Gaps are excused for up to
-        # the time resolution.
+        # On a chain whose intervals may be irregular, exceeding ``pause_s`` makes a sample unknown instead of
+        # failed. Unknown samples are tolerated for as long as the time resolution.
         if timing.possible_gap_s > pause_s:
             allowance_s = max(allowance_s, resolution_s(view.sample_s))
         return ProgressLimit(self.fact, timing.interval_s, pause_s + allowance_s)
@@ -294,11 +308,14 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
     def _rises(self, view: View, timing: Timing, required_speed: float) -> dict[str, Rise | None]:
         """Measure the fact's recent increase at each target; None for a node that does not report the fact.
 
-        ``required_speed`` is in units per second, or 0 if none is required. Recently stopped nodes are left
-        out, except in ``after`` and ``before``, which have a deadline.
+        A node that was stopped recently has had no time to make progress, so it is normally left out. It is
+        included in ``after`` and ``before``, where the window's deadline gives it that time.
+
+        ``required_speed`` is in units per second, or 0 if none is required.
         """
         now, series = view.now.t, view.memory.series(self.fact)
         max_pause_s = self._max_pause_s(view, timing, required_speed)
+        # Rises count from ``earliest`` on, and only those of the last ``lookback_s`` seconds.
         earliest, lookback_s = self._measured_period(view, timing, required_speed, max_pause_s)
         exempts_stopped_nodes = not view.has_deadline
         recent_since = max(earliest, now - max_pause_s)
@@ -331,7 +348,11 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
     def _measured_period(
         self, view: View, timing: Timing, required_speed: float, max_pause_s: float
     ) -> tuple[float, float]:
-        """Return the earliest time from which a rise counts, and the most seconds to look back from now.
+        """Limit the period over which a node's rise is measured. Return (earliest start, greatest length).
+
+        The caller measures from the later of two times: the earliest start, and the greatest length before
+        now. For example, (20, 6) means that the measurement starts at 20 s when it is 23 s, and at 24 s when
+        it is 30 s. An infinite value sets no limit.
 
         ``required_speed`` is in units per second, or 0 if none is required. ``max_pause_s`` is the longest
         time that the fact may go without a rise.
@@ -339,7 +360,7 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         # A gain is the total since the fault first took effect, or since the window opened.
         if self.gain is not None:
             return view.effect(first=True), inf
-        # A rise before the fault is no progress during it, and a rise before its end is no recovery.
+        # ``during`` counts only the rises under the fault, and ``after`` only those since the fault ended.
         fault_visible_from = view.effect()
         if view.phase == "during":
             earliest = fault_visible_from
@@ -347,7 +368,7 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
             earliest = view.since  # the opening of the window
         else:
             earliest = -inf
-        # A speed is measured inside the window, but may reach back one stall time while the window is young.
+        # Measure a speed inside the window. If it opened less than a stall time ago, go back that far.
         if required_speed and view.phase in ("during", "always"):
             earliest = max(earliest, min(view.span_start, view.now.t - timing.stall_s))
         # With an unknown interval, any earlier rise is enough to start the faults or to fire a trigger.
@@ -359,10 +380,14 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         return earliest, max_pause_s
 
     def _stall_across_stops(self, view: View, node: str, allowance_s: float) -> Rise | None:
-        """Return the node's rise of zero if the fact has stalled across two or more stops; otherwise None.
+        """Detect a stall at a node that is stopped again and again. Return its zero rise, or None.
 
-        It is a stall if the node ran for ``allowance_s`` without a change, plus time to catch up. That extra
-        time equals the time for which the node was stopped, up to ``allowance_s``.
+        A recently stopped node need not show progress, so repeated stops could hide a stall. This adds up the
+        time for which the node has run since its fact last changed, if it was stopped at least twice.
+
+        It is a stall if that total reaches ``allowance_s`` plus time to catch up. The node gets as long to
+        catch up as it was stopped, but at most ``allowance_s``. For example, with an allowance of 6 s and two
+        stops of 1 s each, the node has stalled after running for 8 s.
         """
         series, now = view.memory.series(self.fact).get(node), view.now.t
         if series is None or series.at(now) is None:
@@ -383,11 +408,13 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         return rise(series, now, pause_start)
 
     def _stall_across_flaps(self, view: View, node: str, allowance_s: float) -> Rise | None:
-        """Return the node's measurement if the fact has stalled under a flapping fault; otherwise None.
+        """Detect a stall under a fault that is switched on and off. Return the node's measurement, or None.
 
-        It is a stall if the fact has not risen in the last ``allowance_s``. That time may span several
-        activations of the fault, but must lie after the first. The node must have been running and observed
-        throughout, give or take half a sample.
+        Each activation of such a fault may be too short to show a stall. This therefore examines the last
+        ``allowance_s`` seconds, even if they span several activations. It is a stall if the fact did not rise
+        in that period, although the node was running and observed.
+
+        The period must not begin before the fault's first activation.
         """
         baseline_time = view.now.t - allowance_s
         if baseline_time < view.effect(first=True) or view.memory.was_down(node, baseline_time):
@@ -402,7 +429,8 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
     def _max_pause_s(self, view: View, timing: Timing, required_speed: float) -> float:
         """Return the longest time that the fact may go without a rise.
 
-        That is the stall time or, if longer, the time after which a block is overdue at ``required_speed``.
+        That is normally the stall time. It is longer under a fault, and if ``required_speed`` (units per
+        second; 0 for none) is so low that blocks may be further apart.
         """
         # Under a fault, proposers miss their turns, so allow a second stall time and one polling interval.
         extra_s = (
@@ -410,14 +438,16 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
             if view.phase == "during"
             else 0.0
         )
+        # At the required speed, a block takes 1 / speed seconds, and is overdue after ``DUE`` times that.
         block_overdue_s = DUE / required_speed if required_speed else 0.0
         return max(timing.stall_s + extra_s, block_overdue_s)
 
     def _outcome(self, view: View, node_rise: Rise, timing: Timing, required_speed: float) -> NodeEvidence:
-        """Classify one node's rise as a match, a mismatch, a coverage gap or still pending, with a reason.
+        """Decide whether one node's rise shows enough progress, and give the reason.
 
-        With ``gain``, only the total increase counts. Otherwise the node must not have stalled, must have
-        risen and, with ``rate``, must have reached ``required_speed`` (units per second; 0 if unknown).
+        With ``gain``, only the total increase counts. Otherwise the checks are, in order: the node has not
+        stalled, it has been measured for long enough, and it has reached ``required_speed``. That speed is in
+        units per second, or 0 if no ``rate`` is set or the usual speed is unknown.
         """
         if self.gain is not None:
             since = view.at(view.now.t - node_rise.measured_s)
@@ -428,11 +458,13 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         text = node_rise.describe(self.fact)
         if timing.interval_s is None and node_rise.increase <= 0:
             return Observed.GAP, f"{text}, {UNKNOWN_INTERVAL}"
+        # The pause is the time since the last rise or, without a rise, the whole measured period.
         paused_s = view.now.t - node_rise.paused_since if node_rise.increase > 0 else node_rise.measured_s
         if self._has_stalled(view, node_rise, paused_s, timing, required_speed):
             text = f"{self.fact} did not rise in {paused_s:.1f} s"
-            # On a chain with irregular intervals, a pause shorter than ``possible_gap_s`` may be natural.
-            if view.now.t - node_rise.changed < timing.possible_gap_s:
+            # A chain with irregular intervals may pause for up to ``possible_gap_s`` even when healthy.
+            last_changed_at = node_rise.changed
+            if view.now.t - last_changed_at < timing.possible_gap_s:
                 return Observed.GAP, f"{text}, but its intervals are irregular"
             return Observed.MISMATCH, text
         if undecided := self._undecided_outcome(view, node_rise, paused_s, timing, required_speed):
@@ -449,10 +481,13 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
     def _undecided_outcome(
         self, view: View, node_rise: Rise, paused_s: float, timing: Timing, required_speed: float
     ) -> NodeEvidence | None:
-        """Return why a node that has not stalled cannot be judged yet, or None if it can.
+        """Return why it is not yet known whether a node makes progress, or None if it can be judged.
 
-        ``paused_s`` is the time since its last rise. ``required_speed`` is in units per second, or 0 if no
-        ``rate`` is required or the usual speed is unknown.
+        The caller has found that the node has not stalled, but that alone does not prove progress. For
+        example, a node that was measured for only 1 s may have neither stalled nor risen.
+
+        ``paused_s`` is the time since the node's last rise. ``required_speed`` is in units per second, or 0
+        if no ``rate`` is required or the usual speed is unknown.
         """
         # When the window has closed, a single rise followed by a long pause does not prove progress.
         rose_only_once = view.window_has_closed and node_rise.increase > 0 and not node_rise.repeated
@@ -478,10 +513,14 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
     def _has_stalled(
         self, view: View, node_rise: Rise, paused_s: float, timing: Timing, required_speed: float
     ) -> bool:
-        """Return whether a pause of ``paused_s`` is long enough to be a stall.
+        """Return whether a node whose fact has not risen for ``paused_s`` has stalled.
 
-        The limit can be shorter where waiting cannot help: when the window closes without any rise in it, and
-        in a recovery that has had no rise yet.
+        The usual limit (``_max_pause_s``) includes extra time under a fault and for a low ``required_speed``.
+        Three cases have a limit of their own:
+
+        - The window has closed, and the fact did not rise in all of it. No extra time is given.
+        - The window has closed, and the pause began before it opened. Only the fault earns extra time.
+        - In a recovery without a required speed, the fact has not risen yet. It has ``DUE`` block intervals.
         """
         if timing.interval_s is None:
             return False
@@ -491,20 +530,23 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         covers_window = measured_from <= view.since + view.sample_s
         paused_before_window = node_rise.paused_since <= view.since
         if view.window_has_closed and has_not_risen and covers_window:
-            limit_s = timing.stall_s  # without the extra time under a fault
+            limit_s = timing.stall_s
         elif view.window_has_closed and paused_before_window:
-            limit_s = self._max_pause_s(view, timing, required_speed=0.0)  # no extra time for a low speed
+            limit_s = self._max_pause_s(view, timing, required_speed=0.0)
         elif view.phase == "after" and has_not_risen and not required_speed:
-            limit_s = DUE * timing.interval_s  # only until the first rise is overdue
+            limit_s = DUE * timing.interval_s
         # Without a rise, the pause is the measured period, which sampling can shorten slightly.
         jitter_s = view.sample_s / 2 if has_not_risen else 0.0
         return paused_s >= limit_s - jitter_s
 
     def _undated_gains(self, view: View, nodes: dict[str, NodeEvidence]) -> dict[str, NodeEvidence]:
-        """Return a gap for each failing node that may have reached ``gain`` while it was unobserved.
+        """Return a gap for each node that may fail ``gain`` only because it was observed too late.
 
-        Such a node was first observed more than two samples after the measurement should have begun, and has
-        risen by ``gain`` since its last report before that. The rise may or may not precede the window.
+        For example, ``gain`` is 5 and counts from 10 s. A node reports height 100 at 9 s, is silent until 20
+        s, and then stays at 106. No rise was measured, but the 6 blocks may have come after 10 s, so the node
+        is not known to have failed.
+
+        ``nodes`` has each node's outcome so far. Too late means by more than two samples.
         """
         series, measure_from = view.memory.series(self.fact), view.effect(first=True)
         gaps: dict[str, NodeEvidence] = {}
@@ -519,30 +561,34 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         return gaps
 
     def _confirmations(self, view: View, rises: dict[str, Rise | None], timing: Timing) -> dict[str, float]:
-        """Return, by node, the latest time at which a recovery may have begun and still count as confirmed.
+        """Return, for each node, the latest start of a recovery that its rises confirm.
 
-        A recovery is confirmed by a rise at least ``DUE`` block intervals after its start. The time is thus
-        that long before the node's last rise (``paused_since``), or -inf if the node has not risen. The
-        result is empty outside ``after``, and with ``gain``.
+        One rise does not show that a recovery lasts. The fact must also rise at least ``DUE`` block intervals
+        after the recovery began. For example, if that is 3 s and a node last rose at 20 s, a recovery that
+        began by 17 s is confirmed. A node that has not risen confirms nothing, and gets -inf.
+
+        The result is empty outside ``after``, and with ``gain``.
         """
         if view.phase != "after" or self.gain is not None:
             return {}
         due_s = DUE * (timing.interval_s or MIN_STALL_S)
         return {
+            # The node's current pause began with its last rise.
             node: node_rise.paused_since - due_s if node_rise and node_rise.increase > 0 else -inf
             for node, node_rise in rises.items()
         }
 
     def _usual_speed(self, view: View, timing: Timing) -> float:
-        """Return the fact's median increase per second before the first fault; 0 if it is unknown.
+        """Return the fact's increase per second in the healthy network, of which ``rate`` is a percentage.
 
-        If no node had enough rises then, the speed follows from the declared or learned block interval.
+        That is the median of the nodes' speeds before the first fault. If no node rose often enough to be
+        measured, the speed is derived from the declared or learned block interval. Without that too, it is 0.
         """
         memory = view.memory
         if self.fact in memory.rates:  # cached by an earlier call
             return memory.rates[self.fact]
         until = min(view.now.t, memory.first_fault)
-        # Measure from some time before the timeline's zero, at which the steady state was reached.
+        # The first fault may directly follow the steady state (``view.zero``), so begin well before that.
         steady_at = min(until, view.zero or until)
         since = steady_at - max(BASELINE_S, 2 * timing.stall_s)
         speeds = [
@@ -632,7 +678,11 @@ class Stalled(IntervalPredicate, name="stalled", short="fact"):
         return "" if self.interval or throughout else self.fact
 
     def examine(self, view: View) -> Evidence:
-        """Compare the fact's increase at each target with the increase that still counts as stalled."""
+        """Measure how much the fact increased at each target, and decide whether the node has stalled.
+
+        The measurement normally covers the last stall time. If ``during`` or ``always`` requires a stall, it
+        covers the whole window instead, because the fact must not rise anywhere in it.
+        """
         timing, series = self.timing(view), view.memory.series(self.fact)
         spans_window = view.phase in ("during", "always")
         # Under ``not``, or if ``share`` limits the number of stalled nodes, a stall fails the expectation.
@@ -640,8 +690,6 @@ class Stalled(IntervalPredicate, name="stalled", short="fact"):
         # An epoch count rises at fixed times, so fewer intervals prove that it has stalled.
         if timing.interval_s and not stall_is_failure and slot_timing.counts_epochs(view, self.fact):
             timing = timing._replace(stall_s=max(MIN_STALL_S, slot_timing.STALL_EPOCHS * timing.interval_s))
-        # A required stall must span the whole window. A forbidden one is sought in the last stall time only,
-        # so that one early rise does not rule it out for the rest of the window.
         lookback_s = inf if spans_window and not stall_is_failure else timing.stall_s
         window_start = view.span_start if spans_window else -inf
         measure_from = max(window_start, view.now.t - lookback_s)
@@ -667,7 +715,12 @@ class Stalled(IntervalPredicate, name="stalled", short="fact"):
         )
 
     def _outcome(self, view: View, series: Series[float], node_rise: Rise, timing: Timing) -> NodeEvidence:
-        """Classify one node: it rose by more than ``gain``, has paused long enough, or is still undecided."""
+        """Decide whether one node has stalled, and give the reason.
+
+        ``series`` has the node's values, and ``node_rise`` their recent increase. The node has not stalled if
+        it rose by more than ``gain``, the increase that a stall may include. Otherwise it has stalled once
+        its pause has lasted for the stall time, less one sample. Until then, the outcome is pending.
+        """
         measured_from = view.now.t - node_rise.measured_s
         text = f"{self.fact} rose by {node_rise.increase:g} since {view.at(measured_from)}"
         if node_rise.increase > self.gain:
@@ -685,9 +738,13 @@ class Stalled(IntervalPredicate, name="stalled", short="fact"):
         )
 
     def _pause_start(self, view: View, series: Series[float], measured_from: float) -> float:
-        """Return the time from which a node's fact counts as paused.
+        """Return when a node's current pause began, so that its length can be compared with the stall time.
 
-        ``series`` holds the node's values, and their increase was measured from the time ``measured_from``.
+        That is normally the fact's last change. In ``during`` and ``always``, and with ``gain``, an older
+        pause counts only from ``measured_from``, the start of the period over which the node's increase was
+        measured. In ``during``, it counts from the fault's visible effect if that is earlier.
+
+        ``series`` has the node's values.
         """
         if view.phase == "during":
             fault_visible_from = view.effect()

@@ -24,10 +24,12 @@ Selected = tuple[Bound, str]
 def over_selections(
     filtered: Sequence[Targets], view: View, judge: Callable[[View], Finding], *, cumulative: bool
 ) -> Finding:
-    """Call ``judge`` with every set of nodes that the targets' ``where`` filters may select.
+    """Judge a check whose targets have a ``where`` filter, although some nodes may lack the filter's fact.
 
-    A node is uncertain if it is not known whether it meets a filter. The result stands only if it is the same
-    with every subset of the uncertain nodes added. Otherwise, or if they are too many to try, it is unknown.
+    Such a node is uncertain: it may or may not be a target. ``judge`` is therefore called with every
+    combination of the uncertain nodes. For example, if n1 meets the filter and n2 is uncertain, it is called
+    for {n1} and for {n1, n2}. If all calls agree, that is the result. If they differ, or if there are too
+    many uncertain nodes to try, the result is unknown.
 
     ``filtered`` are the target fields that have a ``where``. With ``cumulative``, a node is selected if it
     has met the filter at any time in the window.
@@ -60,7 +62,9 @@ def over_selections(
     ):
         return finding
     unknown = _uncertain_selection({key: outcomes[key] for key in uncertain})
-    return unknown._replace(silent_since=judge_with(certain.union(uncertain)).silent_since)
+    # Report since when a possible target has been silent, because a long silence fails a recovery.
+    with_all_uncertain = judge_with(certain.union(uncertain))
+    return unknown._replace(silent_since=with_all_uncertain.silent_since)
 
 
 def _nonempty_subsets(candidates: Sequence[Selected]) -> Iterator[tuple[Selected, ...]]:
@@ -90,17 +94,18 @@ def _uncertain_selection(uncertain: Mapping[Selected, Observed]) -> Finding:
 def _empty_selection(targets: Targets, view: View, vacuous: Finding) -> Finding:
     """Return the result of a sample at which nodes are running, but none meets ``where``.
 
-    ``share`` is the portion of the targets that must comply. If it requires at least one node, the result is
-    a violation. Otherwise it is ``vacuous``, the unknown result of checking no nodes, with a new reason.
+    The result depends on ``share``, the portion of the targets that must comply. A share that needs at least
+    one node, such as ``any`` or ``2``, is violated. Any other share has nothing to check. The result is then
+    ``vacuous``, the unknown result of checking no nodes, with a new reason.
     """
     share = vars(targets).get("share")  # not every kind of targets has this field
     reason = f"no node meets 'where: {targets.where}'"
-    # ``least(0)`` is the number of nodes that the share requires of an empty selection. ``most`` is exempt,
-    # although a majority of no nodes is computed as 1.
-    if isinstance(share, str) and parse_share(share).kind != "most" and parse_share(share).least(0):
+    share_rule = parse_share(share) if isinstance(share, str) else None
+    # ``most`` names no fixed number of nodes, although ``least`` computes a majority of no nodes as 1.
+    if share_rule is not None and share_rule.kind != "most" and share_rule.least(total=0):
         return Finding(Answer.VIOLATED, f"{reason}, {share} wanted")
     # "At most N" is met by an empty selection, but a recovery needs evidence up to the end of its window.
-    is_met = isinstance(share, str) and parse_share(share).is_capped and view.phase != "after"
+    is_met = share_rule is not None and share_rule.is_capped and view.phase != "after"
     # An unknown result counts as a coverage gap unless it is neutral.
     is_neutral = is_met or view.phase in ("before", "trigger")
     remedy = "select the targets with 'of', or require one with 'share: any'"

@@ -95,10 +95,11 @@ def value_caveats(load: WorkloadHistory, lookup: str) -> tuple[str, ...]:
 
 
 def require_audit(evidence: Evidence, load: WorkloadHistory, view: View, *, every_node: bool) -> Evidence:
-    """Require the final read-back, from every node that should be running or from at least one.
+    """Add to ``evidence`` the requirement that the writes were read back at the end of the run.
 
-    Return ``evidence`` with that coverage added. With ``every_node``, unrecorded responses and blocks that
-    may be outdated are gaps too.
+    With ``every_node``, the read-back must be complete at every node that should be running. Anything else
+    that could hide a lost write, such as an unrecorded response, is then a gap too. Without ``every_node``,
+    one complete read-back is enough.
     """
     unread = missing(load).unread  # node → why its read-back is incomplete
     required = len(load.running_readers)
@@ -106,7 +107,7 @@ def require_audit(evidence: Evidence, load: WorkloadHistory, view: View, *, ever
         reader, reason = next(iter(unread.items()))
         remedy = f"increase 'find.within', or leave {reader} out of 'find.at' if it cannot serve 'find'"
         gap = Gap(f"the final read-back from {reader} is incomplete: {reason}", remedy)
-    else:  # reported only if no node is required
+    else:  # Every required node was read, so the only possible problem is that there was none.
         gap = Gap("no node of 'find.at' was running at the end", "end the faults before the run ends")
     # The gap is reported only if fewer nodes than the minimum were read. None stands for all required nodes.
     minimum = None if every_node else 1
@@ -205,7 +206,7 @@ def _has_resynced(load: WorkloadHistory, reader: str, t: float, view: View) -> b
     unwiped_chains = [
         ledger.latest[other] for other in load.readers if other not in load.wiped and other in ledger.latest
     ]
-    return any(
-        height >= read_back.height(t) and any(chain.get(height) == digest for chain in unwiped_chains)
-        for height, digest in ledger.latest.get(reader, {}).items()
-    )
+    for height, digest in ledger.latest.get(reader, {}).items():
+        if height >= read_back.height(t) and any(chain.get(height) == digest for chain in unwiped_chains):
+            return True
+    return False

@@ -220,12 +220,14 @@ def assign_hosts(words: str | list[str] | None, count: int, loc: Loc, context: C
             context.report.add(loc, "'host' is for networks on several hosts (driver: ssh)", key=True)
         return ()
     selected = _select_hosts(ensure_list(words) or [ALL], context.hosts, loc, context)
-    # ``unusable_hosts`` maps each host with unknown connection settings to the reason. Such a host is an
-    # error only if it gets a node, or if it is the first host that one of the given selectors matches.
-    first_of_each = [host for selector in ensure_list(words) for host in context.hosts.get(selector, ())[:1]]
-    required_hosts = (*selected[:count], *first_of_each)
-    if unusable := next((host for host in required_hosts if host in context.unusable_hosts), None):
-        context.report.add(loc, f"the inventory cannot be used: {context.unusable_hosts[unusable]}")
+    # A host whose connection settings are unusable is an error only if the group needs it. It needs the hosts
+    # that get a node, and the first match of each selector, which covers any host given by name.
+    needed_hosts = selected[:count]
+    for selector in ensure_list(words):
+        needed_hosts += context.hosts.get(selector, ())[:1]
+    if unusable := next((host for host in needed_hosts if host in context.unusable_hosts), None):
+        reason = context.unusable_hosts[unusable]
+        context.report.add(loc, f"the inventory cannot be used: {reason}")
     _warn_of_unused_hosts(selected, count, group_loc=loc[:-1], context=context)
     return tuple(selected[i % len(selected)] for i in range(count)) if selected else ()
 

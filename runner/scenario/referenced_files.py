@@ -85,7 +85,11 @@ def _mentioned_files(scenario: Scenario) -> tuple[dict[str, bool], set[str]]:
 
 
 def _all_mentions(scenario: Scenario) -> list[tuple[tuple[str, ...], list[str]]]:
-    """Return each value of a scenario or its deployment that may name files, as (keys to it, its strings)."""
+    """Return every value of a scenario or its deployment that may name files.
+
+    Each item has the keys that lead to the value, and the value's strings. For example: ``(("network",
+    "deploy", "files"), ["compose.yaml"])``.
+    """
     mentions = list(_mentions(scenario.resolved, ()))
     if deploy := scenario.network.deploy:
         mentions += _deployment_mentions(deploy, scenario.folder)
@@ -118,8 +122,11 @@ def _mentioned_paths(
 ) -> tuple[list[str], list[str]]:
     """Return the existing files that one scenario value names, and the folders that it passes to the nodes.
 
+    For example, ``run: ./node --keys keys/`` gives the file ``node`` and the folder ``keys``.
+
     ``keys`` lead to the value, and ``words`` are its strings, with paths relative to ``folder``.
-    ``is_release`` is whether the value configures the nodes rather than the test.
+    ``python_path`` has the scenario's PYTHONPATH entries. ``is_release`` is whether the value configures the
+    network rather than the test.
     """
     if keys[-1] in _PATHS:  # plain paths, as opposed to a command line
         paths = [_absolute(word, folder) for word in words]
@@ -127,7 +134,8 @@ def _mentioned_paths(
     is_node_command = is_release and keys[-1] == "run"
     command_files = CommandFiles(words, folder, search=is_node_command, python_path=python_path)
     files = sorted(command_files.files)
-    if not is_release or "setup" in keys or "deploy" in keys:
+    is_passed_to_nodes = is_release and "setup" not in keys and "deploy" not in keys
+    if not is_passed_to_nodes:
         return files, []
     # Variables such as PATH also name system folders, so only a node's command may point outside ``folder``.
     return files, [path for path in command_files.folders if is_node_command or path.startswith(f"{folder}/")]
@@ -198,7 +206,10 @@ def _folder_references(folders: Iterable[str], scenario: Scenario) -> Iterator[R
 
 
 def members(path: str) -> list[str]:
-    """Return a file itself, or the files below a folder without hidden folders and Python's caches."""
+    """Return the files below a folder, at most ``MAX_FILES``. For a file, return only that file.
+
+    Hidden folders and Python's caches are skipped.
+    """
 
     def walk() -> Iterator[str]:
         for root, folders, files in os.walk(path):
@@ -207,7 +218,8 @@ def members(path: str) -> list[str]:
             )
             yield from (os.path.join(root, name) for name in sorted(files))
 
-    return list(filter(os.path.isfile, islice(walk(), MAX_FILES) if os.path.isdir(path) else [path]))
+    candidates = islice(walk(), MAX_FILES) if os.path.isdir(path) else [path]
+    return [candidate for candidate in candidates if os.path.isfile(candidate)]
 
 
 def _mentions(value: Any, keys: tuple[str, ...]) -> Iterator[tuple[tuple[str, ...], list[str]]]:

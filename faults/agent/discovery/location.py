@@ -187,11 +187,14 @@ class NodeLocation:
         return FoundProcesses(process, f"/proc/{process.pid}/ns/net", self.group)
 
     def _find(self, foreign: ExcludedProcesses) -> FoundProcesses:
-        """Find the node's processes, in its known cgroup if possible. Raises NotFound.
+        """Find the node's processes. Raises NotFound.
 
-        A full discovery (``find``) may query systemd or the container engine. While a cgroup is known, that
-        happens only if the cgroup is empty, and at most every ``_QUERY_INTERVAL_S``. ``foreign`` has the
-        processes that never belong to a node.
+        A full discovery (``find``) can be slow, because it may query systemd or the container engine. So for
+        a container, pod or systemd unit whose cgroup is known, look in that cgroup first. If it is empty, the
+        node may have restarted in a new cgroup. A full discovery then follows, but at most every
+        ``_QUERY_INTERVAL_S``.
+
+        ``foreign`` has the processes that never belong to a node.
         """
         method, cgroup = self.what.way, self.group
         if cgroup is None:

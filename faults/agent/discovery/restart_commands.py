@@ -107,12 +107,13 @@ class _CommandRestart:
         if is_active and now() < self._policy_deadline:
             return False
         self._state_before_start, self._exits_before_start = state, node.exit_count
-        # The command resets the supervisor's restart counter. Note if that may erase a failed start.
+        # The supervisor's restart counter can reveal a crash that the agent missed, but the command resets
+        # it. Note if that may destroy such evidence.
         if node.restart_offset is not None and is_active:
-            # ``restart_offset`` is the supervisor's restart counter minus the exits that the agent has seen.
+            # The counter's value if the agent has seen every exit. ``restart_offset`` aligns the two counts.
             expected_restarts = node.restart_offset + self._exits_before_start
-            has_failed = (state.restarts or 0) > expected_restarts
-            node.is_counter_lost = has_failed or state.status == "running"
+            has_unseen_exit = (state.restarts or 0) > expected_restarts
+            node.is_counter_lost = has_unseen_exit or state.status == "running"
         _enqueue(self._loop, node, self._start_command)
         return True
 
@@ -143,11 +144,12 @@ class _CommandRestart:
         """Wait for the node's process after the command has run, and watch for an early exit."""
         loop, node = self._loop, self._node
         self._overdue_timer.cancel()
-        # ``restart_offset`` is the supervisor's restart counter minus the exits that the agent has seen. The
-        # command has reset that counter to 0, and a restart that was still pending may raise it to 1.
+        # To detect missed crashes, the agent compares its own count of exits with the supervisor's restart
+        # counter. The command has reset that counter, so store the new difference between the two.
         if node.restart_offset is not None:
-            pending_restarts = int(self._state_before_start.status != "exited")
-            node.restart_offset = pending_restarts - self._exits_before_start
+            # A restart that was still pending may raise the counter from 0 to 1.
+            counter_after_reset = 0 if self._state_before_start.status == "exited" else 1
+            node.restart_offset = counter_after_reset - self._exits_before_start
         loop.after(_APPEAR_TIMEOUT_S, partial(self._fail, "none of its processes appeared"))
         if node.spec.state and self._on_crash:
             on_state = partial(_report_exit, node, self._on_crash)
@@ -176,9 +178,13 @@ def _report_exit(node: Node, crashed: Callable[[int], None], state: SupervisorSt
 def _poll_state(
     loop: Loop, node: Node, awaited: Awaited, handle: Callable[[SupervisorState], bool], delay_s: float
 ) -> None:
-    """Run the node's ``state`` command with backoff, until ``handle`` returns True or the wait ends.
+    """Poll a node's supervisor with the ``state`` command, until ``handle`` returns True for a state.
 
-    The wait has ended once ``node.on_external_start`` is no longer the callback ``awaited``.
+    The first poll comes after ``delay_s``, and the delay then doubles up to a limit.
+
+    The polls serve one pending start of the node, which its callback ``awaited`` identifies. They also stop
+    when that start has finished or was cancelled: ``node.on_external_start`` then no longer holds that
+    callback.
     """
 
     def on_state(state: SupervisorState) -> None:
@@ -305,11 +311,16 @@ def is_stopping(node: Node) -> bool:
 
 
 def finish_wait(node: Node, pid: int | None) -> None:
-    """Pass a started node's new pid to its waiting callback; None cancels the wait.
+    """End the wait for a node's start, by passing the new ``pid`` to the waiting callback, if any.
 
-    A process is ignored while the ``down`` command is running: that command will stop it, and the node would
-    stay down permanently.
+    A ``pid`` of None cancels the wait. A process that appears while the node is still being stopped is
+    ignored, and the wait goes on. That process is about to be killed, so accepting it would leave the node
+    down for good.
     """
-    if node.on_external_start and (pid is None or not is_stopping(node)):
-        awaited, node.on_external_start = node.on_external_start, None
-        awaited(pid, None)
+    on_started = node.on_external_start
+    if not on_started:
+        return
+    if pid is not None and is_stopping(node):
+        return
+    node.on_external_start = None
+    on_started(pid, None)  # no error

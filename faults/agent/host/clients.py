@@ -128,16 +128,22 @@ class SocketChannel:
         self._loop.when_readable(self._listener.fileno(), self._accept)
 
     def send(self, line: bytes) -> None:
-        """Send an event, buffering it for replay, or a reply if its connection is still current."""
+        """Send an event or a reply from the agent to the client.
+
+        An event is also numbered and buffered, so that it can be replayed after a reconnect. A reply is
+        dropped if its request came from an earlier connection.
+        """
         if line.startswith(_EVENT):
             numbered = self._events.number(line)
             if self._client:
                 self._client.send(numbered)
             return
-        # The high bits of a reply's ID hold the connection number, which is removed before sending.
         match = _ID.match(line)
-        if self._client and match and int(match[1]) >> _ID_BITS == self._connection_number:
-            request_id = int(match[1]) & ((1 << _ID_BITS) - 1)
+        if match is None:
+            return
+        # ``_forward_request`` put the connection number into the high bits of the ID. Take it out again.
+        connection_number, request_id = divmod(int(match[1]), 1 << _ID_BITS)
+        if self._client and connection_number == self._connection_number:
             self._client.send(b'{"id": %d%s' % (request_id, line[match.end() :]))
 
     def drain(self) -> None:
@@ -227,13 +233,13 @@ class SocketChannel:
         """
         if b'"ack"' in line and self._handle_ack(line):  # the cheap search avoids parsing most lines
             return
-        # ``_ID`` matches only a leading ``id`` key, so other requests are re-encoded. An ID that needs more
-        # than ``_ID_BITS`` leaves no room for the connection number, and is passed on without it.
+        id_limit = 1 << _ID_BITS  # the bits from here on are reserved for the connection number
+        # ``_ID`` matches only a leading ``id`` key, so other requests are re-encoded.
         match = _ID.match(line)
-        if match is None or (int(match[1]) >> _ID_BITS) != 0:
+        if match is None or int(match[1]) >= id_limit:
             line = _with_id_first(line)
             match = _ID.match(line)
-        if match and (int(match[1]) >> _ID_BITS) == 0:
+        if match and int(match[1]) < id_limit:  # a larger ID is passed on without the connection number
             request_id = int(match[1]) | (self._connection_number << _ID_BITS)
             line = b'{"id": %d%s' % (request_id, line[match.end() :])
         self._on_line(line)

@@ -113,11 +113,14 @@ class HeightSchedule:
     ) -> Iterator[tuple[QueryState | None, int | None]]:
         """Yield (query, height to request) for the nodes' ``chains`` of one fact, after the sample at ``t``.
 
-        The caller ignores pairs with a None, and uses the last height that it gets for each query.
+        Each query can request only one height per round, so three uses compete for a node's main query by
+        height (``lookup``). From the highest priority to the lowest, they are:
 
-        A node has a main query by height (``lookup``), and may have one that is only for reading known blocks
-        again (``reread_lookup``). Re-reads and checks of apparently empty slots have priority. If they leave
-        the main query free, it gets a height from ``common``, at which the nodes can be compared.
+        - Checking whether a slot that appears empty really is.
+        - Reading a known block again. This uses a separate query (``reread_lookup``) if the node has one.
+        - Reading a height that ``common`` chooses, at which the nodes can be compared.
+
+        The caller ignores pairs with a None, and uses the last height that it gets for each query.
         """
         # Nothing to do if no node has a query for comparisons or a block to read again.
         if all(
@@ -150,10 +153,13 @@ class HeightSchedule:
         tips: Mapping[str, int],
         free_nodes: set[str],
     ) -> Iterator[tuple[QueryState | None, int | None]]:
-        """Yield (query, height to request) for the ``free_nodes``, whose query by height is not yet in use.
+        """Yield (query, height to request) for the nodes that can be asked for a block to compare.
 
-        ``common`` chooses the heights from all nodes' ``tips``, so that their chains can be compared. A node
-        for which it chooses none gets its chain's idle height, which may be None.
+        Chains can be compared only at a height for which several nodes have reported a hash. ``common``
+        chooses such heights from ``tips``, each node's current height. Only the ``free_nodes`` are asked,
+        because the others need their query for something else in this round.
+
+        If ``common`` has no height for a node, the node's chain supplies a fallback, which may be None.
         """
         reported = {node: self._records[node].hashes.get(fact, {}) for node in free_nodes}
         chosen = common.choose(tips, reported, busy=tips.keys() - free_nodes)

@@ -79,11 +79,13 @@ class ModelTimeline:
     def joins(self) -> dict[str, float]:
         """Return when each node that waits for a ``start`` step was first started; infinite if never."""
         join_times = dict.fromkeys(self.waiting, inf)
-        # Go backwards, so that the earliest start overwrites the later ones.
-        for change in reversed(self.changes if join_times else ()):
-            start_events = (event for event in change.events if event.get("do") == "start")
-            started = (node for event in start_events for node in event["nodes"])
-            join_times |= dict.fromkeys(self.waiting.intersection(started), change.at)
+        if not join_times:
+            return {}
+        for change in self.changes:
+            for event in change.events:
+                if event.get("do") == "start":
+                    for node in self.waiting.intersection(event["nodes"]):
+                        join_times[node] = min(join_times[node], change.at)
         return join_times
 
     def suspended(self, start: float, end: float) -> set[str]:
@@ -94,11 +96,14 @@ class ModelTimeline:
         """
         nodes = set()
         for node, times in self._crash_points.items():
-            # ``times`` is when the node reached a trigger. Check the last up to ``start``, and all in range.
+            # Check each trigger in the range, and the last earlier one, whose pause may still be going on.
             last_before_range = max(0, bisect_right(times, start) - 1)
-            for t in times[last_before_range : bisect_right(times, end)]:
-                rule = _pause_rule(self.state(t), node)
-                if rule and all(_pause_rule(state, node) == rule for state in self.states(t, start)):
+            for triggered_at in times[last_before_range : bisect_right(times, end)]:
+                rule = _pause_rule(self.state(triggered_at), node)
+                # A pause that began before the range counts only if its rule lasted until ``start``.
+                if rule and all(
+                    _pause_rule(state, node) == rule for state in self.states(triggered_at, start)
+                ):
                     nodes.add(node)
         return nodes
 
@@ -141,8 +146,10 @@ class ModelTimeline:
         if i not in self._cuts_by_change:
             reach = as_reach(self.changes[i].state["cuts"])
             self._cuts_by_change[i] = block_of(reach), reach
-        block, (_, cut_block_pairs) = self._cuts_by_change[i]
-        return a != b and a in block and b in block and (block[a], block[b]) in cut_block_pairs
+        block_by_node, (_blocks, cut_block_pairs) = self._cuts_by_change[i]
+        if a == b or a not in block_by_node or b not in block_by_node:
+            return False
+        return (block_by_node[a], block_by_node[b]) in cut_block_pairs
 
     def status(self, t: float, node: str) -> str:
         """Return a node's commanded status at ``t``: running, paused or down."""

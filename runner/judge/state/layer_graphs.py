@@ -36,8 +36,10 @@ class LayerGraphs:
     ) -> Mapping[str, ReportedGraph]:
         """Return the graphs that the nodes' peer lists describe in the sample at ``t``, by name.
 
-        ``facts`` names all facts that any node has reported. A peer list that belongs to a layer is resolved
-        within each layer, and the results are joined. Any other list is resolved among all nodes.
+        Nodes of different layers, such as consensus and execution, may share an address. A peer list that
+        belongs to a layer is therefore resolved among that layer's nodes only, and the layers' graphs are
+        then joined. Any other list is resolved among all nodes. ``facts`` names all facts that any node has
+        reported.
         """
         if not self._trackers:  # the network has no layers
             return self._all_layers.update(nodes, facts, t)
@@ -46,15 +48,16 @@ class LayerGraphs:
             list_fact(fact.partition(":")[2]) for fact in facts if fact.startswith((PREFIX, ERROR_PREFIX))
         }
         layer_facts = list_facts & self._layers.facts
-        graphs_by_layer = [
-            tracker.update({name: node for name, node in nodes.items() if name in members}, layer_facts, t)
-            for tracker, members in self._trackers
-        ]
+        graphs_by_layer = []
+        for tracker, members in self._trackers:
+            layer_nodes = {name: node for name, node in nodes.items() if name in members}
+            graphs_by_layer.append(tracker.update(layer_nodes, layer_facts, t))
         joined = {
             name: self._join(name, [graphs[name] for graphs in graphs_by_layer])
             for name in graphs_by_layer[0]
         }
-        return {**self._all_layers.update(nodes, list_facts - layer_facts, t), **joined}
+        other_graphs = self._all_layers.update(nodes, list_facts - layer_facts, t)
+        return {**other_graphs, **joined}
 
     def _join(self, name: str, parts: Sequence[ReportedGraph]) -> ReportedGraph:
         """Return the union of the layers' graphs: the same object for as long as they are unchanged."""

@@ -92,8 +92,9 @@ def record_outcomes(loads: WorkloadHistories, event: LoadEvent) -> None:
         if float(event.get("busy") or 0.0) > BUSY:
             _record_cpu_shortage(stream, until=t)
         stream.last_report_at = t
-        check_due(stream, int(report["sent"]) - 1, t)
-        stream.sent = max(stream.sent, int(report["sent"]))
+        sent_count = int(report["sent"])
+        check_due(stream, sent_count - 1, t)  # raises if the last request cannot have been sent by now
+        stream.sent = max(stream.sent, sent_count)
         # Reserve one byte for each new request's outcome code.
         stream.outcomes.extend(bytes(max(stream.sent - len(stream.outcomes), 0)))
         _acknowledge(load, stream, report.get("acked") or "", report.get("ms") or ())

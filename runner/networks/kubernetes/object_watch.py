@@ -44,13 +44,14 @@ class ObjectWatch:
         self._stopped.set()
 
     def catch_up(self) -> None:
-        """Deliver all object changes up to now with a short watch request, then restart the background watch.
+        """Deliver all object changes up to now, even if the background watch lags or hangs.
 
-        The new generation retires the old thread, whose connection may hang. If all attempts fail, a gap is
-        reported.
+        The background thread is retired, and a short watch request fetches the changes that it has not
+        delivered. If all attempts at that request fail, a gap is reported. A new background thread then takes
+        over.
         """
         with self._lock:
-            self._generation += 1
+            self._generation += 1  # a thread of an earlier generation delivers nothing more
             for attempts_left in reversed(range(_CATCH_UP_ATTEMPTS)):
                 try:
                     for change in self._cluster.watch(

@@ -44,7 +44,11 @@ def _problem(plan: Plan, occurrence: PlannedOccurrence, text: str) -> PlanProble
 
 
 def _dependency_cycles(plan: Plan) -> Iterator[PlanProblem]:
-    """Report unscheduled steps whose start times form a dependency cycle."""
+    """Report each step that can never start, because it directly or indirectly waits for itself.
+
+    For example, if ``a`` starts when ``b`` ends and ``b`` starts when ``a`` ends, both are reported. A step
+    that merely waits for one of them is not.
+    """
     # Map each unscheduled step to the step whose start or end it waits for. ``split.2`` belongs to ``split``.
     waits_for = {
         step.name: step.at.name.split(".")[0]
@@ -69,7 +73,7 @@ def _dependency_cycles(plan: Plan) -> Iterator[PlanProblem]:
             )
         elif awaited in visited:  # the chain leads into a cycle of other steps
             outside_cycles.add(step.name)
-        else:
+        else:  # the chain ends, or joins one that was followed before
             outside_cycles.update(visited)
 
 
@@ -108,7 +112,10 @@ def _conflict(first: PlannedOccurrence, second: PlannedOccurrence, shared: list[
     """Return why two overlapping faults with the ``shared`` targets cannot be active together, if so."""
     if first.kind == second.kind:
         return first.fault.conflict(second.fault, shared)
-    if shared and {"crash_pause", "fsync"} <= first.fault.claims() | second.fault.claims():
+    if not shared:
+        return None
+    claims = first.fault.claims() | second.fault.claims()
+    if "crash_pause" in claims and "fsync" in claims:
         return "a crash point cannot pause a node during an fsync fault"
     return None
 
@@ -244,11 +251,14 @@ def _together_with(others: list[PlannedOccurrence]) -> str:
 def _disrupted_nodes(occurrence: PlannedOccurrence, at: float) -> set[str]:
     """Return the nodes that a fault occurrence disrupts at time ``at``.
 
-    Each span of an occurrence is a period in which some of its *units*, which are nodes or links, are
-    faulted. A persistent fault (``stays``), such as an upgrade, disrupts nodes only when it is applied or
-    reverted. A momentary fault, such as a restart, does so only at its start.
+    A fault need not affect all its targets at once. Each of its ``spans`` is a period with the nodes or links
+    (``units``) that are faulted in that period. Which spans count depends on the fault:
+
+    - A lasting change (``stays``), such as an upgrade, disrupts nodes only when it is applied or reverted.
+    - A momentary fault, such as a restart, disrupts them only at the start of a span.
+    - Any other fault disrupts them throughout a span.
     """
-    disrupted = occurrence.fault.harmed(occurrence.chosen)
+    all_harmed = occurrence.fault.harmed(occurrence.chosen)
     if occurrence.fault.stays:
         unit_sets = [span.units for span in occurrence.spans if at in (span.start_s, span.end_s)]
     elif occurrence.fault.momentary:
@@ -259,9 +269,9 @@ def _disrupted_nodes(occurrence: PlannedOccurrence, at: float) -> set[str]:
     for units in unit_sets:
         # A span that covers the whole fault (None) or has links (tuples) disrupts all of the fault's nodes.
         if units is None or any(isinstance(unit, tuple) for unit in units):
-            nodes.update(disrupted)
+            nodes.update(all_harmed)
         else:
-            nodes.update(node for node in disrupted if node in units)
+            nodes.update(node for node in all_harmed if node in units)
     return nodes
 
 

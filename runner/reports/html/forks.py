@@ -58,10 +58,12 @@ class ForkTracker:
         self._last_ids.update({name: fork_id for name, fork_id in assigned.items() if fork_id is not None})
 
     def _split_forks(self, tips: Mapping[str, Point], ledger: Ledger, since: float) -> dict[str, int | None]:
-        """Group the nodes by chain, given their different tips, and return each node's fork ID.
+        """Return the ID of the fork that each node follows, or None if that cannot be determined.
 
-        A tip is (height, hash), and ``since`` is the time of the previous sample. A node far behind joins the
-        fork that has its tip; if none has, its ID is None.
+        The nodes near the highest tip define the forks, because their recent blocks can be compared. A node
+        far behind is then matched to a fork by its tip alone.
+
+        A tip is (height, hash), and ``since`` is the time of the previous sample.
         """
         top_height = max(height for height, _ in tips.values())
         # Compare the recent blocks of the nodes that are near the top, and group those that agree.

@@ -173,12 +173,16 @@ def _group_into_kinds(lines: Sequence[Line], focus: Focus) -> list[_Kind]:
 
 
 def _is_notable(kind: _Kind) -> bool:
-    """Return whether a kind of line violated an expectation, is new, or is a recurring warning."""
+    """Return whether the report should list a kind of line (a group of similar log lines).
+
+    It does if such a line violated an expectation, if the kind first appeared after the first fault began, or
+    if it is a warning or worse that was logged again under the faults.
+    """
     # The lines of a stack trace are not listed, even if they are new.
-    is_frame = kind.level == INFO and _STACK_FRAME.match(kind.lines[0].text)
-    # A warning recurs if the line that represents it was logged after the first fault began.
-    recurs = kind.level >= WARNING and kind.example.t >= kind.focus.fault_s
-    return bool(kind.match) or (kind.is_new and not is_frame) or recurs
+    is_stack_frame = kind.level == INFO and _STACK_FRAME.match(kind.lines[0].text)
+    is_warning_after_fault = kind.level >= WARNING and kind.example.t >= kind.focus.fault_s
+    violated_expectation = bool(kind.match)
+    return violated_expectation or (kind.is_new and not is_stack_frame) or is_warning_after_fault
 
 
 def _most_relevant(lines: Sequence[Line], examples: set[Line], focus: Focus) -> list[Line]:
@@ -230,8 +234,10 @@ def compact(line: str) -> str:
 
 def _json_fields(line: str) -> dict[str, Any]:
     """Parse a JSON object, which may have been truncated; return nothing if that fails."""
-    # Try the line as it is, then with its last string closed, then without its last field.
-    for text in (line, line + '"}', line.rpartition(',"')[0] + ',"…":"…"}'):
+    with_last_string_closed = line + '"}'
+    complete_fields, _, _ = line.rpartition(',"')
+    with_last_field_elided = complete_fields + ',"…":"…"}'
+    for text in (line, with_last_string_closed, with_last_field_elided):
         try:
             return dict(json.loads(text))
         except (ValueError, RecursionError):

@@ -104,7 +104,7 @@ class Recording:
         self, bucket: int, nodes: Mapping[str, NodeView], requested: Mapping[str, Track]
     ) -> None:
         """Record each node's state, height, clock skew and requested facts in a time bucket."""
-        # One comprehension per track, because this runs for every node in every sample.
+        # Each track is recorded for all nodes at once, because this runs in every sample.
         states = {name: _state_index(node.status, node.answers) for name, node in nodes.items()}
         # A bucket keeps the worst state of its samples, which has the highest index.
         if bucket == self._last_bucket:
@@ -112,11 +112,11 @@ class Recording:
         self._last_bucket = bucket
         self.state.record_all(bucket, states)
         facts = [(name, node.facts if node.answers else {}) for name, node in nodes.items()]
-        # The check for an integer only saves a call in the common case.
-        heights = {
-            node_name: height if type(height := node_facts.get("height")) is int else _height(node_facts)
-            for node_name, node_facts in facts
-        }
+        heights: dict[str, Value] = {}
+        for name, node_facts in facts:
+            height = node_facts.get("height")
+            # The check for an integer only saves a call in the common case.
+            heights[name] = height if type(height) is int else _height(node_facts)
         self.height.record_all(bucket, heights)
         skews = {name: node_facts.get("clock_error") for name, node_facts in facts}
         if skews != self._skews:  # clock skew rarely changes
@@ -218,10 +218,11 @@ def record(
     violated: Sequence[str] = (),
     conflicts: Mapping[str, int] | None = None,
 ) -> dict[str, Any]:
-    """Return a run's time series as plain data, with times relative to the steady state.
+    """Replay a run's journal, and return the data for the report's charts. Raises JournalError.
 
-    The ``violated`` facts take precedence over others. For ``conflicts``, see ``Recording``.
-    Raises JournalError.
+    Times count from the steady state. ``violated`` names the facts of violated expectations, which come first
+    because only a limited number of facts are charted. ``conflicts`` maps a fact to a height at which nodes
+    disagreed; each node's hash at that height is charted too.
     """
     requested = required_facts(scenario)
     names = tuple(node.name for node in index.nodes)

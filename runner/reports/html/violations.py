@@ -154,13 +154,16 @@ class Explainer:
         causes = _causes(row)
         at_s = failure_time(row, max(start, end))
         violation = Violation(row["name"], row["reason"], at_s, nodes, causes=causes)
-        for leaf, negated in sorted(conditions, key=lambda condition: violation.rank(condition[0])):
+        failed_first = sorted(conditions, key=lambda condition: violation.rank(condition[0]))
+        for leaf, negated in failed_first:
             violation.charts += self._charts(leaf, negated, violation, start)
         is_unavailable = any(
             cause.kind == "unresponsive" or cause.condition in _AVAILABILITY for cause in causes
         )
-        # The chart of node states comes first if nodes were down or silent, and otherwise last.
-        violation.charts.insert(0 if is_unavailable else len(violation.charts), Chart("state"))
+        if is_unavailable:  # nodes were down or silent, so their states are the most relevant chart
+            violation.charts.insert(0, Chart("state"))
+        else:
+            violation.charts.append(Chart("state"))
         return violation
 
     def _charts(self, leaf: Is | Named, negated: bool, violation: Violation, start: float) -> list[Chart]:
@@ -220,22 +223,25 @@ class Explainer:
         }
         times = {node: [line.end for line in node_lines] for node, node_lines in lines.items()}
         self.tracks[key] = count_track(key, f"Log entries with '{pattern}'", times, self._run_times)
-        if negated:
-            matches = [
-                (node, printable(line.text)) for node in violation.nodes for line in lines.get(node, [])[:1]
-            ]
-            violation.matches.update(matches[:MAX_NODE_GROUPS])
-        return Chart(key, expected="none", bound=0) if negated else Chart(key, expected="at least 1", bound=1)
+        if not negated:
+            return Chart(key, expected="at least 1", bound=1)
+        first_matches = [
+            (node, printable(lines[node][0].text)) for node in violation.nodes if lines.get(node)
+        ]
+        violation.matches.update(first_matches[:MAX_NODE_GROUPS])
+        return Chart(key, expected="none", bound=0)
 
     def _workload_charts(
         self, predicate: WorkloadPredicate, violation: Violation, causes: Sequence[Cause]
     ) -> Iterator[Chart]:
-        """Yield a chart per workload, and add the affected nodes and first request to the violation.
+        """Yield a chart for each workload that a violated predicate checks, with its data in ``self.tracks``.
 
-        Also add each chart's data to ``self.tracks``. The violation's time (``at_s``) moves to that of a
-        register anomaly, or of the first lost or duplicated write.
+        If the predicate looks for anomalies (lost, duplicated or stale requests), the chart counts them by
+        node. For any other predicate, it shows the success rate.
+
+        ``violation`` is updated too. It gets the affected nodes and an example request. Its time (``at_s``)
+        moves to that of a register anomaly, or of the first lost or duplicated write.
         """
-        # The kind of anomaly that the predicate looks for: lost, duplicated or stale requests, or None.
         kind = _ANOMALIES.get(predicate.name)
         # For a register workload, show the operations that cannot be linearized.
         if predicate.registers and (history := unordered_operations(self.index, causes)):
@@ -247,19 +253,17 @@ class Explainer:
             key = f"{kind or 'acknowledged'}:{load.name}"
             # The keys of the requests that the verdict blames. A cause without a workload applies to all.
             request_keys = {cause.key for cause in causes if cause.workload in ("", load.name)}
-            # The predicate looks for no lost, duplicated or stale request, so plot the success rate.
             if kind is None:
                 if key not in self.tracks:
                     self.tracks[key] = success_track(key, load, self._run_times)
                 yield Chart(key, predicate.name)
-            elif request_keys and (affected := Anomalies(load, kind).by_node()):
-                # ``affected`` maps each node to the send times of its anomalous requests.
-                self.tracks[key] = self._anomaly_track(key, load, kind, affected)
-                for node, times in affected.items():
+            elif request_keys and (send_times_by_node := Anomalies(load, kind).by_node()):
+                self.tracks[key] = self._anomaly_track(key, load, kind, send_times_by_node)
+                for node, times in send_times_by_node.items():
                     violation.nodes.setdefault(node, f"{LABELS[kind].lower()}: {len(times)}")
                 violation.request = self._blamed_request(load, kind, request_keys)
                 if kind != "stale":  # the loss is discovered at the end, but a fault caused it earlier
-                    violation.at_s = min(violation.at_s, self._first_anomaly_s(affected))
+                    violation.at_s = min(violation.at_s, self._first_anomaly_s(send_times_by_node))
                 yield Chart(key, expected="none", bound=0)
 
     def _anomaly_track(
