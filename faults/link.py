@@ -74,14 +74,18 @@ class Link(Shape, LinkSetFault, Targets, kind="link"):
         return model
 
     def _links_of_targets(self, model: NetworkModel, hit: Hit) -> list[Links]:
-        """Return the links to and from the currently faulted targets, except those inside a participant.
+        """Return the links to shape when the fault selects nodes: all links from and to its active targets.
 
-        A link between two targets is included only while its sender is faulted.
+        A target is active while the fault applies to it, which need not be so for all targets at once. A link
+        between two targets is shaped only while its sender is active. Links between the nodes of one
+        participant are never shaped.
         """
         active = frozenset(hit.targets())
         non_targets = frozenset(model.nodes) - frozenset(hit.chosen.targets)
         external_links = hit.chosen.participants.external_links
-        return [*external_links(active, model.nodes), *external_links(non_targets, active)]
+        outgoing = external_links(active, model.nodes)
+        incoming = external_links(non_targets, active)
+        return [*outgoing, *incoming]
 
     def harmed(self, chosen: Chosen) -> tuple[str, ...]:
         """Return the nodes that count towards the blast radius: the targets, or the smaller node set."""

@@ -71,20 +71,20 @@ class Sweep:
         return _sample(self.values, count, random.Random(self.seed or 0))
 
     def gate(self) -> Gate:
-        """Express the sweep as a gate with one series of trials per combination of values.
+        """Express the sweep as a gate, so that the code that runs gates can run it.
 
-        The gate's only explicit rule is the number of inconclusive trials that it may replace with new ones.
+        Each combination of values becomes one series of trials. The gate gets only one explicit rule: how
+        many inconclusive trials it may replace with new ones.
         """
         template = Series(
             self.name, self.file, self.times, self.network, self.params, self.sets, shares=self.shares
         )
-        series = [
-            expanded
-            for combination in self.selected_combinations()
-            for expanded in expand_sweep(template, {name: [value] for name, value in combination.items()})
-        ]
+        series: list[Series] = []
+        for combination in self.selected_combinations():
+            single_values = {name: [value] for name, value in combination.items()}
+            series.extend(expand_sweep(template, single_values))
         planned = len(series) * self.times
-        # Up to half as many trials again may replace inconclusive ones, as far as the budget allows.
+        # Allow one replacement for every two planned trials, as far as the budget permits.
         replacements = min(math.ceil(planned / 2), (self.trials or MAX_TRIALS) - planned)
         return Gate(
             f"{self.name} sweep",

@@ -29,9 +29,10 @@ CODES = {"violated": VIOLATED, "unknown": INCONCLUSIVE, "held": HELD}
 
 
 def without_shutdown(events: Sequence[Event]) -> Sequence[Event]:
-    """Drop the shutdown events of a run whose network was kept, so that it appears ongoing.
+    """Return a journal without its earlier shutdowns, so that a run whose network was kept looks ongoing.
 
-    These are the ``heal``, ``healed`` and ``end`` events before the last ``kept`` event.
+    A ``kept`` event records that a run ended but left its network running. Every ``heal``, ``healed`` and
+    ``end`` event before the last ``kept`` event is dropped.
     """
     last_kept_index = max(
         (index for index, event in enumerate(events) if event["event"] == "kept"), default=-1
@@ -44,7 +45,10 @@ def without_shutdown(events: Sequence[Event]) -> Sequence[Event]:
 
 
 def restrict_to_steps(verdict: Verdict, events: Iterable[Event], steps: Collection[str]) -> Verdict:
-    """Restrict a verdict to the experiment's faults; ``steps`` names steps or occurrences."""
+    """Return the verdict with only the faults that these steps injected.
+
+    ``steps`` may also name an occurrence, such as ``split.2``. All occurrences of its step are then kept.
+    """
     # In the journal, ``trial`` is the name of an occurrence.
     step_of_occurrence = {event["trial"]: event["step"] for event in events if event["event"] == "step"}
     step_names = {step_of_occurrence.get(name, name) for name in steps}
@@ -127,10 +131,12 @@ def broken(activity: Mapping[str, Any], run: Mapping[str, Any]) -> str:
 
 
 def downgrade_journal(journal: dict[str, Any], outcome: Mapping[str, Any], *, is_asked: bool) -> None:
-    """Downgrade the Chaos Toolkit journal, and thus its exit code, to match the run's outcome.
+    """Mark Chaos Toolkit's journal as deviated or failed if the run did not pass, which sets its exit code.
 
-    An inconclusive run counts as failed only with ``is_asked`` (a probe was evaluated or an activity failed),
-    because an experiment may evaluate its hypothesis only before the method.
+    A violated run is marked as deviated. Any other run that did not pass is marked as failed.
+
+    An inconclusive run is an exception, because an experiment may check its hypothesis only before its
+    faults. Such a run fails only if ``is_asked``: a probe was evaluated, or a third-party activity failed.
     """
     code = outcome.get("exit_code", HELD)
     passing_codes = (HELD,) if is_asked else (HELD, INCONCLUSIVE)
@@ -143,10 +149,11 @@ def downgrade_journal(journal: dict[str, Any], outcome: Mapping[str, Any], *, is
 def merge_outcome(
     outcome: Mapping[str, Any], results: Mapping[str, Answer], activity_failures: Sequence[str] = ()
 ) -> dict[str, Any]:
-    """Merge the run's ``outcome`` with extra probe ``results`` and the failures of third-party activities.
+    """Return an experiment's final outcome: that of its run, made worse by failed probes or activities.
 
-    They count only if the run held. An activity failure then makes it inconclusive. Otherwise a violated
-    probe makes it violated, and an unknown probe inconclusive.
+    If the run did not hold, its ``outcome`` stands. Otherwise, any of the ``activity_failures`` of
+    third-party activities makes it inconclusive. Without those, the probe ``results`` decide: a violated
+    probe makes it violated, and else an unknown probe makes it inconclusive.
     """
     # Only a run without expectations of its own has ``faults``, a summary of what it injected.
     faults = outcome.get("faults")

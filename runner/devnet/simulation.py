@@ -420,8 +420,8 @@ class Simulation:
         if self._severed(wire) or wire.held:
             wire.held.append((side, data))
             return
-        # ``last`` is the latest arrival time in each direction, which later data must not overtake.
-        arrival = max(wire.last[side], self.t + self._delay())
+        previous_arrival = wire.last[side]
+        arrival = max(previous_arrival, self.t + self._delay())  # data never overtakes earlier data
         wire.last[side] = arrival
         self._schedule(arrival, lambda: self._arrive(wire, side, data))
 

@@ -31,21 +31,21 @@ def workload_stats(index: JournalIndex) -> dict[str, WorkloadVerdict]:
 def _statistics(load: WorkloadHistory, index: JournalIndex) -> WorkloadVerdict:
     """Summarize one workload: its request counts, outages, latencies, and lost or duplicated writes.
 
-    In the result, ``whys`` counts the failures by reason, ``doubled`` counts the duplicated writes,
-    ``astray`` has examples of lost or else duplicated writes, and ``late_s`` is the load generator's lag.
+    ``late_s`` in the result is the load generator's lag. ``unserved`` lists the phases in which requests
+    failed and none was acknowledged.
     """
     streams = [*load.streams.values()]
     total = tally((stream, stream.first, stream.due(stream.sent)) for stream in streams)
     failures_by_reason = _failures_by_reason(streams)
     outage = _outage(load, streams, steady_at=index.start)
     node_outage = _longest_node_outage(load, index, outage)
-    losses, is_certain = confirmed_losses(load)
+    losses, is_read_back_reliable = confirmed_losses(load)
     duplicated = duplicates(load)
-    anomalies = islice(affected_writes(load, losses.lost or duplicated), SHOWN)
+    example_writes = islice(affected_writes(load, losses.lost or duplicated), SHOWN)
     phases = _tally_phases(load, index)
     # A count of zero is reported only if no write can have been missed. Otherwise the count is None.
-    is_lost_count_known = bool(losses.lost) or (is_certain and not losses.pending)
-    is_duplicate_count_known = bool(duplicated) or (is_certain and load.detects_duplicates)
+    is_lost_count_known = bool(losses.lost) or (is_read_back_reliable and not losses.pending)
+    is_duplicate_count_known = bool(duplicated) or (is_read_back_reliable and load.detects_duplicates)
     return WorkloadVerdict(
         about=load.about,
         sent=sum(stream.sent for stream in streams),
@@ -58,7 +58,9 @@ def _statistics(load: WorkloadHistory, index: JournalIndex) -> WorkloadVerdict:
         latency={phase: _latency(requests) for phase, requests in phases.items() if requests.acknowledged},
         lost=count(losses.lost) if is_lost_count_known else None,
         doubled=count(duplicated) if is_duplicate_count_known else None,
-        astray=tuple(Anomaly(item.key, item.node, item.at - index.start, item.readers) for item in anomalies),
+        astray=tuple(
+            Anomaly(item.key, item.node, item.at - index.start, item.readers) for item in example_writes
+        ),
         late_s=load.late_s(load.streams, -inf, inf),
         unserved=tuple(
             phase
@@ -117,14 +119,16 @@ def _length_s(outage: ClientOutage) -> float:
 def _outage(
     load: WorkloadHistory, streams: Sequence[Stream], steady_at: float, joined: float | None = None
 ) -> ClientOutage | None:
-    """Return the longest outage in which none of the streams got an acknowledgement, if any.
+    """Return the longest period in which none of the streams got an acknowledgement, or None.
 
-    The outage's times are relative to ``steady_at``, the time of the steady state. ``joined`` is the time at
-    which a step started the streams' node.
+    A stream is the requests to one node. Acknowledgements are recorded in time slots of ``SLOT_S`` seconds,
+    which count from the workload's start.
+
+    Only the time after the steady state, ``steady_at``, counts, and the result's times are relative to it. If
+    a step started the streams' node at the time ``joined``, the time before that does not count either.
     """
     slot_count = int((load.stopped - load.started_at) / SLOT_S) + 1
-    # Ignore the slots before the steady state, and before the node joined. Old journals, which have no final
-    # audit, count from the workload's start instead of the steady state.
+    # Old journals, which have no final audit, also count the time before the steady state.
     ignored_slots = max(0, ceil((steady_at - load.started_at) / SLOT_S)) if load.has_final_audit else 0
     if joined is not None:
         ignored_slots = max(ignored_slots, ceil((min(joined, load.stopped) - load.started_at) / SLOT_S))

@@ -22,7 +22,9 @@ class NodeSubstitution:
 def readable_path(path: Path, put: Callable[[str], str]) -> Path:
     """Return the path at which the runner can read a file that a node sees at ``path``.
 
-    ``put`` expands that node's variables. If it is a ``NodeSubstitution``, its driver may translate the path.
+    The two differ if, for example, the file is on a volume that is mounted only in the agent's mount
+    namespace. Only the driver knows that. It is reached through ``put``, the function that expands the node's
+    variables. Without a driver that translates paths, ``path`` is returned unchanged.
     """
-    locate = getattr(put.driver, "readable_path", None) if isinstance(put, NodeSubstitution) else None
-    return locate(path) if locate else path
+    translate = getattr(put.driver, "readable_path", None) if isinstance(put, NodeSubstitution) else None
+    return translate(path) if translate else path

@@ -83,7 +83,7 @@ class SshDriver(AttachDriver):
         """Check that each host accepts the login and can run an agent; see ``drivers.examine``."""
         yield replace(SshDriver.installed(), needed=True)
         for entry in place.get("inventory", ()):
-            # Healing an unused state directory tests the login and the agent. ``left`` then holds any error.
+            # Healing an unused state directory changes nothing, but needs a working login and agent.
             argv = command(
                 Host(**entry),
                 place,
@@ -93,9 +93,10 @@ class SshDriver(AttachDriver):
                 argv, Path(entry["name"]), deployment.bootstrap_payload(), failure="cannot be used"
             )
             name = f"host {entry['name']}"
-            if healed.left:
+            errors = healed.left
+            if errors:
                 remedy = "check that 'ssh' logs in without a prompt, as root or with passwordless sudo"
-                yield Capability(name, ok=False, needed=True, detail=healed.left[0], remedy=remedy)
+                yield Capability(name, ok=False, needed=True, detail=errors[0], remedy=remedy)
             else:
                 yield Capability(
                     name, ok=True, needed=True, detail="SSH login works and the agent can run as root"
@@ -124,7 +125,10 @@ class SshDriver(AttachDriver):
         """
 
         def with_nat_addresses(event: Mapping[str, Any]) -> None:
-            # A ``place`` event reports a node's location. Peer lists may use any of the node's addresses.
+            """Forward an event, adding all known addresses of a node to a report of its location.
+
+            Other nodes may list the node as a peer under any of these addresses.
+            """
             if event["event"] == "place" and event["addresses"]:
                 addresses = self.link.known_addresses().get(event["node"], ())
                 event = {**event, "addresses": list(dict.fromkeys([*event["addresses"], *addresses]))}
@@ -145,8 +149,9 @@ class SshDriver(AttachDriver):
     def _find_probe_routes(self) -> None:
         """Find out how probes can pass the firewalls between the hosts. Raises NetworkError.
 
-        Also record the nodes without a declared or public address in ``link.unlisted``, because they may have
-        a public address that is not known.
+        Also record, in ``link.unlisted``, the nodes whose public address is unknown: the scenario declares no
+        address for them, and all their known addresses are private. Their peers may see them under another
+        address because of NAT, which matters when a partition is verified.
         """
         self.link.unlisted = frozenset(
             name
@@ -173,9 +178,10 @@ class SshDriver(AttachDriver):
     def _attach(self, nodes: Sequence[Mapping[str, Any]]) -> Mapping[str, Any]:
         """Attach the agents to the nodes, and return each node's location as its agent reports it.
 
-        Also record the addresses under which each host's nodes may appear to their peers because of NAT.
-        These are the addresses at which SSH reaches the host and, for a bridged container, those of the
-        host's own interfaces.
+        Because of NAT, a node's peers may see it under an address of its host. So also record those addresses
+        for each host. They always include the addresses at which SSH reaches the host. For a node with a
+        network namespace of its own, such as a bridged container, they also include the addresses of the
+        host's interfaces.
         """
         reply = super()._attach(nodes)
         with ThreadPoolExecutor(MAX_CONCURRENT_REQUESTS) as pool:
@@ -183,7 +189,6 @@ class SshDriver(AttachDriver):
                 host.name: pool.submit(login_addresses, host, self.network.place)
                 for host, _ in self._used_hosts()
             }
-        # A node that shares its network namespace (``shared``) does not get the host's interface addresses.
         self.link.nat_addresses = {
             node.host: [
                 *(() if reply[node.name]["shared"] else self.link.interface_addresses(node.host)),
@@ -294,21 +299,24 @@ def _is_public(address: str) -> bool:
 
 
 def login_addresses(host: Host, place: Mapping[str, Any]) -> list[str]:
-    """Return the IP addresses at which ``ssh`` reaches a host, except those with only a local meaning.
+    """Return the IP addresses at which ``ssh`` reaches a host, except loopback and link-local ones.
 
-    ``place`` holds the driver settings. Behind a jump host or proxy, a DNS name is not resolved, because it
-    may mean another machine here. If a lookup fails, the addresses found so far are returned.
+    The host's name may be an alias in the SSH configuration, so ``ssh`` is asked for the real name, which is
+    then resolved. Behind a jump host or proxy it is not resolved, because the name may mean another machine
+    here. If a step fails, the addresses found so far are returned. ``place`` holds the driver settings.
     """
     candidates = [host.address or host.name]
     program, *arguments = command(host, place, ["true"])
     with suppress(OSError, UnicodeError, KeyError, subprocess.SubprocessError):
         argv = [program, "-G", *arguments]  # prints the configuration without connecting
         result = subprocess.run(argv, input="", capture_output=True, text=True, timeout=30, check=True)
-        config = {
-            key: value for key, _, value in (line.partition(" ") for line in result.stdout.splitlines())
-        }
+        config: dict[str, str] = {}
+        for line in result.stdout.splitlines():
+            key, _, value = line.partition(" ")
+            config[key] = value
         candidates.append(config["hostname"])
-        if not config.keys() & {"proxyjump", "proxycommand"}:
+        uses_proxy = "proxyjump" in config or "proxycommand" in config
+        if not uses_proxy:
             for *_, socket_address in socket.getaddrinfo(config["hostname"], None):
                 host_address, *_ = socket_address
                 candidates.append(str(host_address))

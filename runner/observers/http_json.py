@@ -116,11 +116,13 @@ def _error_reading(error: Any, method: str) -> Reading:
 
 
 def read_document(answer: Any, source: str, facts: Mapping[str, Any], asked: int | None) -> Reading:
-    """Read the facts of the response ``answer``, which may carry an error despite its successful status.
+    """Read the facts from the parsed response ``answer``, which may have both data and an error.
 
-    If it does, a field may be absent only because of the error, and a fact's default would hide that. So only
-    facts that refer to a field that is present are then read. ``source`` names the path or method in the
-    error message, and ``asked`` is the queried height.
+    For example, a GraphQL server may respond with status 200 and ``{"data": null, "errors": [...]}``. A fact
+    with a default would then look like a real value. So after an error, a fact is read only if it refers to a
+    top-level field that is not null.
+
+    ``source`` names the path or method in the error message, and ``asked`` is the queried height.
     """
     error = _embedded_error(answer)
     if not error:
@@ -129,9 +131,10 @@ def read_document(answer: Any, source: str, facts: Mapping[str, Any], asked: int
     readable_facts = {
         name: definition for name, definition in facts.items() if mapped.inputs_of(definition, present_fields)
     }
-    reading, error_reading = mapped.read(answer, readable_facts, asked), _error_reading(error, source)
-    # The error is reported only if a fact was skipped or could not be read, which ``why`` would explain.
-    if len(readable_facts) == len(facts) and not reading.why:
+    reading = mapped.read(answer, readable_facts, asked)
+    error_reading = _error_reading(error, source)
+    were_all_facts_read = len(readable_facts) == len(facts) and not reading.why
+    if were_all_facts_read:  # the error did no harm, so it is not reported
         return reading
     return replace(reading, why=error_reading.why, error=error_reading.error)
 

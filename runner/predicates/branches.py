@@ -37,11 +37,14 @@ class Branch(NamedTuple):
 
 
 def unlinked_branches(ledger: Ledger, among: Collection[str]) -> dict[str, Branch]:
-    """Return the branch of each node that has one, in a single pass down from the highest tip.
+    """Find the blocks of each node that are not known to be on the highest chain.
 
-    A branch is the part of a node's chain above the last block that it shares with the highest chain. A node
-    is ``unlinked`` from its tip down to that shared block, and ``linked`` from there on. Only the nodes in
-    ``among`` are compared.
+    These blocks are the node's branch. For example, if n1's tip is at height 12, and the last block that it
+    shares with the highest chain is at 9, its branch is its blocks above 9. Nodes without a branch are left
+    out. Only the nodes in ``among`` are compared.
+
+    The scan goes down from the highest tip. A node is ``unlinked`` from its own tip down to the shared block,
+    and ``linked`` from there on.
     """
     tips = {node: ledger.tip[node] for node in among if node in ledger.tip}
     highest_tip = max(tips.values(), default=None)
@@ -68,11 +71,13 @@ def unlinked_branches(ledger: Ledger, among: Collection[str]) -> dict[str, Branc
 def _visit(
     ledger: Ledger, height: int, linked: set[str], unlinked: set[str], branches: dict[str, Branch]
 ) -> None:
-    """Process one height of the downward scan, updating ``linked``, ``unlinked`` and ``branches``.
+    """Compare the nodes' blocks at one height, while scanning down from the highest tip.
 
-    ``linked`` has the nodes known to be on the highest chain at this height, and ``unlinked`` those still on
-    a branch of their own. An unlinked node that shares a block with a linked node becomes linked, and this
-    height is the base of its branch. Any other block that it has here lengthens its branch.
+    ``linked`` has the nodes that are known to be on the highest chain at this height. ``unlinked`` has the
+    nodes that are not, and ``branches`` describes their blocks so far. All three are updated in place.
+
+    If an unlinked node has the same block here as a linked node, it becomes linked, and its branch has its
+    base here. If it has another block, its branch grows by one.
     """
     has_linked_block = False
     for digest, reporters in ledger.reports[height].items():
@@ -82,28 +87,30 @@ def _visit(
         holders = {node for node in reporters if ledger.latest.get(node, {}).get(height) == digest}
         is_linked = not linked.isdisjoint(holders)
         for node in holders & unlinked:
-            # ``since`` is the earliest time at which the node reported a block of its branch.
-            base, blocks, since, rival_blocks = branches[node]
+            base, block_count, first_reported_at, rival_blocks = branches[node]
             if is_linked:
-                branches[node] = Branch(height, blocks, since, rival_blocks)
+                branches[node] = Branch(height, block_count, first_reported_at, rival_blocks)
             elif height in ledger.chain[node]:  # the node's current chain still has this height
-                branches[node] = Branch(base, blocks + 1, min(since, reporters[node]), rival_blocks)
+                first_reported_at = min(first_reported_at, reporters[node])
+                branches[node] = Branch(base, block_count + 1, first_reported_at, rival_blocks)
         if is_linked:
             has_linked_block = True
             linked |= holders & unlinked
             unlinked -= holders
-    # A block of the highest chain at this height is a rival for every node that is still unlinked.
+    # Each node that is still unlinked lacks this block of the highest chain, so count it as a rival block.
     if has_linked_block:
         for node in unlinked:
             branches[node] = branches[node]._replace(rival_blocks=branches[node].rival_blocks + 1)
 
 
 def possible_fork_depths(ledger: Ledger, among: Collection[str], reported_by: float) -> dict[str, Depth]:
-    """Return bounds on each node's fork depth, from the branches first reported by the time ``reported_by``.
+    """Estimate, for each node, how deep a fork could be that no conflicting hashes have revealed.
 
-    A branch is a run of blocks that no common block links to the highest chain, and its base is the last
-    height that it shares with that chain. Only the branches of the nodes in ``among`` count. A branch need
-    not be a fork, so the lower bound is always 0.
+    Such a fork can hide in a branch: the blocks of a node above the last block (the base) that it shares with
+    the highest chain. A branch may also be harmless, so the lower bound of each depth is 0.
+
+    A branch counts only if its node is in ``among``, and reported its first block by the time
+    ``reported_by``. Without such a branch, the result is empty.
     """
     bases = {
         node: branch.base
@@ -132,10 +139,14 @@ class _Run(NamedTuple):
 
 
 def parallel_runs(ledger: Ledger, among: Collection[str], longest: int) -> dict[str, tuple[int, int]]:
-    """Find nodes that reported more than ``longest`` blocks in a row while others reported other heights.
+    """Find ranges of heights in which two sets of nodes may have been on different forks.
 
-    Return the first such range of heights by node. A later common block does not close the gap, because one
-    side may have abandoned its blocks in between.
+    For example, n1 reports only the even heights from 10 to 30, and n2 only the odd ones. Their hashes never
+    conflict, but nothing shows that they were on one chain. Each node's blocks form a "run". A pair of runs
+    counts if one of them has more than ``longest`` blocks.
+
+    Return the (first, last) heights of each node's earliest such run. A later common block does not rule out
+    the fork, because one side may have abandoned its blocks in between.
     """
     bits = {node: 1 << i for i, node in enumerate(sorted(ledger.latest.keys() & among))}
     all_bits = (1 << len(bits)) - 1  # sets of nodes are bit masks, for speed
@@ -156,9 +167,11 @@ def parallel_runs(ledger: Ledger, among: Collection[str], longest: int) -> dict[
 
 
 def _reporters_by_height(ledger: Ledger, bits: dict[str, int], all_bits: int) -> list[tuple[int, int]]:
-    """Return (height, bit mask of the nodes that reported its first block), in ascending order.
+    """List which nodes reported a block at each height, as (height, node mask), from the lowest height up.
 
-    ``bits`` has each node's bit. An empty slot is not a block.
+    ``bits`` has each node's bit in the mask, and ``all_bits`` is the mask of all these nodes. If a height has
+    conflicting blocks, only the first one counts. Heights at which none of the nodes reported that block are
+    left out, and so are empty slots.
     """
     heights = []
     for height in sorted(ledger.reports):
@@ -171,11 +184,14 @@ def _reporters_by_height(ledger: Ledger, bits: dict[str, int], all_bits: int) ->
 
 
 def _parallel(heights: Sequence[tuple[int, int]], longest: int) -> tuple[_Run, ...]:
-    """Return two interleaved runs of blocks without a common reporter, or an empty tuple.
+    """Find two sets of nodes that reported blocks over overlapping heights, but never the same block.
 
-    A run is a set of blocks that common reporters link together. ``heights`` has (height, bit set of the
-    nodes that reported it), in ascending order. One run must have more than ``longest`` blocks, and the other
-    at least ``RIVAL_BLOCKS``. The search ends early once a single long run remains.
+    ``heights`` has (height, bit mask of the nodes that reported it), in ascending order. The blocks are
+    grouped into runs: two blocks are in the same run if some node reported both. For example, if only n1
+    reports 10, 12 and 14, and only n2 reports 11, 13 and 15, there are two runs.
+
+    Return the first two overlapping runs of which one has more than ``longest`` blocks, and the other at
+    least ``RIVAL_BLOCKS``. Return an empty tuple if there are none.
     """
     runs: list[_Run] = []
     for height, reporter_bits in heights:
@@ -203,30 +219,33 @@ def _parallel(heights: Sequence[tuple[int, int]], longest: int) -> tuple[_Run, .
 
 
 def rejoined_forks(ledger: Ledger, since: float, fallen: Collection[str]) -> Iterator[tuple[str, int]]:
-    """Yield (node, height) for nodes that reported different blocks at a height, but share a later block.
+    """Yield (node, height) for each node that may have replaced its block at that height unobserved.
 
-    A shared block implies shared ancestors, so some of these nodes must have had a reorg that was never
-    observed. Conflicts that were known before the time ``since`` are ignored. The nodes in ``fallen`` are
-    already known to have replaced blocks, so only their replacements are compared.
+    For example, n1 and n2 report different blocks at height 5, and later the same block at height 8. That
+    block has only one ancestor at height 5, so one of them must have had a reorg. Both nodes are yielded.
+
+    Conflicts that were known before the time ``since`` are ignored. ``fallen`` has the nodes that were seen
+    to roll back. Their abandoned blocks are already explained, so only their replacement blocks are compared.
     """
-    # ``unchained`` marks a chain whose hashes do not commit to their ancestors, so the rule does not hold.
-    if ledger.unchained or not ledger.forked:
+    hashes_imply_ancestors = not ledger.unchained
+    if not hashes_imply_ancestors or not ledger.forked:
         return
     ledger.flush()  # apply any buffered reports
-    # ``forked`` lists the heights with conflicting hashes. Check only the most recent ones.
-    for height in ledger.forked[-FORKS:]:
-        by_hash = ledger.reports[height]  # hash → node → the time of its report
+    recent_conflict_heights = ledger.forked[-FORKS:]
+    for height in recent_conflict_heights:
+        report_times = ledger.reports[height]  # by hash and node
         hash_by_node = _latest_hashes(ledger, height, fallen)
-        is_old_conflict = all(by_hash[digest][node] < since for node, digest in hash_by_node.items())
+        is_old_conflict = all(report_times[digest][node] < since for node, digest in hash_by_node.items())
         if not is_old_conflict:
             yield from ((node, height) for node in _rejoined_nodes(ledger, height, hash_by_node))
 
 
 def _latest_hashes(ledger: Ledger, height: int, fallen: Collection[str]) -> dict[str, str]:
-    """Return each node's latest block at a height, without empty slots.
+    """Return the hash that each node last reported at a height. Empty slots are left out.
 
-    The nodes in ``fallen`` are known to have replaced blocks. Such a node is included only if it has reported
-    more than one hash at this height, so that its latest is the replacement.
+    ``fallen`` has the nodes that were seen to roll back. If such a node reported only one hash here, it may
+    have abandoned that block since, so the node is left out. If it reported several, its last hash is the
+    replacement, and counts.
     """
     report_counts = Counter(node for reporters in ledger.reports[height].values() for node in reporters)
     latest = {node: ledger.latest.get(node, {}).get(height, EMPTY) for node in report_counts}
@@ -238,9 +257,10 @@ def _latest_hashes(ledger: Ledger, height: int, fallen: Collection[str]) -> dict
 
 
 def _rejoined_nodes(ledger: Ledger, forked_height: int, forked_hashes: dict[str, str]) -> Iterator[str]:
-    """Yield the reporters of each later block whose reporters differ at ``forked_height``.
+    """Yield the nodes that disagreed at ``forked_height``, but reported the same block at a later height.
 
-    ``forked_hashes`` has each node's hash at that height. Only the last ``FORKS`` heights are searched.
+    ``forked_hashes`` has each node's hash at ``forked_height``. Only the last ``FORKS`` heights are searched.
+    A node is yielded once for each such later block.
     """
     first_height = max(forked_height, ledger.max_height - FORKS) + 1
     for height in range(first_height, ledger.max_height + 1):

@@ -123,13 +123,13 @@ class Log(NodePredicate, name="log", short="text"):
         )
 
     def _search(self, view: View, node: str, since: float) -> Line | Gap | None:
-        """Return the node's first matching log line inside the window, or None if there is none.
+        """Return the node's first matching log line in the window that starts at ``since``, or None.
 
-        ``since`` is the time from which lines count.
-        Return a gap instead if the only matching lines may have been written just outside the window.
+        The time of a line is only known as an interval, from its ``start`` to its ``end``. If that interval
+        crosses an edge of the window, the line may have been written outside. If all matching lines are like
+        that, return a gap.
         """
         logs = view.memory.logs
-        # A line was written at some time between its ``start`` and its ``end``.
         search_start, accepted_from = self._earliest_times(view, node, since)
         borderline = None
         for line in logs.lines(node, self.pattern, search_start, view.until):
@@ -144,11 +144,14 @@ class Log(NodePredicate, name="log", short="text"):
         )
 
     def _earliest_times(self, view: View, node: str, since: float) -> tuple[float, float]:
-        """Return the time from which to search a node's log, and the earliest accepted ``start`` of a line.
+        """Return how far before the window's start, ``since``, a node's log line may count.
 
-        A node may react to a fault just before the window opens at ``since``, so both times allow for up to
-        ``RESOLUTION_S``. There is no such allowance if the line is forbidden, or if the node also logged it
-        in the preceding second, because it then need not be a reaction.
+        A node may log its reaction to a fault before Seatrial has verified the fault and opened the window.
+        So a line may be up to ``RESOLUTION_S`` early. This does not apply to a forbidden line. Nor does it
+        apply if the node also logged the line in the second before, because the line may then be routine.
+
+        The result has two times. The log is searched from the first. A line that is found is certain to count
+        only if it cannot have been written before the second.
         """
         if view.negated:
             return since, since
@@ -191,27 +194,34 @@ def _between(view: View, span: Line | Loss) -> str:
 
 
 def _losses(view: View, node: str, since: float) -> Iterator[Loss]:
-    """Yield the intervals of the window in which lines of a node's log may have been lost."""
+    """Yield the intervals of the window in which lines of a node's log may have been lost.
+
+    One kind of loss is harmless and is skipped: a start script that truncates the log of a stopped node. The
+    node wrote nothing after the log was last read, so no line was missed.
+    """
     for loss in view.memory.logs.losses.get(node, ()):
         if loss.end < since or loss.start > view.until:
             continue
-        # A node's start script may truncate its log. That loses nothing if the node was already stopped at
-        # the last read (``loss.start``). But a truncation that is noticed (``loss.end``) long after the
-        # restart may have another cause, and may have removed lines of the restarted node.
-        restarts = (t for t in view.memory.restarts.get(node, ()) if t >= loss.start - RESOLUTION_S)
-        restarted_at = next(restarts, loss.end)
-        is_noticed_long_after_restart = loss.end - restarted_at > _OVERWRITE_NOTICED_S
+        last_read_at, noticed_at = loss.start, loss.end
+        restarts = (t for t in view.memory.restarts.get(node, ()) if t >= last_read_at - RESOLUTION_S)
+        restarted_at = next(restarts, noticed_at)
+        # A late truncation may have another cause, and may have removed lines of the restarted node.
+        is_noticed_long_after_restart = noticed_at - restarted_at > _OVERWRITE_NOTICED_S
         is_harmless_overwrite = (
             not is_noticed_long_after_restart
             and loss.cause == "truncated"
-            and view.memory.processes.was_stopped(node, loss.start, RESOLUTION_S)
+            and view.memory.processes.was_stopped(node, last_read_at, RESOLUTION_S)
         )
         if not is_harmless_overwrite:
             yield loss
 
 
 def _coverage(view: View, nodes: Sequence[str], *, gap_count: int) -> tuple[Coverage, ...]:
-    """Return how many of the nodes' logs were searched without a gap, and the bytes read if recorded."""
+    """Return the verdict's figures on how much of the nodes' logs was examined.
+
+    The first is the number of logs that were searched completely: all but the ``gap_count`` logs with a gap.
+    The second is the number of bytes read, if the journal records it.
+    """
     coverage = [Coverage("logs searched", len(nodes) - gap_count, len(nodes), minimum=0)]
     if view.memory.logs.patterns is not None:  # an old journal does not record the bytes read
         size = sum(view.memory.logs.bytes_read.get(node, 0) for node in nodes)

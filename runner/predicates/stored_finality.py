@@ -13,11 +13,14 @@ if TYPE_CHECKING:
 
 
 def lost_only_unstored(view: View, fact: str, node: str, since: float, t: float) -> bool:
-    """Return whether a node restarted after ``since``, and lost no stored finalized block by ``t``.
+    """Return whether a restart excuses a drop in a node's finalized height ``fact``.
 
-    A beacon node stores its finality later than it reports it, so a restart may lose the latest step. This
-    applies only to a fact such as ``finalized_slot``. A block of it counts as stored if the node had also
-    reported its hash as the checkpoint (``finalized``) before the restart.
+    A beacon node reports a finalized block before it stores it. For example, it reports slot 96 as
+    ``finalized_slot`` while it has stored only slot 64. After a restart it may go back to 64, but no further.
+
+    So the result is True if the node restarted between ``since`` and ``t``, and is at or above its stored
+    block at ``t``. A block counts as stored if the node had also reported it as its checkpoint
+    (``finalized``) before the restart.
     """
     memory, declared = view.memory, view.memory.layers.of(node)
     checkpoint = fact.rpartition("_")[0]  # "finalized" for "finalized_slot"
@@ -33,10 +36,12 @@ def lost_only_unstored(view: View, fact: str, node: str, since: float, t: float)
 
 
 def _stored_height(view: View, node: str, fact: str, checkpoint: str, restarted_at: float) -> int | None:
-    """Return the height of the highest block that the node reported as ``checkpoint`` before its restart.
+    """Return the height of the last finalized block that a node had stored when it restarted.
 
-    The height is in the unit of ``fact``, whose reports are matched by block hash. Return None if no reported
-    block matches.
+    A block counts as stored once the node has reported it in the fact ``checkpoint``, such as ``finalized``.
+    That fact may count in epochs, while the result must be in the unit of ``fact``, such as
+    ``finalized_slot``. So the stored blocks are looked up by hash among the blocks of ``fact``. Return None
+    if none is found there.
     """
     blocks, checkpoints = view.memory.ledgers.get(fact), view.memory.ledgers.get(checkpoint)
     if blocks is None or checkpoints is None:

@@ -68,9 +68,11 @@ def read_discovered(
     fields = validate_model(kind, verbatim, loc, context.report, what="a group of nodes")
     if fields is None:
         return None
-    collect(fields, verbatim, loc, context)
-    # ``wrong`` yields the driver's own problems. Settings that the deployment will generate count as present.
-    for text, path in fields.wrong({**dict.fromkeys(generated_settings(network)), **network}):
+    collect(fields, verbatim, loc, context)  # records the names that the fields refer to, for a later check
+    # Settings that the deployment will generate must not be reported as missing.
+    network_with_generated = {**dict.fromkeys(generated_settings(network)), **network}
+    driver_problems = fields.wrong(network_with_generated)
+    for text, path in driver_problems:
         context.report.add((*loc, *path), text, key=True)
     _check_fields(fields, verbatim["find"], loc, context)
     check_ready(fields.ready, loc, context)
@@ -111,14 +113,15 @@ def _with_source_text(group: dict[str, Any], loc: Loc, context: Context) -> dict
 
 
 def _check_find(find: Any, wildcard_key: str, loc: Loc, context: Context) -> None:
-    """Report per-node variables and misplaced wildcards in the ``find`` selector of the group at ``loc``.
+    """Report the values in a group's ``find`` selector that have a per-node variable or a misplaced ``*``.
 
-    A ``*`` is allowed only as the last character of a value, and only under ``wildcard_key``.
+    ``loc`` is the group's path in the document. A ``*`` is allowed only as the last character of a value, and
+    only under ``wildcard_key``.
     """
     for keys, text in _strings_in(find):
         text_loc = (*loc, "find", *keys)
-        # ``$deployment`` is the only variable that is allowed, so it is removed first.
-        if "$" in expand(text, ""):
+        without_deployment = expand(text, "")  # removes ``$deployment``, the only variable that is allowed
+        if "$" in without_deployment:
             problem = f"'{text}': 'find' selects the whole group, so it cannot use per-node '$' variables"
             context.report.add(text_loc, problem)
         elif "*" in text[:-1] or ("*" in text and keys[-1] != wildcard_key):
@@ -129,11 +132,10 @@ def _check_find(find: Any, wildcard_key: str, loc: Loc, context: Context) -> Non
 def _check_fields(fields: DiscoveredGroup, find: Any, loc: Loc, context: Context) -> None:
     """Check the ``find``, ``zone``, ``stake`` and ``versions`` fields of the group at ``loc``."""
     _check_find(find, wildcard_key=fields.starred, loc=loc, context=context)
-    # ``found`` is None before discovery. ``one`` is the driver's noun for a node, such as "container".
-    if fields.found is not None and not fields.found:
-        context.report.add(
-            (*loc, "find"), f"no nodes were discovered: no running {fields.one} matches 'find'"
-        )
+    has_discovery_run = fields.found is not None
+    if has_discovery_run and not fields.found:
+        node_noun = fields.one  # such as "container"
+        context.report.add((*loc, "find"), f"no nodes were discovered: no running {node_noun} matches 'find'")
     for key, source in (("zone", fields.zone), ("stake", fields.stake)):
         if source is None:
             continue

@@ -42,10 +42,15 @@ def wait_deadline(within: Duration | None, units: Mapping[str, float], since: fl
 def within_and_hold(
     expectation: Expectation, units: Mapping[str, float], learnt_s: float = HOLD_S
 ) -> tuple[float, float]:
-    """Return ``within`` and ``hold`` in seconds. ``learnt_s`` is the default for ``hold``."""
+    """Return an expectation's ``within`` and ``hold`` in seconds, with their defaults filled in.
+
+    ``within`` is the time allowed until the condition is met, and ``hold`` is how long it must then stay met.
+    ``learnt_s`` is the default ``hold``, which a run may have extended to suit its block interval.
+    """
     default_within_s = BEFORE_WITHIN_S if expectation.phase == "before" else 0.0
     within = expectation.within.seconds(units) if expectation.within else default_within_s
-    return within, expectation.hold.seconds(units) if expectation.hold else learnt_s
+    hold = expectation.hold.seconds(units) if expectation.hold else learnt_s
+    return within, hold
 
 
 def window_times(
@@ -55,15 +60,17 @@ def window_times(
     ends: float | None,
     learnt_s: float = HOLD_S,
 ) -> WindowTimes:
-    """Return an expectation's window for a fault that is active from ``begins`` to ``ends``.
+    """Return when an expectation is checked, for a fault that is active from ``begins`` to ``ends``.
 
-    ``ends`` is None for the end of the run. A ``during`` window opens ``within`` after ``begins``. An
-    ``after`` window opens at ``ends`` and lasts ``within`` plus ``hold``. A ``before`` window is the hold
-    period that ends at the steady state, passed as ``begins``. An ``always`` window is the whole interval.
+    For example, take a fault from 10 s to 20 s, with ``within: 5s`` and ``hold: 3s``. A ``during`` window
+    runs from 15 s to 20 s. An ``after`` window runs from 20 s to 28 s: the condition must be met by 25 s (the
+    ``limit``), and then hold for 3 s.
 
-    ``hold`` is how long the condition must stay met, and defaults to ``learnt_s``. The result's ``limit`` is
-    the latest time at which that period may start. ``units`` has the length of units such as a slot, in
-    seconds.
+    An ``always`` window is the whole interval. For a ``before`` window, ``begins`` is the time of the steady
+    state, and the window is the hold period that ends then.
+
+    ``ends`` is None for the end of the run. ``learnt_s`` is the default ``hold``, and ``units`` has the
+    length in seconds of units such as a slot.
     """
     within, hold = within_and_hold(expectation, units, learnt_s)
     if expectation.phase == "before":

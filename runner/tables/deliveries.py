@@ -37,18 +37,19 @@ def delivery_rows(scenario: Scenario, journal: Iterable[Event]) -> list[tuple[An
 def _rows(pattern: str, spread: Spread, timeline_start: float) -> Iterator[tuple[Any, ...]]:
     """Yield a row of ``COLUMNS`` for each message and each node that had to receive it.
 
-    A sighting is a node's first log line about a message, and the origin is the node with the earliest.
+    A sighting is a node's first log line about a message. The node with the earliest sighting is the
+    message's origin, and delays count from that sighting.
     """
     for message, phase, receivers in spread.messages:
-        origin, start = message.first_sighting()
-        message_cells = round(start - timeline_start, 6), pattern, message.id, phase, origin
-        observed_ms = round(1000 * (spread.end - start), 3)
-        # The remaining columns are node, delivered, delay_ms, observed_ms (for how long the message could be
-        # observed), and timestamped (whether both the node's and the origin's log lines have a timestamp).
+        origin, first_seen_at = message.first_sighting()
+        message_cells = round(first_seen_at - timeline_start, 6), pattern, message.id, phase, origin
+        observed_ms = round(1000 * (spread.end - first_seen_at), 3)  # how long the message was watched for
         for node in receivers:
-            if (sighting := message.sightings.get(node)) is None:
-                yield *message_cells, node, False, None, observed_ms, None
-            else:
-                is_stamped = None not in (sighting.stamp, message.sightings[origin].stamp)
-                delay_ms = round(1000 * (sighting.t - start), 3)
-                yield *message_cells, node, True, delay_ms, observed_ms, is_stamped
+            sighting = message.sightings.get(node)
+            is_delivered = sighting is not None
+            delay_ms: float | None = None
+            are_both_timestamped: bool | None = None
+            if sighting is not None:
+                are_both_timestamped = None not in (sighting.stamp, message.sightings[origin].stamp)
+                delay_ms = round(1000 * (sighting.t - first_seen_at), 3)
+            yield *message_cells, node, is_delivered, delay_ms, observed_ms, are_both_timestamped

@@ -189,10 +189,13 @@ class Daemon:
         self._close()
 
     def describe(self) -> dict[str, Any]:
-        """Return the owning run and the status of its client, faults and lease."""
-        # The daemon stays until its lease has expired, and for ``_RECONNECT_S`` after its client has gone.
+        """Return the daemon's status: which run holds it, and how long it will stay.
+
+        ``client`` says whether a client is connected, and ``holds`` whether any fault is active.
+        ``ends_in_s`` is the time until the lease has expired and a client that has gone can no longer
+        reconnect.
+        """
         idle_left_s = 0.0 if self._channel.connected else self._channel.gone_at + _RECONNECT_S - now()
-        # ``_holder`` names the run and its owner. ``holds`` reports whether any fault is active.
         return {
             **self._holder,
             "pid": os.getpid(),
@@ -224,11 +227,14 @@ class Daemon:
         return listener
 
     def _greeting(self, hello: Mapping[str, Any]) -> Mapping[str, Any]:
-        """Handle a client's ``hello``: record its runner process and owner, and return the reply's fields."""
-        # Exclude the client and its ancestors from the nodes' processes. The runner may be one of them.
-        ancestors = self._server.foreign.serve(self._channel.peer)
+        """Handle a client's ``hello`` message, and return the fields of the reply.
+
+        The client and its ancestors must never be taken for processes of a node, so they are excluded. If the
+        runner is one of them, it runs on this host. It is then remembered, so that its death can be detected.
+        """
+        excluded_processes, client_pid = self._server.foreign, self._channel.peer
+        ancestors = excluded_processes.serve(client_pid)  # their start times by PID
         runner_process = hello.get("process")  # [pid, start time]
-        # If the runner is among them, it runs on this host, where its death can be detected.
         for pid, started in ancestors.items():
             if [pid, started] == runner_process:
                 self._runner = (pid, started)
@@ -339,13 +345,15 @@ class Daemon:
         self._lock.release()
 
     def _update_undone_file(self) -> None:
-        """Leave in the file ``UNDONE`` the reverted undo records that the next client must be told of.
+        """Update the file ``UNDONE`` at shutdown. It tells the next client which leftover faults were undone.
 
-        Every client receives that file's records on connecting, so they are dropped if there was a client.
+        Every client receives the file's records when it connects. If this daemon had a client, they have been
+        reported, so the file is removed. If the daemon is making way for another run, it adds the faults that
+        it undid for that reason, so that the other run can report them.
         """
         has_had_client = self._channel.left
         if has_had_client:
             self._folder.remove(UNDONE)
-        if self._yielded_records:  # they were undone to make way for another run, which reports them
+        if self._yielded_records:
             with contextlib.suppress(OSError):
                 self._folder.append(UNDONE, self._yielded_records)

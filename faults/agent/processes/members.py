@@ -108,10 +108,12 @@ def read(pid: int, foreign: ExcludedProcesses) -> Member | None:
     if state in "ZX" or flags & _KERNEL_THREAD:  # Z: zombie, X: dead
         return None
     start_ticks = int(fields[19])
-    if foreign.client.get(pid) == start_ticks:
+    is_client_process = foreign.client.get(pid) == start_ticks  # the start time rules out a reused PID
+    if is_client_process:
         return None
     comm = stat[stat.index(b"(") + 1 : comm_end].decode(errors="replace")
-    exiting = bool(flags & (_EXITING | _SIGNALED) or int(fields[28]) & _SIGKILL_PENDING)
+    has_begun_exit = flags & (_EXITING | _SIGNALED)
+    exiting = bool(has_begun_exit or int(fields[28]) & _SIGKILL_PENDING)
     return Member(pid, state, comm, start_ticks, parent=int(fields[1]), exiting=exiting)
 
 

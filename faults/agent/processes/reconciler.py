@@ -161,14 +161,20 @@ class Nodes:
             self._start_process(node, why, callback)
 
     def _start_by_command(self, node: Node, why: str, callback: Started) -> None:
-        """Start an attached node with its host command, or have the runner start it."""
+        """Start an attached node with its start command, or ask the runner to start it.
+
+        The agent is not the parent of the new process, so it has to wait until that appears. ``callback``
+        then receives the result. ``why`` is the reason that events report.
+        """
         on_appeared = partial(self._on_start_result, why, callback, node)
         on_crashed = partial(self._exited_unseen, why, callback, node)
         self._emit("awaited", node=node.name, why=why)  # first, because the command may fail at once
-        # A start by the runner (``delegate``) is never overdue, because its hooks may take minutes.
-        delegate = start_delegate(self._emit, node)
-        overdue = None if delegate else partial(self._start_overdue, node)
-        run_restart_command(self._loop, node, on_appeared, on_crashed, delegate=delegate, overdue=overdue)
+        ask_runner = start_delegate(self._emit, node)  # None if the agent runs the command itself
+        # A start by the runner is never overdue, because its hooks may take minutes.
+        on_overdue = None if ask_runner else partial(self._start_overdue, node)
+        run_restart_command(
+            self._loop, node, on_appeared, on_crashed, delegate=ask_runner, overdue=on_overdue
+        )
 
     def _start_process(self, node: Node, why: str, callback: Started) -> None:
         """Have the agent start a node's process. Before the first start, set up its data directory."""
@@ -190,10 +196,13 @@ class Nodes:
     def _on_start_result(
         self, reason: str, done: Started, node: Node, pid: int | None, error: str | None
     ) -> None:
-        """Report a start that succeeded or failed, and apply the active conditions to a new process.
+        """Handle the end of an attempt to start a node, and pass the result to ``done``.
 
-        ``pid`` and ``error`` are both None if the start was cancelled. A failed first start is reported only
-        to ``done``, unless the runner creates the node's container (``replaceable``).
+        With a ``pid``, the start succeeded: report it, and apply the active conditions to the new process.
+        With an ``error``, it failed. With neither, it was cancelled.
+
+        A failure is also emitted as a ``problem``, except at the node's first start. If the runner creates
+        the node's container (``replaceable``), a failed first start is emitted too.
         """
         node.starting = False
         if pid is not None:
@@ -208,7 +217,8 @@ class Nodes:
         elif error is not None and (reason != "first" or node.spec.replaceable):
             command_field = {"command": "start"} if isinstance(error, CommandFailure) else {}
             self._emit("problem", text=error, node=node.name, **command_field)
-            if node.spec.back:  # a start by host command was announced as awaited
+            has_start_command = bool(node.spec.back)
+            if has_start_command:  # end the wait that an earlier ``awaited`` event announced
                 self._emit("awaited", node=node.name, why=reason, failed=True)
         done(node.name, pid, error)
 
@@ -413,9 +423,15 @@ class Nodes:
             self._begin_task(node, ResumeTask(since, partial(self._on_resumed, node), paused_by_agent))
 
     def _escalate_to_kill(self, node: Node, task: TerminateTask) -> None:
-        """Escalate a termination to SIGKILL if a new status requires it. That status applies next."""
-        # Only a ``down`` status with a signal other than SIGKILL lets a graceful termination continue.
-        if node.desired.status != DOWN or signal_number(node.desired.signal) == signal.SIGKILL:
+        """Speed up a termination in progress with SIGKILL, because the node's desired status has changed.
+
+        The new status can only be applied once the old processes are gone. The termination stays graceful
+        only if the new status is itself a graceful stop.
+        """
+        is_graceful_stop = (
+            node.desired.status == DOWN and signal_number(node.desired.signal) != signal.SIGKILL
+        )
+        if not is_graceful_stop:
             task.number = signal.SIGKILL  # the signal that the task sends
 
     def _down_task(self, node: Node, since: float) -> TerminateTask:
@@ -425,7 +441,11 @@ class Nodes:
         return TerminateTask(since, on_down, signum, force_at=now() + _ESCALATE_S)
 
     def _on_down(self, node: Node, wipe_requested: bool, task: Task) -> None:
-        """Run a terminated node's disk operations and report it as down, then restart it or keep it down."""
+        """Finish a ``down`` condition's termination, once all of the node's processes have ended.
+
+        Run the node's queued disk operations, wipe its data if that was requested, and report it as down. If
+        the condition was healed meanwhile, start the node again. Otherwise keep it down.
+        """
         self.storage.perform(node)
         if wipe_requested or node.desired.wipe:
             self.storage.when_idle(node.name, partial(self.disks.wipe, node))
@@ -445,10 +465,11 @@ class Nodes:
         ``reason`` is what events report as the cause of the start, such as ``first`` or ``heal``.
         """
         is_attached = node.location.is_discovered
-        # An attached node that the agent has no command to start can only be restarted externally.
-        needs_supervisor = is_attached and not node.startable
-        # Leave a node alone if it was never started or was stopped for good.
-        can_restart = node.startable or node.spec.supervised or needs_supervisor
+        can_agent_start = node.startable
+        # Only a supervisor, such as systemd, can restart an attached node that the agent cannot start.
+        needs_supervisor = is_attached and not can_agent_start
+        can_restart = can_agent_start or node.spec.supervised or needs_supervisor
+        # ``start_requested`` is false if the node was never started or was stopped for good.
         if not node.start_requested or not can_restart:
             return
         # If the runner must replace the node's container first, this method is called again afterwards.
@@ -457,13 +478,15 @@ class Nodes:
         self._start_or_await(node, reason, is_attached=is_attached, needs_supervisor=needs_supervisor)
 
     def _start_or_await(self, node: Node, reason: str, *, is_attached: bool, needs_supervisor: bool) -> None:
-        """Wait for a terminated node's supervisor to restart it, or start it if no supervisor is expected.
+        """Get a terminated node running again: start it, or wait for its supervisor to do so.
 
-        A supervisor is an external process manager, such as systemd. ``reason`` is the cause of the start.
-        ``is_attached`` means that the node is part of an existing network, and ``needs_supervisor`` that the
-        agent has no command to start it.
+        A supervisor is an external process manager, such as systemd. If one is declared, or the agent has no
+        command to start the node (``needs_supervisor``), the agent only waits. If a supervisor was merely
+        seen to restart the node before, the agent waits for a while and then starts the node itself.
+
+        ``reason`` is the cause of the start. ``is_attached`` means that the node is part of an existing
+        network.
         """
-        # A supervisor is declared, is the only option, or has been seen to restart the node before.
         has_seen_supervisor = node.supervisor_s is not None
         expects_supervisor = node.spec.supervised or needs_supervisor or has_seen_supervisor
         reported_reason = "supervisor" if expects_supervisor and reason != "first" else reason
@@ -476,8 +499,8 @@ class Nodes:
         elif needs_supervisor:
             node.on_external_start = on_appeared
         elif expects_supervisor:
-            # If the supervisor does not restart the node in time, the agent starts it.
-            await_supervisor(self._loop, node, on_appeared, partial(self.start, node.name, reason))
+            start_after_timeout = partial(self.start, node.name, reason)
+            await_supervisor(self._loop, node, on_appeared, start_after_timeout)
         else:
             self.start(node.name, reason)
 
@@ -664,7 +687,8 @@ class Nodes:
                 self._report_containers(node.name, node.location, task)
             if not is_done:
                 continue
-            # ``latest`` is set if the task spares newer processes, which may include a new main process.
+            # A termination also waits for the exit of the main process to be handled. It does not if it
+            # spares the processes that started after ``latest``, because the main process may then be new.
             awaits_main_exit = isinstance(task, TerminateTask) and task.latest is None
             if awaits_main_exit and (node.pid is not None or node.starting):
                 continue  # the process is dead, but its exit has not been handled yet
@@ -674,7 +698,10 @@ class Nodes:
             self._poll_s = min(self._poll_s * 1.5, _MAX_POLL_S)
 
     def _finish_task(self, node: Node, task: Task, finished_at: float) -> None:
-        """Remove a node's completed termination, pause or resume task, and run its ``done`` callback."""
+        """Complete a node's termination, pause or resume task, and run the task's ``done`` callback.
+
+        If the node was told to go down while the task was running, begin that termination now.
+        """
         node.task = None
         node.settled_at = finished_at  # when the node reached its desired state
         # After a termination or a resume, no process of the node may remain paused.
@@ -682,9 +709,8 @@ class Nodes:
             self._paused_processes.resume(node.name)
         self.audit.explain(*task.pids)  # so that their exits are not reported as failed starts
         task.done(task)
-        # A ``down`` condition that began during this task still has to be applied, unless the callback has
-        # begun another task.
-        if node.task is None and node.desired.status == DOWN and not node.down_reported:
+        is_down_pending = node.desired.status == DOWN and not node.down_reported
+        if node.task is None and is_down_pending:  # the callback may have begun another task
             self._begin_task(node, self._down_task(node, task.since))
 
     def _report_containers(self, name: str, location: NodeLocation, task: Task) -> None:
@@ -753,11 +779,14 @@ def _count_stopped(name: str, remaining: set[str], done: Callable[[], None], tas
 def _is_running(node: Node) -> bool:
     """Return whether the node counts as running, so that starting it would be an error.
 
-    A container's last processes may be gone before the exit of its main process is reported.
+    Normally, a node runs until the exit of its main process is reported. For a container, that report may
+    come after its last processes are gone. So a node with a start command stops counting as running as soon
+    as it is being terminated.
     """
     if node.pid is None:
         return False
-    if not node.spec.back:  # the node has no restart command
+    has_start_command = bool(node.spec.back)
+    if not has_start_command:
         return True
-    # A restart command can replace a process that is being terminated, so that process no longer counts.
-    return not (node.is_exit_expected or is_stopping(node))
+    is_being_terminated = node.is_exit_expected or is_stopping(node)
+    return not is_being_terminated

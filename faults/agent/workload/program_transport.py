@@ -177,12 +177,12 @@ class ProgramTransport:
             return False
         buffer = self._pipes[fd]
         buffer += data
-        stdout_fd = next(iter(self._pipes))
+        stdout_fd = next(iter(self._pipes))  # stdout was added first
         if fd != stdout_fd:  # stderr: keep only its last ``ERRORS`` bytes
             del buffer[:-ERRORS]
             return True
         *lines, incomplete_line = buffer.split(b"\n")
-        buffer[:] = incomplete_line[-ERRORS:]
+        buffer[:] = incomplete_line[-ERRORS:]  # the same limit keeps an endless line from filling the memory
         now = monotonic()
         for line in lines:
             self._handle_response(bytes(line), now)
@@ -206,15 +206,16 @@ class ProgramTransport:
         self._done(request_key, now, self._outcome(request_key, response))
 
     def _outcome(self, key: Key, reply: bytes) -> Outcome:
-        """Return the outcome (kind, reason) of the request ``key``, from the first word of its reply.
+        """Convert the program's reply to the request ``key`` into an outcome, (kind, reason).
 
-        The rest of the reply is a lookup's value, or the reason for a failure. An unrecognised first word
-        gives an unknown outcome, whose reason quotes the whole reply.
+        The first word of the reply is its status. After ``found``, the rest is the value that was read. After
+        a failure, as in ``refused disk full``, the rest is the reason. An unrecognised status gives an
+        unknown outcome, whose reason quotes the whole reply.
         """
         status, _, detail = reply.strip().partition(b" ")
         if status == self._success_reply:
             return self._compare(key, detail) if self._compare else DONE
-        kind = self._other_replies.get(status)
+        kind = self._other_replies.get(status)  # None for an unrecognised status
         raw_reason = detail if kind else b"it said: " + reply
         reason = excerpt(raw_reason.decode(errors="replace").strip(), _MAX_REASON_LENGTH)
         if not reason:

@@ -39,10 +39,10 @@ def with_aged_volumes(scenario: Scenario) -> Scenario:
 
 
 def with_timeline(scenario: Scenario, timeline: Timeline) -> dict[str, Any]:
-    """Build a scenario document with this timeline, and with expectations that apply to any faults.
+    """Return a copy of the scenario's document that runs a generated timeline instead of its own.
 
-    The original ``during`` expectations and abort conditions are dropped, and the faults may break the
-    quorum. ``RESOLVED`` is the key of the source metadata, whose line numbers no longer apply.
+    The original steps no longer exist. So ``during`` expectations and abort conditions are dropped, and
+    ``after`` expectations apply after all faults. The generated faults are allowed to break the quorum.
     """
     document = scenario.resolved
     expectations = [_generalize(e) for e in document.get("expect") or () if "during" not in e]
@@ -55,6 +55,7 @@ def with_timeline(scenario: Scenario, timeline: Timeline) -> dict[str, Any]:
         "timeline": list(timeline),
         # Generalized expectations may be equal, so duplicates are removed.
         "expect": list({json.dumps(e): e for e in expectations}.values()),
+        # Keep the metadata about the source file, except its line numbers, which no longer apply.
         RESOLVED: {k: v for k, v in document.get(RESOLVED, {}).items() if k != "lines"},
     }
 
@@ -84,21 +85,23 @@ def trial_text(scenario: Scenario, timeline: Timeline, seed: int) -> str:
 
 
 def finding_text(scenario: Scenario, timeline: Timeline, seed: int, about: str, folder: Path) -> str:
-    """Format a finding as a scenario without absolute paths, with the summary ``about`` as a comment.
+    """Return the scenario file that reproduces a finding: a generated timeline that caused a violation.
 
-    A finding is a generated timeline that caused a violation. Its file works in the search's ``folder``, or
-    beside the original scenario.
+    The summary ``about`` becomes a comment at the top. The file has no absolute paths. It works in the
+    search's ``folder``, or beside the original scenario.
     """
     document = with_timeline(scenario, timeline)
-    # Rewrite the source metadata. ``home`` is the base of the scenario's relative paths, and ``folder`` that
-    # of the network's. ``numbers`` has the values of parameters that keep their spelling, such as 1.10.
+    # The relative paths of the scenario and of its network start from these folders.
+    scenario_base, network_base = Path(scenario.home).resolve(), Path(scenario.folder).resolve()
+    source_metadata = document[RESOLVED]
     document[RESOLVED] = {
         "search": folder.name,
-        "home": os.path.relpath(Path(scenario.home).resolve(), folder.resolve()),
-        "folder": os.path.relpath(Path(scenario.folder).resolve(), Path(scenario.home).resolve()),
-        "parameters": document[RESOLVED].get("parameters", {}),
-        **{key: value for key, value in document[RESOLVED].items() if key == "numbers"},
+        "home": os.path.relpath(scenario_base, folder.resolve()),
+        "folder": os.path.relpath(network_base, scenario_base),
+        "parameters": source_metadata.get("parameters", {}),
     }
+    if "numbers" in source_metadata:  # parameter values that keep their spelling, such as 1.10
+        document[RESOLVED]["numbers"] = source_metadata["numbers"]
     regression_hint = (
         f"To keep it as a regression test, copy this file into the folder of {Path(scenario.file).name}."
     )

@@ -191,13 +191,14 @@ def _series_to_json(series: Series) -> dict[str, Any]:
 
 
 def _tally_to_json(tally: Tally) -> dict[str, Any]:
-    """Serialize a series' results.
+    """Serialize the results of a series of trials for ``gate.json``.
 
-    ``undisturbed`` counts the control trials, ``holds`` is the 95% confidence interval of the fraction of
-    trials that hold, and ``sampled_s`` is the sampling interval.
+    ``undisturbed`` counts the control trials. ``holds`` is the 95% confidence interval of the fraction of
+    trials that hold.
     """
     controls_held, controls_violated = tally.undisturbed
     interval_low, interval_high = tally.share
+    sampling_interval_s = tally.exact_s
     return {
         **_series_to_json(tally.series),
         "held": tally.held,
@@ -207,7 +208,7 @@ def _tally_to_json(tally: Tally) -> dict[str, Any]:
         "undisturbed": {"held": controls_held, "violated": controls_violated},
         "flaky": tally.is_flaky,
         "holds": {"low": round(interval_low, 4), "high": round(interval_high, 4)},
-        "sampled_s": tally.exact_s,
+        "sampled_s": sampling_interval_s,
         "recoveries": {name: _recovery_to_json(name, tally) for name in tally.recoveries},
         "inputs": tally.identity.to_json(),
     }

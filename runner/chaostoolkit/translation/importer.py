@@ -193,7 +193,8 @@ def _add_probe_notes(state: _Import, hypothesis: Hypothesis, method: Method) -> 
 def _import_timeline(state: _Import, reserved_names: set[str]) -> None:
     """Convert the experiment's method to ``timeline``, and its steady-state hypothesis to ``expect``.
 
-    No step gets a name from ``reserved_names``.
+    In Chaos Toolkit, the method is the list of activities to run, and the hypothesis is the list of probes
+    that must pass. No step gets a name from ``reserved_names``.
     """
     raw_hypothesis = state.experiment.get("steady-state-hypothesis") or {}
     hypothesis_fields = raw_hypothesis if isinstance(raw_hypothesis, Mapping) else {"probes": raw_hypothesis}
@@ -201,9 +202,10 @@ def _import_timeline(state: _Import, reserved_names: set[str]) -> None:
     probes = probes if isinstance(probes, list) else []
     _index_activities(state, probes)
     arguments = seatrial_activities.Arguments.of(state.experiment)
-    names = third_party.Names(reserved_names | seatrial_activities.names(state.experiment["method"]))
+    taken_names = reserved_names | seatrial_activities.names(state.experiment["method"])
+    name_generator = third_party.Names(taken_names)
     # These two builders collect the converted steps and expectations, and record what they leave out.
-    method = Method(names, state.activities, state.left_out, arguments)
+    method = Method(name_generator, state.activities, state.left_out, arguments)
     hypothesis = Hypothesis(state.activities, state.left_out, arguments)
     _convert_activities(state, probes, hypothesis, method)
     hypothesis.add_expectations(_hypothesis_strategy(state), method.steps, method.pause_s)

@@ -70,9 +70,10 @@ def problems(raw: Any, cls: Any) -> str:
 
 
 def resolve_ref(raw: Any, activities: Mapping[str, Any]) -> Any:
-    """Resolve a ``ref`` to its activity, without the tolerance.
+    """Replace ``{ref: NAME}`` by a copy of the activity with that name in ``activities``.
 
-    Other activities and dangling references are returned unchanged.
+    The copy has no ``tolerance``, which is the pass criterion of a probe in the hypothesis. Anything else is
+    returned unchanged, including a reference to an unknown name.
     """
     if not isinstance(raw, Mapping) or str(raw.get("ref")) not in activities:
         return raw

@@ -42,9 +42,10 @@ class LogArchive:
             self._poll()
 
     def _poll(self) -> None:
-        """Record a growth step for each log that has grown, merging steps in pairs if there are too many.
+        """Record which logs have grown since the last poll, so that their lines can be dated later.
 
-        A growth step is a log's new size, with the interval in which the log reached that size.
+        Each record is a step: the log's new size, and the interval in which it reached that size. To bound
+        the memory use, a log with too many steps has each two neighbours merged into one.
         """
         previous_poll, self._polled_at = self._polled_at, self.now()
         for node, path in self._paths.items():
@@ -90,9 +91,11 @@ class LogArchive:
 
 
 def _shifted(step: Growth, shifts: Sequence[tuple[int, int]]) -> Growth:
-    """Correct the log size in a growth step for the bytes that redaction added or removed before it.
+    """Return a growth step whose size refers to the redacted log instead of the original one.
 
-    ``shifts`` has sorted (offset, size change) pairs; the last one at or below the step's size applies.
+    Masking a secret changes the length of a line, and so moves all later lines. ``shifts`` has sorted pairs
+    of (original offset, total size change up to that offset). For example, with the pair (100, -8), a size of
+    150 becomes 142.
     """
     index = bisect_right(shifts, (step.size, inf))
     if index == 0:

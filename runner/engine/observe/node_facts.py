@@ -83,7 +83,7 @@ class QueryState:
     """The last parsed response."""
 
     def update(self, sample: Mapping[str, Any], t: float, wall_of: WallOf) -> bool:
-        """Update this query's state from the sample at ``t``, and return whether anything changed.
+        """Update this query from the sample at ``t``, and return whether there is anything to journal.
 
         The sample has several mappings by query key: ``answers`` (outcomes), ``bodies`` (omitted if
         unchanged), ``sent`` (request times) and ``asked`` (requested heights). ``wall_of`` converts a
@@ -109,10 +109,13 @@ class QueryState:
             return self._on_missed_poll()
         self._unanswered_samples = 0
         self.has_completed = True
-        # A response that is older than the sample carries its own send time, which the journal must state.
-        # That time is on the clock of ``sample["at"]``, so convert it to the run's clock by way of its age.
+        # The sample has a send time only for a request that was sent before the sample.
         sent_at = sample["sent"].get(key) if "sent" in sample else None
-        self.sent = t if sent_at is None else round(t - (sample["at"] - sent_at), 6)
+        if sent_at is None:
+            self.sent = t
+        else:
+            request_age_s = sample["at"] - sent_at
+            self.sent = round(t - request_age_s, 6)  # on the run's clock
         self.predates_sample = self.always_predates_sample or sent_at is not None
         if self.definition.is_by_height:
             self.requested_height = _height_as_int(sample.get("asked", {}).get(key))
@@ -123,7 +126,7 @@ class QueryState:
             self._on_failure(sample, outcome, wall_of)
         if self._absent and not self.facts:
             self.facts = previous_facts  # an empty slot leaves the latest block in place
-        # Blocks, and a send time that the journal must state, are news even if the state is the same.
+        # A send time, new blocks and a requested height are journalled even if the state is the same.
         is_new = self.predates_sample or bool(self.new_points) or self.requested_height is not None
         return is_new or previous_state != (self.is_responsive, self.why, self.facts, self.predates_sample)
 
@@ -145,12 +148,18 @@ class QueryState:
         return not self.is_responsive or bool(self._read and self._read.reading.error)
 
     def points(self, fact: str) -> list[Point]:
-        """Return all blocks, as (height, hash), of a fact in the latest sample's response, new or not."""
+        """Return the (height, hash) of every block that the latest sample's response gave for a fact.
+
+        Unlike ``new_points``, the result also has the blocks of a response that only repeats the previous
+        one.
+        """
         points = self.new_points.get(fact, [])
-        # ``new_points`` is empty if a response repeats the previous one. So, unless a height was requested,
-        # take the recent blocks from the parsed response (``_read``), and add the fact's value, the tip.
-        if self.requested_height is None and self.has_new_response and self._read is not None:
-            points = [*self._read.reading.points.get(fact, ()), self.facts.get(fact)]
+        last_response = self._read
+        # The response to a request for a height always counts as new, so ``new_points`` has its blocks.
+        if self.requested_height is None and self.has_new_response and last_response is not None:
+            recent_blocks = last_response.reading.points.get(fact, ())
+            tip = self.facts.get(fact)
+            points = [*recent_blocks, tip]
         return [(point[0], point[1]) for point in points if isinstance(point, list)]
 
     def result(self, fact: str) -> Lookup:
@@ -160,11 +169,12 @@ class QueryState:
         return "absent" if self._absent else "failed"
 
     def read_again(self) -> None:
-        """Treat the blocks of the next response as new, even if its body is unchanged.
+        """Make the blocks of the next response count as new, even if the node repeats its last response.
 
-        A query by height also forgets the block that it last returned.
+        A repeated response is recognized by its cached parse result, so that is dropped. A query by height
+        also forgets the block that it last returned.
         """
-        self._read = None  # drop the cached parse result
+        self._read = None
         if self.definition.is_by_height:
             self.facts = {}
 
@@ -181,9 +191,9 @@ class QueryState:
                 self._set_status(None, NO_RESPONSE_YET)
 
     def _observer_limit_reason(self, outcome: str) -> str:
-        """Return the reason to report if a query failed through Seatrial's own limits, not through the node.
+        """Explain a failed query if Seatrial itself is to blame, as for a response that is too large for it.
 
-        ``outcome`` is the text of the failure. Return an empty string if the failure is the node's.
+        ``outcome`` is the text of the failure. Return an empty string if the node is to blame.
         """
         if self.definition.spec.command and outcome == "timeout":
             return "the observer command timed out; increase 'timeout'"
@@ -198,7 +208,8 @@ class QueryState:
         ``wall_of`` converts a timestamp to the true wall-clock time on a node's host.
         """
         key = self.definition.key
-        old_points = self._read.reading.points if self._read else None
+        previous_response = self._read
+        previous_blocks = previous_response.reading.points if previous_response else None
         try:
             reading = self._reading()
         except InvalidResponse as error:
@@ -210,13 +221,13 @@ class QueryState:
         timestamp = sample.get("stamps", {}).get(key, sample.get("at"))
         facts = facts_at(reading, self.definition.node, timestamp, wall_of)
         self._suppress_clock_jitter(facts)
-        # Blocks count as new if they were requested by height, or if the response has changed. An unchanged
-        # response reuses the cached reading, so its ``points`` are the same object.
-        if reading.points is not old_points or self.requested_height is not None:
+        # An unchanged response reuses the cached reading, so its blocks are the very same object.
+        have_blocks_changed = reading.points is not previous_blocks
+        if have_blocks_changed or self.requested_height is not None:
             self.new_points = {name: list(points) for name, points in reading.points.items()}
-        # If the response lacks the requested block, that block counts as nonexistent (``_absent``) only after
-        # a success or a "no such block" error.
         if self.requested_height is not None:
+            # Decide what it means if the response lacks the requested block. After a success or a "no such
+            # block" error, the block does not exist (``_absent``). After any other error, the lookup failed.
             if reading.error:
                 self._absent = bool(_NO_BLOCK.search(reading.error))
             else:
@@ -236,10 +247,11 @@ class QueryState:
             new_facts["clock_error"] = old_offset
 
     def add_log_line(self, line: str, t: float, wall_of: WallOf) -> Mapping[str, Any]:
-        """Update the facts from a matching log line of the time ``t``, and return the facts that it states.
+        """Update the facts from a log line that matches this query, and was written at the time ``t``.
 
-        The clock offset and ages, which are computed from the line's timestamps, are stored but not returned.
-        ``wall_of`` converts ``t`` to the true wall-clock time on the node's host.
+        Return only the facts that the line itself states. The stored facts also include the clock offset and
+        ages, which are computed from timestamps in the line. For those, ``wall_of`` converts ``t`` to the
+        true wall-clock time on the node's host.
         """
         reading = self.definition.observer.reading(line)
         facts = facts_at(reading, self.definition.node, t, wall_of)
@@ -270,15 +282,18 @@ class QueryState:
         return has_changed
 
     def _record_history(self, facts: Mapping[str, Any]) -> dict[str, Any]:
-        """Record blocks fetched by height as history, and keep the highest as the fact's value.
+        """Add the blocks of a response by height to ``new_points``, and return the facts to report.
 
-        The blocks go into ``new_points``. A block is [height, hash]; other facts are returned unchanged.
+        A fact must not go back only because an old block was fetched. For example, if the fact is at block 20
+        and the response has block 17, then 17 is added, but the fact stays at 20. A block is the list
+        [height, hash]. Other facts are returned unchanged.
         """
         result = dict(facts)
         for name, value in facts.items():
             if isinstance(value, list):
                 self.new_points.setdefault(name, [value])
-                result[name] = max(value, self.facts.get(name, value), key=lambda point: int(point[0]))
+                previous_block = self.facts.get(name, value)
+                result[name] = max(value, previous_block, key=lambda block: int(block[0]))
         return result
 
     def _reading(self) -> Reading:
@@ -302,39 +317,42 @@ def _height_as_int(height: Any) -> int | None:
 
 
 def facts_at(reading: Reading, node: str, stamp: float | None, wall_of: WallOf) -> dict[str, Any]:
-    """Return a reading's facts, with timestamps converted to clock offset and ages in seconds.
+    """Return the facts of a parsed response, including those that depend on when it arrived.
 
-    ``stamp`` is the time of the response, and ``wall_of`` converts it to true wall-clock time on the node's
-    host. ``reading.wall_s`` is the node's own clock, and ``reading.since`` has the timestamps to turn into
-    ages.
+    ``stamp`` is the time of the response, and ``wall_of`` converts it to the true wall-clock time on the
+    node's host. If the response has the node's own clock, its offset from the true time becomes
+    ``clock_error``. Timestamps of past events become ages in seconds.
     """
     facts = {name: value for name, value in reading.facts.items() if value is not None}
-    if stamp is not None and reading.wall_s is not None:
-        facts["clock_error"] = round(reading.wall_s - wall_of(node, stamp), 3)
-    if stamp is not None and reading.since:
+    node_clock_s, past_timestamps = reading.wall_s, reading.since
+    if stamp is not None and node_clock_s is not None:
+        facts["clock_error"] = round(node_clock_s - wall_of(node, stamp), 3)
+    if stamp is not None and past_timestamps:
         now = wall_of(node, stamp)
-        facts |= {name: round(now - since, 3) for name, since in reading.since.items()}
+        facts |= {name: round(now - timestamp, 3) for name, timestamp in past_timestamps.items()}
     return facts
 
 
 def initial_states(queries: Sequence[NodeQuery], round_s: float) -> list[QueryState]:
-    """Create the initial state of each query. A round is one sample, and ``round_s`` their interval."""
+    """Create the initial state of each query. ``round_s`` is the interval between samples."""
     states = []
     for query in queries:
-        rounds_per_poll = max(1, round(query.every_s / round_s))
-        # Facts expire after this many samples without a response: the tolerated polls, plus the timeout.
-        max_missed_rounds = MAX_MISSED_POLLS * rounds_per_poll + math.ceil((query.timeout_s or 0.0) / round_s)
+        samples_per_poll = max(1, round(query.every_s / round_s))
+        samples_per_timeout = math.ceil((query.timeout_s or 0.0) / round_s)
+        # The query's facts expire after this many samples in a row without a response.
+        max_missed_samples = MAX_MISSED_POLLS * samples_per_poll + samples_per_timeout
         # Facts are normally older than the sample if they are polled less often or have their own timeout.
         predates_sample = query.every_s > round_s or query.timeout_s is not None
-        states.append(QueryState(query, max_missed_rounds, always_predates_sample=predates_sample))
+        states.append(QueryState(query, max_missed_samples, always_predates_sample=predates_sample))
     return states
 
 
 def incomplete_reason(states: Sequence[QueryState]) -> str:
-    """Return why a node's facts are incomplete, or an empty string if no query failed.
+    """Return the error that explains why a node's facts are incomplete, or an empty string.
 
-    The first query decides whether the node counts as responding, so its error text (``why``) takes
-    precedence. Among the others, on-demand queries and those that provide only peer facts are ignored.
+    ``states`` are the node's queries. The first query decides whether the node counts as responding, so its
+    error comes first. Otherwise, return the first error of another query. On-demand queries are skipped, and
+    so are queries that provide only the node's ID or peer lists.
     """
     first = states[0]
     if first.is_responsive is not True or first.why:
@@ -355,7 +373,11 @@ def _query_error(query: QueryState) -> str:
 
 
 def fact_errors(queries: Sequence[QueryState], facts: Mapping[str, Any]) -> dict[str, str]:
-    """Return, for each missing fact, the error of the query that provides it or one of its inputs."""
+    """Explain why facts are missing from ``facts``: return the error for each, by the fact's name.
+
+    A missing fact gets the error of the query that should have provided it. A derived fact, which is computed
+    from other facts, gets the error of its first failed input. The node's ID and peer lists are left out.
+    """
     errors: dict[str, str] = {}
     for query in by_precedence(queries):
         query_settings = query.definition.spec
@@ -380,12 +402,13 @@ def by_precedence(queries: Sequence[QueryState]) -> list[QueryState]:
 
 
 def event_times(states: Sequence[QueryState]) -> dict[str, float]:
-    """Return the observation time of each fact that may be older than the sample.
+    """Return when each fact was observed, for the facts that may be older than the sample.
 
-    A derived fact is as old as its oldest input, including an input that a response lacked.
+    For example, if a query is polled every 10 s, its facts have the time of its last request. A derived fact,
+    which is computed from other facts, is as old as its oldest input. An input counts even if the response
+    lacked it, because its absence was observed at that time.
     """
-    # An infinite time stands for "as recent as the sample". Existing entries are never overwritten (they are
-    # on the right of each ``|``), so the query with precedence wins.
+    as_recent_as_sample = math.inf
     times: dict[str, float] = {}  # of the reported facts
     declared_times: dict[str, float] = {}  # of every fact that a query declares, whether reported or not
     for state in by_precedence(states):
@@ -394,12 +417,15 @@ def event_times(states: Sequence[QueryState]) -> dict[str, float]:
             input_times = declared_times | times
             for name in state.facts:
                 inputs = inputs_of(state.definition.spec.facts[name], input_times)
-                times.setdefault(name, min((input_times[fact] for fact in inputs), default=math.inf))
+                times.setdefault(
+                    name, min((input_times[fact] for fact in inputs), default=as_recent_as_sample)
+                )
         else:
-            observed_at = state.sent if state.predates_sample else math.inf
+            observed_at = state.sent if state.predates_sample else as_recent_as_sample
+            # The right side of ``|`` wins, so a fact keeps the time of the first query that has it.
             times = dict.fromkeys(state.facts, observed_at) | times
             declared_times = dict.fromkeys(state.definition.observer.facts, observed_at) | declared_times
-    return {name: observed_at for name, observed_at in times.items() if observed_at < math.inf}
+    return {name: observed_at for name, observed_at in times.items() if observed_at < as_recent_as_sample}
 
 
 def _derive_facts(
@@ -422,12 +448,13 @@ def _derive_facts(
 
 
 def _drop_outranked_blocks(state: QueryState, states: Sequence[QueryState], tip_height: object) -> None:
-    """Remove the facts of ``state``, a query by height, that must not be reported as the node's own.
+    """Keep a block that was fetched by height from being mistaken for the node's current tip.
 
-    These are the block facts that another of the node's queries (``states``) is meant to provide, and blocks
-    above ``tip_height`` if that is known.
+    ``state`` is a query by height, and ``states`` are all of the node's queries. Two kinds of facts are
+    removed from ``state``. The first is a block fact that a regular query provides, even if that query has
+    failed. The second is a block above ``tip_height``, if that is known, because the node has abandoned such
+    a block.
     """
-    # An old block must not stand in for a tip whose own query failed.
     tip_facts = {
         fact
         for other in states
@@ -445,10 +472,11 @@ def _drop_outranked_blocks(state: QueryState, states: Sequence[QueryState], tip_
 
 
 def merge_facts(states: Sequence[QueryState]) -> dict[str, Any]:
-    """Merge the facts of all queries; the first query that reports a fact wins.
+    """Combine the facts of a node's queries into one mapping. The first query that reports a fact wins.
 
-    Blocks fetched by height rank below the node's own report of its tip. A block above that tip belongs to an
-    abandoned fork and is dropped. This also updates the ``facts`` of queries by height and derived queries.
+    Regular queries come first, then queries by height, and derived facts last. The last two depend on the
+    facts merged so far, so their ``facts`` are updated here: a query by height loses its outdated blocks, and
+    derived facts are computed again.
     """
     merged: dict[str, Any] = {}
     for state in by_precedence(states):
@@ -464,9 +492,10 @@ def merge_facts(states: Sequence[QueryState]) -> dict[str, Any]:
 
 
 def _peer_list_errors(state: QueryState, facts: Mapping[str, Any]) -> dict[str, str]:
-    """Return a query's error once for each of its peer lists that is missing from ``facts``.
+    """Return facts that explain why the peer lists of a failed query are missing from ``facts``.
 
-    A peer list is the fact ``PREFIX`` + graph name, and its error is the fact ``ERROR_PREFIX`` + graph name.
+    Each peer graph has a fact with the node's peers, named ``PREFIX`` + graph. If the query should have
+    provided that fact and it is missing, the result has the query's error under ``ERROR_PREFIX`` + graph.
     """
     return {
         ERROR_PREFIX + fact.removeprefix(PREFIX): state.why

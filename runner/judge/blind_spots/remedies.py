@@ -44,10 +44,11 @@ class Check(NamedTuple):
 
 
 def for_unobserved(defect: Defect, index: JournalIndex, *, has_chain: bool, has_height: bool = False) -> str:
-    """Return the remedy for a defect that would not show in the journal.
+    """Advise how to change a scenario in which a defect would leave no trace in the journal.
 
-    ``has_chain`` and ``has_height`` mean that the nodes do report blocks or a height, but that the defect
-    could not be planted in them.
+    Usually the scenario must observe something more. But ``has_chain`` and ``has_height`` mean that the nodes
+    already report blocks or a height. The advice is then to make those grow, because a fork or rollback
+    cannot show without growth.
     """
     if defect == "lost_write" and any(load.readers for load in index.loads.values()):
         return "read writes back at every node with 'find.at', and expect 'always: nothing_lost'"
@@ -61,11 +62,11 @@ def for_unobserved(defect: Defect, index: JournalIndex, *, has_chain: bool, has_
 def for_missed(
     defect: Defect, latest: Onset, planted: Planted | None, replays: Replays, index: JournalIndex
 ) -> str:
-    """Return an instruction that changes the scenario's expectations so that they catch a missed defect.
+    """Advise which expectation to add so that a scenario catches a defect that it missed.
 
-    Blind spots are found by inserting (planting) a defect into the run's journal and judging it again, which
-    ``replays`` does. ``latest`` is the last start time at which the defect was missed, and ``planted`` the
-    journal with the defect at that time.
+    The miss was found by inserting (planting) the defect into the run's journal and judging that again.
+    ``latest`` is the last start time at which the defect was missed, and ``planted`` is the journal with the
+    defect at that time. ``replays`` judges journals, and is used to try out the advice.
     """
     facts = planted.facts if planted else frozenset()
     if invariant := _invariant(defect, facts):
@@ -95,7 +96,11 @@ def for_missed(
 
 
 def _invariant(defect: Defect, facts: Collection[str]) -> Check | None:
-    """Return the check that excludes a defect throughout a run, if healthy networks always meet one."""
+    """Return a check that catches a defect and can be expected ``always``, or None if there is none.
+
+    For example, a healthy network never rolls back, even during faults. But it may halt during a fault, so a
+    halt has no such check. ``facts`` are the facts that the defect changes.
+    """
     if defect == "rollback":
         return Check("never_back", _first_of(facts, "finalized", "height"))
     if defect == "fork" and "finalized" in facts:
@@ -104,18 +109,17 @@ def _invariant(defect: Defect, facts: Collection[str]) -> Check | None:
 
 
 def _condition(defect: Defect, facts: Collection[str], *, has_only_workload: bool) -> Check:
-    """Return the check that a network with a lasting defect does not meet.
+    """Return a check that fails for as long as the network has this defect, such as ``progress`` for a halt.
 
-    ``facts`` are the facts that the defect changes. If a halt changes none, only a workload can notice it.
+    ``facts`` are the facts that the defect changes. If a halt changes no fact, only a workload can notice it.
+    The check is then ``serves``, provided that there is a workload (``has_only_workload``).
     """
     if defect == "fork":
         return Check("agree", _first_of(facts, "head"))
     if defect in ("halt", "stuck_node"):
-        return (
-            Check("serves")
-            if has_only_workload and not facts
-            else Check("progress", _first_of(facts, "height"))
-        )
+        if has_only_workload and not facts:
+            return Check("serves")
+        return Check("progress", _first_of(facts, "height"))
     return Check("up" if defect == "silence" else "connected")
 
 
@@ -131,6 +135,7 @@ def _last_recovery(expectations: Collection[Expectation], index: JournalIndex) -
     """Return the ``after`` expectation with the latest deadline."""
 
     def deadline(expectation: Expectation) -> float:
+        """Return when the last fault that the expectation follows ended, plus its ``within``."""
         ends = (
             occurrence.end
             for occurrence in index.occurrences.values()

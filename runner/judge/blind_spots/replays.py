@@ -29,13 +29,17 @@ class Replays:
     """Plants defects into one run's journal, and judges the results."""
 
     def __init__(self, scenario: Scenario, events: Events, budget: float) -> None:
-        """``budget`` is the number of times that a journal may be judged."""
+        """Prepare to judge altered copies of the journal ``events``, at most ``budget`` times.
+
+        ``before`` expectations are left out: they only define the steady state.
+        """
         self.events = events
         self.expectations = tuple(
             expectation for expectation in scenario.expect if expectation.phase != "before"
         )
         self._scenario, self._budget = scenario, budget
-        # The facts that the scenario expects to rise, which a planted halt must therefore hold back.
+        # A planted halt must freeze the facts that the scenario expects to rise, except those that follow the
+        # clock, such as ``slot``.
         self._counters = {check.fact for check in progress_checks(scenario)} - CLOCK_FACTS
         node_entries = next((event.get("nodes", ()) for event in events if event["event"] == "run"), ())
         nodes = tuple(map(node_of, node_entries))
@@ -44,14 +48,14 @@ class Replays:
     def plant(
         self, defect: Defect, node: str, at: float, load: str | None, into: Events | None = None
     ) -> Planted | NotPlanted:
-        """Plant a defect into the run's journal, or ``into`` one that has defects already.
+        """Return a copy of the run's journal that looks as if ``node`` had a defect from the time ``at`` on.
 
-        The defect begins at ``node`` at the run-clock time ``at``. ``load`` names the workload of a lost
-        write.
+        If the defect would change nothing in the journal, return the reason instead. ``load`` names the
+        workload of a lost write. To combine defects, pass a journal that already has some as ``into``.
         """
         events = into or self.events
         is_permanent = defect not in MOMENTARY
-        layers = tuple(self.layers.members.values())
+        nodes_by_layer = tuple(self.layers.members.values())  # such as beacon and execution clients
         return plant(
             events,
             defect,
@@ -60,13 +64,16 @@ class Replays:
             is_permanent=is_permanent,
             counters=self._counters,
             load=load,
-            layers=layers,
+            layers=nodes_by_layer,
         )
 
     def failing(self, events: Events, expectations: Sequence[Expectation]) -> dict[str, Expectation]:
-        """Return the expectations that do not hold, by the name of each window. Raises OverBudgetError.
+        """Judge a journal against these expectations, and return those that do not hold.
 
-        Each call with any expectations judges the journal once, which uses one replay of the budget.
+        The keys are the names of the results in the verdict. An expectation with several windows has one
+        result for each, such as "recovers (split.2)".
+
+        Each call with any expectations uses one replay of the budget. Raises OverBudgetError if none is left.
         """
         if not expectations:
             return {}
@@ -74,8 +81,7 @@ class Replays:
         if self._budget < 0:
             raise OverBudgetError
         verdict = judge(replace(self._scenario, expect=tuple(expectations)), events, stages=False)
-        # A result has its expectation's name. With several windows, it is named "expectation (occurrence)",
-        # so map every such combination back to its expectation too.
+        # Map every name that a result may have, with or without an occurrence, to its expectation.
         by_name: dict[str, Expectation] = {}
         for result in verdict.expectations:
             for expectation in expectations:

@@ -27,19 +27,17 @@ class RecordedNode:
     _slow: set[str] = field(default_factory=set)
 
     def update(self, sample: Event) -> None:
-        """Apply a sample.
-
-        ``_slow`` tracks the facts that are polled less often than the samples, for which ``observed`` has a
-        poll time.
-        """
+        """Advance the node's state to the next sample. Whatever the sample omits keeps its previous value."""
         self.answered_before = bool(self.answers)
         entry = self.entry = (sample.get("nodes") or {}).get(self.name) or {}
         if "facts" in entry:
             self.facts = facts_after(self.facts, entry, key=bool(sample.get("key")))
         if "answers" in entry:
             self.answers, self.why = entry["answers"], entry.get("why") or ""
-        for fact, polled in (entry.get("observed") or {}).items():
-            if polled is None:
+        # A fact has a poll time of its own only while it is polled less often than samples are taken.
+        poll_times = entry.get("observed") or {}
+        for fact, polled_at in poll_times.items():
+            if polled_at is None:
                 self._slow.discard(fact)
             else:
                 self._slow.add(fact)
@@ -64,29 +62,31 @@ def replay(events: Events, nodes: Collection[str]) -> Iterator[tuple[float, Reco
 
 
 def rewrite(events: Events, nodes: Collection[str], edit: Edit) -> list[Event]:
-    """Return the events with ``edit`` applied to these nodes in every sample in which they respond.
+    """Return a copy of the journal in which ``edit`` has changed what these nodes reported.
 
-    ``edit`` takes the sample's time and the node's recorded state. It returns the facts to replace, and the
-    entry into which they are merged. The original events are not modified.
+    ``edit`` is called for each node in each sample in which the node responds, with the sample's time and the
+    node's recorded state. It returns two values: the made-up facts that replace the recorded ones, and the
+    node's entry for that sample, into which those facts are merged.
+
+    A made-up fact gets its recorded value back as soon as ``edit`` no longer returns it.
     """
-    # Each node's recorded state, and its facts that were replaced in the previous sample. The loop updates
-    # both in place.
+    # Each node's recorded state, and its made-up facts of the previous sample. Both change in place.
     states = [(RecordedNode(name), dict[str, Any]()) for name in nodes]
     result = list(events)
     for index, event in enumerate(events):
         if event["event"] != "sample":
             continue
         changed_entries = {}
-        for state, replaced in states:
+        for state, previous_facts in states:
             state.update(event)
             if state.answers:
                 facts, entry = edit(event["t"], state)
-            else:  # an unresponsive node keeps the replacements of the previous sample
-                facts, entry = dict(replaced), state.entry
-            if facts or replaced:  # write the new replacements, and revert those that have ended
-                entry = _with_facts(entry, state, replaced, facts, is_keyframe=bool(event.get("key")))
-                replaced.clear()
-                replaced.update(facts)
+            else:  # an unresponsive node keeps its made-up facts
+                facts, entry = dict(previous_facts), state.entry
+            if facts or previous_facts:
+                entry = _with_facts(entry, state, previous_facts, facts, is_keyframe=bool(event.get("key")))
+                previous_facts.clear()
+                previous_facts.update(facts)
             if entry is not state.entry and entry != state.entry:  # the identity test is a fast path
                 changed_entries[state.name] = entry
         if changed_entries:
@@ -102,19 +102,20 @@ def _with_facts(
     *,
     is_keyframe: bool,
 ) -> Entry:
-    """Return the sample entry that changes the planted facts from ``old_facts`` to ``new_facts``.
+    """Return a node's sample entry with made-up values in place of some recorded facts.
 
-    A planted fact is a made-up value that replaces the recorded one in ``state``. A fact that is no longer
-    planted gets its recorded value back. A keyframe lists all facts.
+    ``new_facts`` are the made-up values for this sample, and ``old_facts`` those of the previous sample.
+    ``state`` has the recorded values. A keyframe lists all facts, but any other sample lists only the facts
+    that have changed since the previous sample.
     """
     if is_keyframe and "facts" in entry:
         return {**entry, "facts": {**state.facts, **new_facts}}
-    # Other samples list only changes, so a planted value is written only when it differs from the last one.
     facts = dict(entry.get("facts") or {})
+    # A fact that is no longer made up changes back to its recorded value.
     facts.update({name: state.facts.get(name) for name in old_facts if name not in new_facts})
     for name, value in new_facts.items():
         if name in old_facts and old_facts[name] == value:
-            facts.pop(name, None)
+            facts.pop(name, None)  # the made-up value stays, so hide any recorded change
         else:
             facts[name] = value
     if is_keyframe and facts:  # once a keyframe has any facts for a node, it must list them all

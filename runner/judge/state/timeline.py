@@ -33,7 +33,11 @@ class Timeline:
         self.occurrences[event["trial"]] = occurrence_of(event)
 
     def _anew(self, event: AnewEvent) -> None:
-        """Begin a new experiment, dropping the forgotten occurrences and their activities."""
+        """Handle the start of a new experiment on the same running network.
+
+        Observations count from this time on. The event lists the earlier occurrences that no longer count
+        (``forgotten``), which are dropped together with their activities.
+        """
         forgotten = set(event["forgotten"])
         self.begun = float(event["t"])
         self.occurrences = {

@@ -30,7 +30,13 @@ def parse(line: bytes) -> Any:
 
 
 def _redacted(value: Any, field: str) -> Any:
-    """Redact a JSON value recursively. ``field`` is the key that holds it, which selects the method."""
+    """Return a copy of a JSON value with the secrets masked in all its strings and keys.
+
+    ``field`` is the key under which the value is stored, and tells what kind of text it is. The value of a
+    field in ``_VERBATIM`` stays unchanged, because the runner uses it in later requests. A field in
+    ``_DOCUMENTS`` holds a node's response, which is parsed later. All other text is a message or an
+    identifier.
+    """
     if field in _VERBATIM:
         return value
     if isinstance(value, str):
@@ -53,13 +59,16 @@ def _redacted(value: Any, field: str) -> Any:
 
 
 def _redact_string(text: str, is_message: bool) -> str:
-    """Redact a string as a message if ``is_message`` or if it has a space, and otherwise as an identifier.
+    """Mask the secrets in a string, which is either a message or an identifier such as a node's name.
 
-    An absolute path is left unchanged, unless ``is_message``.
+    A string is a message if ``is_message`` or if it has a space. Identifiers must stay recognizable, so only
+    whole secrets are masked in them, and an absolute path is left unchanged.
+
+    An agent may have marked where a long text is to be truncated. That is done here too.
     """
     if CUT in text:
-        # The text is KEPT + ``CUT`` + LOOKAHEAD + ``END`` + REST. The agent sent the lookahead only so that a
-        # secret that spans the truncation is recognized; it is dropped after redaction.
+        # The part between ``CUT`` and ``END`` is dropped. The agent sent it only so that a secret that spans
+        # the cut is recognized.
         kept, _, rest = text.partition(CUT)
         lookahead, _, rest = rest.partition(END)
         return REGISTRY.text(kept + lookahead, limit=len(kept)) + _redact_string(rest, is_message=True)

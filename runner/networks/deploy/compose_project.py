@@ -80,11 +80,14 @@ class ComposeProject:
         return self._engine.containers([f"{PROJECT}={self._name}"])
 
     def settle(self, tasks: Mapping[str, bool]) -> None:
-        """At the end of a run, wait for the containers that are not nodes, then record all containers' state.
+        """Give the containers that are not nodes time to finish, then record the final state of all.
 
-        The wait is for unhealthy containers to recover, and for tasks to finish. A task is a service that
-        is meant to exit. ``tasks`` has True for each declared task, and False for each service that may be
-        one. Services that are allowed to fail are not awaited.
+        This runs at the end of a run. It waits for unhealthy containers to recover, and for tasks to exit. A
+        task is a service that is meant to exit, such as a migration. Services that are allowed to fail are
+        not awaited.
+
+        ``tasks`` maps a service to True if it is declared as a task, and to False if it only may be one.
+        Other services are not in ``tasks``.
         """
         backend = self._backend
         began = time.monotonic()
@@ -117,14 +120,15 @@ class ComposeProject:
                 )
 
     def _wait_limit_s(self, container: Container, is_task: bool | None) -> float:
-        """Return how long the end of the run waits for a container.
+        """Return how long to wait, at the end of the run, for a container to become healthy or to exit.
 
-        ``is_task`` is True for a declared task, False for a possible task, and None for a long-running
-        service.
+        A task is a service that is meant to exit. ``is_task`` is True for a declared task, False for a
+        service that may be one, and None for a long-running service.
         """
         if container.is_health_pending:
             return self._backend.deploy.within.seconds()
-        if is_task is None or container.state not in _UNFINISHED:
+        may_still_finish = is_task is not None and container.state in _UNFINISHED
+        if not may_still_finish:
             return HEALTHY_WITHIN_S if container.is_unhealthy else 0.0
         if is_task:
             return self._backend.deploy.within.seconds()
@@ -154,7 +158,10 @@ class ComposeProject:
             raise ComposeFailure(str(error)) from None
 
     def run_stop_hooks(self, meanwhile: Meanwhile) -> None:
-        """Let Compose stop the containers that have ``pre_stop`` hooks, and record a failure."""
+        """Run the containers' ``pre_stop`` hooks, by letting Compose stop the containers that have any.
+
+        A failure is recorded, not raised. ``meanwhile`` is called while Compose runs.
+        """
         with_hooks = [
             container
             for container in self.containers()
@@ -163,16 +170,16 @@ class ComposeProject:
         ]
         if not with_hooks:
             return
-        # A recreated replica is a service of its own, and only in the model from which it was created.
-        models = {
+        # When a replica is recreated, it gets a service of its own, which the project's model lacks. So take
+        # each service from the model that its container was last created from.
+        model_by_service = {
             container.labels[SERVICE]: self._replaced.get(container.name, self._model)
             for container in with_hooks
         }
         output = ""
         try:
-            result = self._run(
-                with_services(self._model, models), ("stop", "--timeout=0", *models), meanwhile
-            )
+            model = with_services(self._model, model_by_service)
+            result = self._run(model, ("stop", "--timeout=0", *model_by_service), meanwhile)
             output = result.out + result.err
             result.checked("its pre_stop hook or 'docker compose stop'")
         except NetworkError as error:
@@ -195,10 +202,10 @@ class ComposeProject:
         return self._backend.tool(argv, stdin=json.dumps(model), log=log, meanwhile=meanwhile)
 
     def replace(self, name: str, *, image: str | None, wipe: bool) -> Replacement:
-        """Recreate a node's container and its sidecars, which must join its new namespaces. Start none.
+        """Replace a node's container by a new one, to change its image or to wipe its data. Do not start it.
 
-        ``image`` is None for the initial image. With ``wipe``, the node's storage is reset, and the result
-        says whether all its data is gone.
+        The node's sidecars run in its namespaces, so they are replaced too. ``image`` is None for the initial
+        image. With ``wipe``, the node's storage is reset, and the result says whether all its data is gone.
         """
         planned = self._planned[name]
         service = planned.labels[SERVICE]
@@ -222,8 +229,12 @@ class ComposeProject:
             return result
 
     def _can_stay(self, container: Container, service: str, digest: str, *, wipe: bool) -> bool:
-        """Return whether a node's container is as good as a new one from the image ``digest``."""
-        # Compose cannot start one of several replicas separately, so a replica is always recreated.
+        """Return whether a node's container need not be replaced, because a new one would be the same.
+
+        That is so if it has never run, already has the image ``digest``, and no ``wipe`` is requested.
+        ``service`` is its service in the original model.
+        """
+        # Compose cannot start one of several replicas alone, so a replica needs a service of its own first.
         own_service = compose_model.own_service(self._model, service, container.name)
         is_replica = container.labels[SERVICE] != own_service
         has_never_run = container.state == "created"
@@ -232,9 +243,13 @@ class ComposeProject:
     def _recreate(
         self, name: str, digest: str, volumes: Mapping[str, Mapping[str, str]], wiped: set[str]
     ) -> None:
-        """Create a removed node, from the image ``digest``, and its sidecars, each as a service of its own.
+        """Create new containers for a node and its sidecars, whose old ones were removed. Do not start them.
 
-        ``volumes`` has each container's anonymous volumes by mount point. All but the ``wiped`` are reused.
+        The node gets the image ``digest``. ``volumes`` has each old container's anonymous volumes by mount
+        point, and all but the ``wiped`` ones are mounted again.
+
+        Compose can only create whole services, so the model is first changed to give each of these containers
+        a service of its own.
         """
         model = self._model
         for member in (name, *self._sidecars(name)):

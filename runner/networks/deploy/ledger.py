@@ -56,10 +56,11 @@ class ContainerLedger:
     def unfinished(
         self, container: Container, text: str = "its result is unknown", *, is_cut_short: bool = False
     ) -> None:
-        """Record that a task's container is still running at the end of the run, as a failure without a code.
+        """Record that a task, a container that is meant to exit, is still running at the end of the run.
 
-        ``is_cut_short`` means that the run could not wait for the task, so that the failure is not final
-        (``may_retry``). If ``container.kind`` is ``service``, it is unknown whether the container is a task.
+        This counts as a failure without an exit code. With ``is_cut_short``, the run could not wait for the
+        task, so the failure is not final. If ``container.kind`` is ``service``, the container may not be a
+        task at all.
         """
         fields = {"failed": True, "code": None, "unfinished": True, "may_retry": is_cut_short}
         with self._lock:

@@ -148,10 +148,10 @@ class ChaosMesh:
                 self._create(spec_json, desired[spec_json])
                 for spec_json in desired.keys() - self._created.keys()
             }
-            done_at = time.monotonic()
+            created_at = time.monotonic()
             problems = self._wait_for_injection(created)
             # If the injection is not confirmed, the change counts as done when its resources were created.
-            done_at = done_at if problems else time.monotonic()
+            done_at = created_at if problems else time.monotonic()
             obsolete = {name for spec_json, name in self._created.items() if spec_json not in desired}
             problems += self._delete_obsolete(obsolete)
         except NetworkError as error:
@@ -265,12 +265,13 @@ class MeshFleet(Fleet):
         meanwhile: Callable[[], None] | None = None,
         **fields: Any,
     ) -> Any:
-        """Send a request to the agents, but divert partitions and link faults to Chaos Mesh.
+        """Send a request to the agents, but hand its partitions and link faults to Chaos Mesh instead.
 
-        Fault changes come in ``reconcile`` requests. A change begins only after Chaos Mesh also confirms it
-        or times out.
+        ``do`` is the request's name, and ``fields`` its content. With ``eye``, it goes to the agents' monitor
+        processes.
 
-        ``do`` is the request's name and ``fields`` its content. ``eye`` addresses the agents' monitors.
+        Only a ``reconcile`` request has faults. Chaos Mesh receives its changes, and the agents receive the
+        same changes without the link faults.
         """
         if do == "reconcile" and self._mesh is not None:
             self._mesh.take(fields["changes"])

@@ -161,11 +161,13 @@ def _shift_displacement(encoded: bytes, offset: int, *, by: int) -> bytes:
 
 
 def move(image: bytes, entry: int, place: int) -> RelocatedPrologue:
-    """Relocate the instructions that overlap the first five bytes at ``entry`` to ``place``.
+    """Copy a function's first instructions to ``place``, so that a five-byte jump can overwrite them.
 
-    ``entry`` and ``place`` are offsets in ``image``. Return the relocated code, which ends with a jump back
-    to the rest of the function, and the new offsets of the instructions that begin after ``entry`` within
-    those five bytes. Raises RelocationError.
+    ``entry`` is the function's offset in ``image``, and ``place`` is an offset in it too. Relative addresses
+    in the copy are adjusted, and the copy ends with a jump back to the rest of the function.
+
+    Return the copy, and the new offset of each instruction that begins inside the five bytes, after
+    ``entry``. Raises RelocationError.
     """
     old_offset = entry
     code = b""

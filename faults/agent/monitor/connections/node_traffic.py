@@ -72,9 +72,10 @@ class NodeTraffic:
         return {"senders": sorted(senders), "errors": errors[:1]}
 
     def _connected_senders(self, pairs: set[Pair], ports: Mapping[Pair, set[Port]]) -> Task[set[str]]:
-        """Find the senders of the cut (sender, receiver) ``pairs`` that have a TCP connection on their link.
+        """Return the senders that have a TCP connection on a cut link.
 
-        For a pair in ``ports``, only connections on those ports count.
+        ``pairs`` has the cut links, as (sender, receiver). If a link is in ``ports``, only those ports are
+        cut, and only connections on them count.
         """
         local_nodes = {node_name for pair in pairs for node_name in pair} - self._nodes.remote.keys()
         table = yield from self._sockets.table(local_nodes)
@@ -106,12 +107,12 @@ class NodeTraffic:
         pairs: set[Pair],
         ports: Mapping[Pair, set[Port]],
     ) -> Iterator[Pair]:
-        """Yield the (sender, receiver) ``pairs`` on which ``node`` has sent a packet.
+        """Yield each cut link on which ``node`` has sent a packet since counting began.
 
-        The first call for a node starts counting, and adds its packet counters to ``counters``.
+        ``pairs`` has the cut links, as (sender, receiver). If a link is in ``ports``, only packets from or to
+        those ports count. Seatrial's own probes never count.
 
-        Seatrial's own probes do not count. For a pair in ``ports``, only packets from or to those ports
-        count.
+        The first call for a node begins the counting, and adds the node's packet counters to ``counters``.
         """
         if node.lacks_namespace:
             return

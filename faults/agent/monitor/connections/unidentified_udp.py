@@ -51,10 +51,13 @@ class UnidentifiedFlows:
         self._release(frozenset(self._states))
 
     def poll(self) -> Task[None]:
-        """Start counting UDP flows where necessary, and record known senders before a partition starts."""
+        """Read each node's UDP flows when that is due, so that the evidence is ready when a partition starts.
+
+        A read starts the node's counters once it has a UDP socket. It also remembers which nodes have sent to
+        it, before their idle flows expire.
+        """
         for node, state in self._watched():
             if monotonic() >= state.next_poll:
-                # Only the side effects of the read are needed, so its rows are discarded.
                 with contextlib.suppress(OSError, Refused):  # ``report`` returns lasting errors
                     self._read(node, state, peers_across_cut=set())
                 yield None
@@ -67,15 +70,17 @@ class UnidentifiedFlows:
         ``crossing`` has the node pairs that the partition separates, and ``blocked`` its ports (None for
         all). The task yields to the event loop after each node.
 
-        ``udp_unidentified`` lists the flows with an address of no known node, or sent across the partition.
-        ``udp_identified`` lists [sender, receiver, port] for known senders on the partition's other side.
-        ``udp_errors`` lists [node, message] for read errors.
+        ``udp_unidentified`` lists the flows that may cross the partition: those with an address of no known
+        node, and those sent to a node on the other side. ``udp_identified`` lists [sender, receiver, port]
+        for each node on the other side whose packets were recognized by their address. ``udp_errors`` lists
+        [node, message].
         """
         flows: list[list[Any]] = []
         identified: list[list[Any]] = []
         errors: list[list[Any]] = []
         for node, state in self._watched():
-            peers_across_cut = {name for pair in crossing if node.name in pair for name in pair} - {node.name}
+            own_pairs = [pair for pair in crossing if node.name in pair]
+            peers_across_cut = {name for pair in own_pairs for name in pair} - {node.name}
             try:
                 rows = self._read(node, state, peers_across_cut)
                 # Items 2 and 3 of a row are its destination and source ports.
@@ -110,16 +115,17 @@ class UnidentifiedFlows:
     def _open_ports(self, node: WatchedNode, state: _NodeState) -> set[int]:
         """Return the ports of the node's own UDP sockets, without those of other programs on its host."""
         with self._nodes.inside(node):
-            ports = {
+            port_by_inode = {
                 socket_inode: bound_port
                 for socket_inode, bound_port in bound_ports().items()
                 if not self._is_ignored(node, bound_port)
             }
-        # In a shared namespace, only the sockets of the node's processes are its own; otherwise all are.
-        own_inodes = state.owners.of([node], set(ports)) if node.shared or node.pids else ports
+        # If other programs may use the namespace, only the sockets of the node's processes are its own.
+        may_share_namespace = node.shared or node.pids
+        own_inodes = state.owners.of([node], set(port_by_inode)) if may_share_namespace else port_by_inode
         # A port that the scenario declares for the node counts, whichever process has its socket.
         declared = self._nodes.ports_of(node.name).values()
-        return {port for inode, port in ports.items() if inode in own_inodes or port in declared}
+        return {port for inode, port in port_by_inode.items() if inode in own_inodes or port in declared}
 
     def _is_ignored(self, node: WatchedNode, port: int) -> bool:
         """Return whether a port is one of Seatrial's probe ports, or an undeclared system service's."""
@@ -127,7 +133,10 @@ class UnidentifiedFlows:
         return is_system or self._nodes.is_probe_port(node, port)
 
     def _read(self, node: WatchedNode, state: _NodeState, peers_across_cut: set[str]) -> list[list[Any]]:
-        """Update the node's senders and return its ``udp_unidentified`` rows. Raises OSError, Refused.
+        """Read a node's UDP flows, and return those that may cross a partition. Raises OSError, Refused.
+
+        Counting starts at the first read that finds a UDP socket. Nodes that have sent packets to this node
+        are added to ``state.senders``.
 
         A row is ``[node, direction, destination port, source port, remote address in hex, packets]``. The
         direction is ``in`` or ``out`` for an address of no known node, and ``across`` for packets sent to one
@@ -168,7 +177,11 @@ class UnidentifiedFlows:
     def _outbound_rows(
         self, node: WatchedNode, state: _NodeState, peers_across_cut: set[str]
     ) -> list[list[Any]]:
-        """Return the ``udp_unidentified`` rows of the flows to no known node, or to ``peers_across_cut``."""
+        """Return a row for each flow that the node sends and that may cross a partition.
+
+        A flow to an address of no known node has the direction ``out``. A flow to one of ``peers_across_cut``
+        has the direction ``across``. Flows to other nodes are left out.
+        """
         rows = []
         for _, target, source_port, port, packets in self._flows(node, state, "out"):
             receivers = {receiver.name for receiver in self._nodes_at(target, port)}
@@ -182,7 +195,8 @@ class UnidentifiedFlows:
     ) -> Iterator[tuple[bytes, bytes, int, int, int]]:
         """Yield (source address, target address, source port, target port, packets) for the node's flows.
 
-        ``direction`` is ``in`` or ``out``. Flows that cannot be with another host's node are left out.
+        ``direction`` is ``in`` or ``out``. Only flows that may be with a node on another host matter. So
+        loopback and multicast flows are left out, and so are flows on ignored ports, such as that of DNS.
         """
         if not state.counters:  # counting has not started
             return

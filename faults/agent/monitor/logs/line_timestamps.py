@@ -51,9 +51,10 @@ def timestamp_of(line: str, before: int) -> Timestamp | None:
 
 
 def nearest(seconds: float) -> float:
-    """Reduce a difference between clock readings to the one nearest to zero, whatever their time zones.
+    """Remove any time zone offset from the difference between two clock readings.
 
-    Time zones differ by multiples of ``ZONE_STEP_S``, so the result is taken modulo that step.
+    Time zones differ by multiples of ``ZONE_STEP_S`` (15 minutes). So add or subtract that step until the
+    difference is nearest to zero. For example, 3602 s becomes 2 s, and 899 s becomes -1 s.
     """
     return (seconds + ZONE_STEP_S / 2) % ZONE_STEP_S - ZONE_STEP_S / 2
 
