@@ -131,28 +131,28 @@ class Churn(Fault, Targets, kind="churn", short="leave", timed=True):
         """
         # Include the absent nodes (waiting or departed), because they can join.
         selected = select(self, replace(pool, absent=frozenset()))
-        # Schedule only the first node of each participant, and map it to all the participant's nodes.
-        clients = {names[0]: names for names in pool.participants.split(selected)}
-        members = list(clients)
+        # The nodes of a participant leave and join together. Its first node stands for them in the schedule.
+        nodes_by_representative = {names[0]: names for names in pool.participants.split(selected)}
+        representatives = list(nodes_by_representative)
         # A node is waiting for its first start, present, or departed in an earlier step.
         left_nodes = pool.left or frozenset()
-        waiting = [n for n in members if n in pool.absent and n not in left_nodes]
-        present = [n for n in members if n not in pool.absent]
+        waiting = [n for n in representatives if n in pool.absent and n not in left_nodes]
+        present = [n for n in representatives if n not in pool.absent]
         # Percentages refer to the nodes that are not waiting, or to all nodes if all are waiting.
-        size = (len(members) - len(waiting)) or len(members)
+        size = (len(representatives) - len(waiting)) or len(representatives)
         leaves, joins = self._counts(size, pool)
-        departed = [n for n in members if n in left_nodes]
+        departed = [n for n in representatives if n in left_nodes]
         self._check_capacity(
             leaves, joins, present=len(present), free=len(departed) + len(waiting), pool=pool
         )
         builder = _ScheduleBuilder(pool, present, departed, waiting)
         builder.run(waves=self._waves(leaves, joins, pool), rates=self._rates(leaves, joins, pool))
-        # All nodes of a participant leave and join together.
+        # Give each node the times of its representative.
         draws = {
-            event: {client: at_s for name, at_s in times.items() for client in clients[name]}
+            event: {node: at_s for name, at_s in times.items() for node in nodes_by_representative[name]}
             for event, times in builder.draws.items()
         }
-        leaving_or_joining = (client for name in builder.touched() for client in clients[name])
+        leaving_or_joining = (node for name in builder.touched() for node in nodes_by_representative[name])
         return Chosen(in_order(leaving_or_joining, pool), draws=draws)
 
     def _check_capacity(self, leaves: int, joins: int, present: int, free: int, pool: Pool) -> None:
@@ -229,11 +229,12 @@ class Churn(Fault, Targets, kind="churn", short="leave", timed=True):
         """
         schedule: list[tuple[Unit, float, float | None]] = []
         for node in chosen.targets:
+            # The node's events in order, each as (time, "leave" or "join").
             events = sorted(
                 (at_s, event_name.split()[0])
                 for event_name, times_by_node in chosen.draws.items()
-                for n, at_s in times_by_node.items()
-                if n == node
+                for event_node, at_s in times_by_node.items()
+                if event_node == node
             )
             for i, (at_s, action) in enumerate(events):
                 next_event_s = events[i + 1][0] if i + 1 < len(events) else None
@@ -270,7 +271,11 @@ class _ScheduleBuilder:
     draws: dict[str, dict[str, float]] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
-        """Compute the total and the running stake. Departed nodes still count towards the total."""
+        """Compute the stakes that decide whether a node can leave without breaking the quorum.
+
+        The running stake is that of the present nodes. The total stake also includes the nodes that have
+        departed, but not those that have never started.
+        """
         self._stake = {n.name: Fraction(str(n.stake)) for n in self.pool.nodes}
         left = self.pool.left or frozenset()  # the nodes that left in earlier steps
         participants = self.pool.participants
@@ -310,9 +315,11 @@ class _ScheduleBuilder:
                 self._join(join_at_s)
 
     def _spread(self, leaves: int, joins: int) -> None:
-        """Schedule one event in each of ``leaves + joins`` equal time slots.
+        """Spread leaves and joins over the step's duration, in random order.
 
-        A join needs a vacancy. A leave that would break the quorum is postponed if a join is possible.
+        The duration is divided into equal slots with one event each. A join needs a departed node to replace,
+        or a node that waits for its first start. If every possible leave would break the quorum, a join comes
+        first. If no join is possible either, a node leaves anyway.
         """
         rng, count = self.pool.rng, leaves + joins
         for i in range(count):

@@ -57,14 +57,15 @@ class AdminRequests:
     def _result(self, request: Request, nodes: Sequence[str]) -> Reply:
         """Send a request to the nodes, wait for their responses, and return the combined result.
 
-        A maintenance operation is retried at the nodes where it failed, until the request's timeout, because
-        a fault may keep its target down.
+        A request that names one of ``network.operations``, such as a compaction, is retried where it failed,
+        because a fault may keep the node down for a while. Retries stop at the request's timeout. An
+        operation that changes a node's stake is never retried.
         """
         deadline = time.monotonic() + request.timeout_s
         try:
             responses = self._fetch(request, nodes, request.timeout_s)
-            # Only an operation that does not change the nodes' stake is retried.
-            while request.operation and request.new_stake is None:
+            may_retry = request.operation and request.new_stake is None
+            while may_retry:
                 failed = [node for node in nodes if _has_failed(request, responses[node])]
                 remaining_s = deadline - time.monotonic() - RETRY_S  # the time left after the pause
                 if not failed or remaining_s < RETRY_S:
@@ -90,15 +91,18 @@ class AdminRequests:
         return {node: responses.get(node, {}) for node in nodes}
 
     def _entries(self, request: Request, nodes: Sequence[str], timeout_s: float) -> list[dict[str, Any]]:
-        """Build a one-off ``fetch`` entry for each node."""
+        """Build the instructions with which the monitor processes send the request: one entry per node.
+
+        The monitor sends an admin request as it sends a query for facts, so the request is converted to such
+        a query. ``once`` keeps the monitor from repeating it.
+        """
         query_settings = query_of(request)
         substitutions = node_substitutions(self._driver, ())
         entries = []
         addresses = {node.name: node.address for node in self._driver.nodes}
         for node in nodes:
-            observer = queries.observer_of(
-                query_settings, with_node_ports(group_of(self._driver.network, node), node)
-            )
+            group = with_node_ports(group_of(self._driver.network, node), node)
+            observer = queries.observer_of(query_settings, group)
             query = queries.NodeQuery(
                 key=node, node=node, observer=observer, spec=query_settings, timeout_s=timeout_s
             )

@@ -73,7 +73,11 @@ class HostStalls:
     """The stalls of all hosts of a run, without overlaps."""
 
     def __init__(self, index: JournalIndex, unreported_s: float = 0.0) -> None:
-        """Collect the stalls. Assume one in the last ``unreported_s`` seconds of a run in progress."""
+        """Collect the run's stalls from its journal.
+
+        While a run is in progress, a stall in its last ``unreported_s`` seconds may not have been reported
+        yet. To be safe, all of that time counts as a stall.
+        """
         unreported = Stall(index.last_t - unreported_s, index.last_t, unreported_s, "unreported")
         assumed = [unreported] if unreported_s else []
         self._all = list(_disjoint([*_recorded(index), *assumed]))
@@ -100,9 +104,11 @@ class HostStalls:
         return _merged([(start, end + memory_s) for start, end in self._disruptions])
 
     def free_s(self, start: float, end: float, disruptions: Sequence[Span]) -> float:
-        """Return for how many seconds of an interval the nodes ran undisturbed.
+        """Return for how many seconds between ``start`` and ``end`` the nodes ran undisturbed.
 
-        That is the time outside the sorted, disjoint ``disruptions``, less what milder stalls cost there.
+        ``disruptions`` are the periods of severe stalls and of the recovery from them, sorted and without
+        overlaps. They do not count at all. In the remaining time, only the seconds lost to milder stalls are
+        deducted.
         """
         # With the disruptions clamped to the interval, a free range runs from the end of one to the next.
         clamped_starts = [min(max(disrupted_from, start), end) for disrupted_from, _ in disruptions]
@@ -115,14 +121,17 @@ class HostStalls:
         )
 
     def deadline(self, start: float, limit: float) -> float:
-        """Return the deadline ``limit``, postponed by the time that the nodes lost in stalls since ``start``.
+        """Postpone the deadline ``limit``, to give the nodes back the time that stalls took since ``start``.
 
-        A deadline that then falls into a severe stall or its aftermath moves to the end of that disruption.
+        For example, a deadline at 30 s moves to 32 s if the nodes lost 2 s. The new deadline may fall into a
+        disruption, which is a severe stall and the recovery from it. It then moves to the disruption's end.
         """
         extended = limit
+        postponed = limit + self.lost_s(start, extended)
         # The added time may contain further stalls, so repeat until the deadline settles.
-        while (postponed := limit + self.lost_s(start, extended)) > extended + 0.01:
+        while postponed > extended + 0.01:
             extended = postponed
+            postponed = limit + self.lost_s(start, extended)
         return next((end for begin, end in self._disruptions if begin <= extended <= end), extended)
 
     def describe(self, start: float, end: float, zero: float) -> str:
@@ -194,23 +203,25 @@ def _disjoint(stalls: Sequence[Stall]) -> Iterator[Stall]:
 
 
 def _disruptions(stalls: Sequence[Stall]) -> list[Span]:
-    """Return the time range of each series of adjacent severe stalls, including its aftermath.
+    """Return the periods in which severe stalls can make a correct network fail a check.
 
-    A range begins up to ``ONSET_S`` early, because a sample that was under way can already show the stall.
+    Severe stalls less than 0.2 s apart are joined into one. Each period continues after its stall for the
+    aftermath, the time that the network needs to recover. It also begins up to ``ONSET_S`` early, because a
+    sample that was under way can already show the stall.
     """
-    series: list[Stall] = []
-    for stall in (stall for stall in stalls if stall.is_severe):
-        # Stalls less than 0.2 s apart count as adjacent.
-        if series and stall.start - series[-1].end < 0.2:
-            series[-1] = series[-1]._replace(end=stall.end, lost_s=series[-1].lost_s + stall.lost_s)
+    joined: list[Stall] = []
+    for stall in stalls:
+        if not stall.is_severe:
+            continue
+        if joined and stall.start - joined[-1].end < 0.2:
+            previous = joined[-1]
+            joined[-1] = previous._replace(end=stall.end, lost_s=previous.lost_s + stall.lost_s)
         else:
-            series.append(stall)
-    return _merged(
-        [
-            (merged.start - min(ONSET_S, merged.lost_s), merged.end + aftermath_s(merged.lost_s))
-            for merged in series
-        ]
-    )
+            joined.append(stall)
+    periods = [
+        (stall.start - min(ONSET_S, stall.lost_s), stall.end + aftermath_s(stall.lost_s)) for stall in joined
+    ]
+    return _merged(periods)
 
 
 def _merged(spans: Sequence[Span]) -> list[Span]:
@@ -226,24 +237,27 @@ def _merged(spans: Sequence[Span]) -> list[Span]:
 
 
 def extended_window(window: Window, stalls: HostStalls) -> Window | None:
-    """Return a copy of an ``after`` window with its deadline (``frame.limit``) postponed by host stalls.
+    """Return a copy of an ``after`` window whose recovery deadline is postponed by the host stalls.
 
-    Return None for other windows, and if no stall postpones the deadline.
+    The copy shows whether the nodes would have recovered in time, had the host not stalled. Return None for a
+    window of another phase, and if no stall postpones the deadline.
     """
     frame = window.frame
     if window.phase != "after" or not frame.spans:
         return None
-    new_deadline = stalls.deadline(frame.opens, frame.limit)
-    if new_deadline <= frame.limit:
+    old_deadline = frame.limit
+    new_deadline = stalls.deadline(frame.opens, old_deadline)
+    if new_deadline <= old_deadline:
         return None
-    shift_s = new_deadline - frame.limit
-    # Shift the end too, and watch long enough to tell a lasting failure at the deadline from a transient.
+    shift_s = new_deadline - old_deadline
+    # Shift the end too. It must be late enough to show whether a failure at the new deadline is only brief.
     desired_end = max(window.end + shift_s, new_deadline + RESOLUTION_S + 2 * frame.sample_s)
-    # Samples stop counting when the run ends, or when another fault excuses a failure (``disturbed``).
-    possible_end = min(desired_end, frame.run_end, frame.disturbed)
+    excused_by_other_fault_at = frame.disturbed
+    possible_end = min(desired_end, frame.run_end, excused_by_other_fault_at)
     end = max(window.end, possible_end)  # never shorter than the original window
     # The result needs at least one sample after the new deadline.
     cut_short = frame.cut_short or ("the observation ended" if end < new_deadline + frame.sample_s else "")
+    # Samples count only within the frame's spans, so stretch the last span to the new end.
     *earlier_spans, (last_span_start, _) = frame.spans
     spans = (*earlier_spans, (last_span_start, end))
     extended = replace(
@@ -272,7 +286,7 @@ class StallReview:
         if not self._stalls or window.phase == "before" or not window.frame.spans:
             return resolution
         if resolution.answer is Answer.UNKNOWN:
-            return self._with_stall(resolution, window)
+            return self._mention_stalls(resolution, window)
         # A pass stands, unless it requires a standstill that the stalls may have caused.
         if resolution.answer is Answer.HELD:
             if not any(self._is_idle_by_stall(window, track) for track in window.member_tracks):
@@ -283,16 +297,18 @@ class StallReview:
     def _review_violation(
         self, resolution: Resolution, window: Window, extended: Window | None
     ) -> Resolution:
-        """Resolve a violated window again, without the failures that stalls explain.
+        """Decide whether a violation stands although the host stalled; return unknown if it does not.
 
-        Return a violation if one remains, and otherwise unknown. ``resolution`` is the original result, and
-        ``extended`` the same window with its deadline postponed by the stalls.
+        The window is judged again without the failures that the stalls explain. ``resolution`` is its
+        original result. ``extended`` is the same window with its recovery deadline postponed by the stalls,
+        or None if no deadline was postponed.
         """
         has_recovered = window.hold.complete
         if extended is not None and not has_recovered:
-            # A failure that no stall can cause stands. Otherwise the postponed deadline applies.
+            # First ignore every failure that a delay could cause. A violation that remains is certain.
             if _resolve_without(window, self._liveness_failures).answer is Answer.VIOLATED:
                 return resolution
+            # Otherwise, give the nodes until the postponed deadline.
             without_stalls = _resolve_without(extended, self._explained_failures)
         else:
             without_stalls = _resolve_without(window, self._explained_failures)
@@ -300,23 +316,25 @@ class StallReview:
             # An ``after`` window keeps its original reason. Others report the failures that remain.
             return resolution if window.phase == "after" else without_stalls
         text = f"{resolution.reason}; not counted as a violation, because"
-        return self._unknown(text, window, resolution.failed_at)._replace(coverage=resolution.coverage)
+        unknown_result = self._unknown(text, window, resolution.failed_at)
+        return unknown_result._replace(coverage=resolution.coverage)
 
     def _unknown(self, text: str, window: Window, failed_at: float | None = None) -> Resolution:
         """Return an unknown result whose reason is ``text``, followed by a description of the stalls.
 
-        The description covers the time from when the window's fault took effect. An ``always`` window spans
-        the whole run, so there it starts at the time of the failure, ``failed_at``, if that is known.
+        Only the stalls that matter are described. These are normally the stalls since the window's fault took
+        effect. An ``always`` window spans the whole run, so its description starts at the failure
+        (``failed_at``) instead, if that time is known.
         """
         frame = window.frame
         start = failed_at if failed_at is not None and window.phase == "always" else _onset(window)
         return unknown(f"{text} {self._stalls.describe(start, window.end, frame.zero)}", REMEDY)
 
-    def _with_stall(self, resolution: Resolution, window: Window) -> Resolution:
-        """Mention the severe stalls of an unknown window, because they are a likely cause of its gaps.
+    def _mention_stalls(self, resolution: Resolution, window: Window) -> Resolution:
+        """Add the host stalls to the reason and remedy of an unknown result, since they probably caused it.
 
-        Stalls that lost less than the resolution in total, and mere gaps in the observation, leave the result
-        unchanged.
+        The result stays unchanged if the window's severe stalls lost less than ``RESOLUTION_S`` in total.
+        Periods in which Seatrial merely did not observe are not counted.
         """
         start, frame = _onset(window), window.frame
         recorded = [stall for stall in self._stalls.between(start, window.end) if stall.cause != "unobserved"]
@@ -340,11 +358,15 @@ class StallReview:
         ]
 
     def _is_counterexample(self, window: Window, track: Track, sample: SampleResult) -> bool:
-        """Return whether a sample failed from a crash or a finality conflict, which no stall excuses."""
-        # A fork counts only among finalized blocks.
-        if any(cause.kind == "fork" for cause in sample.finding.causes):
+        """Return whether a failed sample shows a defect that no host stall can cause.
+
+        There are two such defects: a fork among finalized blocks, and a node that does not respond because it
+        has crashed.
+        """
+        shows_fork = any(cause.kind == "fork" for cause in sample.finding.causes)
+        if shows_fork:
             return any(getattr(check, "fact", "") == "finalized" for check in predicates(track.that))
-        # A crash counts only against a predicate that needs responses, and until the node has started again.
+        # A crash accounts for the failure only if the predicate checks that nodes respond.
         predicate = _predicate(track.that)
         if not predicate or predicate.needs().kind != "response":
             return False
@@ -365,7 +387,11 @@ class StallReview:
         return False
 
     def _explained_failures(self, window: Window, track: Track) -> list[SampleResult]:
-        """Return the failures of a condition that the run's stalls explain."""
+        """Return the failed samples of one condition that the host stalls may have caused.
+
+        ``track`` has the condition's results in the window. How a stall can make it fail depends on the kind
+        of condition.
+        """
         failures = self._liveness_failures(window, track)
         predicate = _predicate(track.that)
         if not failures:
@@ -378,9 +404,8 @@ class StallReview:
         if _expects_idleness(track.that) and window.phase != "after":  # the nodes must make no progress
             return failures if self._explains_rises(window, failures) else []
         # For other conditions, each episode of consecutive failures is explained separately.
-        disruptions = _merged(
-            [*self._stalls.disruptions(self._memory_s(track)), *self._late_openings(window)]
-        )
+        stall_periods = self._stalls.disruptions(self._lookback_s(track))
+        disruptions = _merged([*stall_periods, *self._late_openings(window)])
         failure_times = {sample.t for sample in failures}
         explained: list[SampleResult] = []
         decided = [sample for sample in track.sample_results if sample.answer is not Answer.UNKNOWN]
@@ -396,10 +421,13 @@ class StallReview:
         episode: Sequence[SampleResult],
         disrupted_spans: list[Span],
     ) -> bool:
-        """Return whether an unbroken failure is within the tolerance once the stalls are taken out.
+        """Return whether host stalls explain an episode, which is a series of consecutive failed samples.
 
-        ``episode`` holds the consecutive failed samples of ``predicate``, which is None for a compound
-        condition. ``disrupted_spans`` are the periods in which a stall can affect its results.
+        They do if the episode would be short enough to tolerate without its disrupted part. For example, a
+        failure of 5 s, of which stalls disrupted 4 s, is explained under ``tolerate: 2s``.
+
+        ``predicate`` is the check that failed, or None for a compound condition. ``disrupted_spans`` are the
+        periods in which a stall can affect its results.
         """
         frame = window.frame
         # ``polled`` is when a sample's facts were requested, if they are polled less often than samples.
@@ -409,60 +437,70 @@ class StallReview:
         end = max(start, end) + 0.01
         undisrupted_s = self._stalls.free_s(start, end, disrupted_spans)
         excused_s = end - start - undisrupted_s
-        # The part outside the stalls must be within ``tolerate``. An ``after`` window has no such allowance,
-        # so there it may be as long as the excused part, up to the resolution.
+        # An ``after`` window has no ``tolerate``. It allows as long as was excused, up to the resolution.
         allowed_s = min(RESOLUTION_S, excused_s) if window.phase == "after" else frame.tolerate_s
         if excused_s > EPSILON and undisrupted_s <= allowed_s + EPSILON:
             return True
+        # One case remains: a check that a fact, such as the height, keeps rising. It notices a halt late, so
+        # a stall that ended shortly before the episode can explain the episode too.
         if not predicate or not predicate.required_rise() or window.phase == "after":
             return False
-        # A progress check notices a halt late, so a stall that ended before the failure can explain it too.
         delay_s = self._recently_disrupted_s(window, predicate, start)
         return delay_s > 0 and end - start <= frame.tolerate_s + delay_s
 
     def _recently_disrupted_s(self, window: Window, predicate: Predicate, failed_at: float) -> float:
-        """Return the total length of the disruptions within the block gap that ends at ``failed_at``.
+        """Return for how many seconds stalls disrupted the nodes shortly before a progress check failed.
 
-        That gap estimates how long the progress check ``predicate`` takes to notice a halt.
+        The check ``predicate`` fails only after several block intervals without a new block. The halt that it
+        reports at ``failed_at`` therefore began about that much earlier. Only the disruptions that lie wholly
+        between those two times count.
         """
-        phase_factor = 2 if window.phase == "during" else 1  # ``during`` allows twice as long a gap
-        gap_s = phase_factor * INTERVALS * self._interval_s(predicate)
-        gap_start = failed_at - gap_s
+        phase_factor = 2 if window.phase == "during" else 1  # ``during`` allows twice as long a halt
+        time_to_notice_s = phase_factor * INTERVALS * self._interval_s(predicate)
+        halted_at = failed_at - time_to_notice_s
         return sum(
             disrupted_to - disrupted_from
             for disrupted_from, disrupted_to in self._stalls.disruptions()
-            if gap_start < disrupted_from and disrupted_to < failed_at
+            if halted_at < disrupted_from and disrupted_to < failed_at
         )
 
     def _late_openings(self, window: Window) -> list[Span]:
-        """Return the time ranges by which host stalls delay the opening of each span of a ``during`` window.
+        """Return the periods at the start of a ``during`` window that host stalls excuse.
 
-        A span opens ``within`` after the fault's onset. Time that was lost in stalls does not count towards
-        that.
+        After a fault takes effect, the nodes get the time ``within`` to react before samples count. A stall
+        uses up some of that time. For example, if the window opens at 15 s and the nodes lost 2 s before
+        that, the period from 15 s to 17 s is excused. A window opens several times if its fault flaps.
         """
-        onsets_and_spans = zip(window.frame.onsets, window.frame.spans, strict=False)
-        openings = [(opens, self._stalls.deadline(onset, opens)) for onset, (opens, _) in onsets_and_spans]
-        return [
-            (opens - EPSILON, delayed_opens) for opens, delayed_opens in openings if delayed_opens > opens
-        ]
+        excused: list[Span] = []
+        for fault_onset, (opens, _) in zip(window.frame.onsets, window.frame.spans, strict=False):
+            delayed_opens = self._stalls.deadline(fault_onset, opens)
+            if delayed_opens > opens:
+                excused.append((opens - EPSILON, delayed_opens))
+        return excused
 
     def _explains_rises(self, window: Window, failures: Sequence[SampleResult]) -> bool:
         """Return whether host stalls explain the rises of a fact that should stand still, such as a height.
 
-        Nodes get some time to halt before the window opens, and a stall uses up that time. The rises are
-        explained if they all lie in one of the ``late_openings``, the periods that make up for that loss.
+        The nodes get some time to halt before the window opens. If a stall used up that time, they may halt
+        late. The rises are explained if they all lie in the extra time that makes up for the stall.
         """
-        late_openings = self._late_openings(window)
-        # Find the last rise: the last failure whose ``distance`` from the bound has grown or is unknown.
+        extra_periods = self._late_openings(window)
+        # Samples can keep failing after the fact has stopped rising, so find the last actual rise. A sample
+        # shows one if it misses the bound by more (``distance``) than before, or by an unknown amount.
         last_increase = failures[0]
         for previous, sample in pairwise(failures):
             distance, previous_distance = sample.finding.distance, previous.finding.distance or 0.0
             if distance is None or distance > previous_distance:
                 last_increase = sample
-        return any(start <= failures[0].t and last_increase.t <= end for start, end in late_openings)
+        return any(start <= failures[0].t and last_increase.t <= end for start, end in extra_periods)
 
     def _explains_changes(self, window: Window, fact: str) -> bool:
-        """Return whether a fact, such as a Raft term, changed only in stalls and their aftermath."""
+        """Return whether host stalls explain every change of a fact that should keep its value.
+
+        For example, a stall can trigger an election, which changes the Raft term. A change is explained if it
+        was seen during a severe stall, during the recovery from one, or in the extra time that stalls give
+        the nodes at the window's start. Return False if the fact did not change.
+        """
         # A change may be seen up to one poll after it happened.
         lag_s = self._memory.visibility.poll_interval_s(fact)
         disrupted_spans = _merged([*self._stalls.disruptions(lag_s), *self._late_openings(window)])
@@ -477,10 +515,10 @@ class StallReview:
         )
 
     def _explains_shortfall(self, window: Window, predicate: Predicate | None, finding: Finding) -> bool:
-        """Return whether the disrupted part of a window explains a total that was not reached in it.
+        """Return whether host stalls explain why the nodes did not reach a required total in a window.
 
-        ``finding.distance`` is the amount that was missing, and ``free_fraction`` the undisrupted part of the
-        window.
+        The total is a rise such as ten new blocks, a percentage, or an event that had to occur. ``finding``
+        is the failed result, and its ``distance`` is the amount that was missing.
         """
         start, end = _onset(window), window.end
         disrupted_spans = self._stalls.disruptions()
@@ -494,9 +532,10 @@ class StallReview:
             disrupted_percent, missed_percent = 100 * (1 - free_fraction), finding.distance or 0.0
             return 0 < missed_percent <= disrupted_percent
         # A missing event, such as a log line, is explained if enough of the window was disrupted.
-        return 1 - free_fraction >= WITNESS_SHARE
+        disrupted_fraction = 1 - free_fraction
+        return disrupted_fraction >= WITNESS_SHARE
 
-    def _memory_s(self, track: Track) -> float:
+    def _lookback_s(self, track: Track) -> float:
         """Return how far a condition looks back, in seconds: the longest lookback of its predicates.
 
         A stall affects the condition's results for that long after it has ended. For a predicate on a
@@ -514,10 +553,10 @@ class StallReview:
     # -- passes
 
     def _is_idle_by_stall(self, window: Window, track: Track) -> bool:
-        """Return whether host stalls can explain the standstill that a condition requires.
+        """Return whether a condition that expects a standstill may have passed only because the host stalled.
 
-        A stalled host also looks like a standstill. Return True if stalls disrupted the window, and the
-        undisrupted part is too short to show a standstill by itself.
+        For example, a chain must halt during a partition, but a frozen host produces no blocks either. The
+        pass proves nothing if too little of the window was free of stalls.
         """
         if not _expects_idleness(track.that):
             return False
@@ -532,7 +571,8 @@ class StallReview:
             for disrupted_from, disrupted_to in disrupted_spans
         )
         undisrupted_s = window.end - start - disrupted_s
-        return disrupted_s > 0 and undisrupted_s < needed_s - frame.sample_s
+        is_too_short = undisrupted_s < needed_s - frame.sample_s  # allowing for one sampling interval
+        return disrupted_s > 0 and is_too_short
 
 
 def _explains_low_gain(gained: float, *, required: float, free_fraction: float) -> bool:
@@ -551,30 +591,31 @@ def _explains_low_gain(gained: float, *, required: float, free_fraction: float) 
 
 
 def _resolve_without(window: Window, select: Callable[[Window, Track], list[SampleResult]]) -> Resolution:
-    """Resolve a window as if some of its failures had been gaps in the observation.
+    """Judge a window again as if some of its failed samples had not been observed.
 
-    The window has a track of results for each of its conditions (``member_tracks``), and ``select`` returns
-    the failures to replace in one track. The original results are restored afterwards.
+    The window has a track of results for each of its conditions. ``select`` returns the failures to ignore in
+    one track. They are replaced by unknown results, the window is judged, and the original results are then
+    restored.
     """
     tracks = window.tracks()
     saved = [(track.sample_results, track.last) for track in tracks]
     gap = Finding(Answer.UNKNOWN, "the host stalled", remedy=REMEDY)
-    remaining_failures: set[float] = set()
+    remaining_failure_times: set[float] = set()
     try:
         for track in window.member_tracks:
             selected_times = {sample.t for sample in select(window, track)}
             failure_times = {sample.t for sample in track.sample_results if sample.answer is Answer.VIOLATED}
-            remaining_failures |= failure_times - selected_times
+            remaining_failure_times |= failure_times - selected_times
             track.sample_results = _with_finding(track.sample_results, gap, at_times=selected_times)
             if track.cumulative and selected_times:
                 track.last = gap
-        # ``tracks`` may begin with a track for all conditions together, which now fails only at the times at
-        # which one of the conditions still does.
+        # With several conditions, ``tracks`` begins with one extra track that combines them. Its failures
+        # are ignored too, unless one of the conditions still fails at the same time.
         joint_tracks = tracks[: -len(window.member_tracks)]
         for joint_track in joint_tracks:
             joint_track.sample_results = [
                 SampleResult(sample.t, gap)
-                if sample.answer is Answer.VIOLATED and sample.t not in remaining_failures
+                if sample.answer is Answer.VIOLATED and sample.t not in remaining_failure_times
                 else sample
                 for sample in joint_track.sample_results
             ]
@@ -597,7 +638,11 @@ def _with_finding(
 
 
 def _failures(window: Window, track: Track) -> list[SampleResult]:
-    """Return a condition's violated results. For a cumulative condition, only the last result counts."""
+    """Return the samples at which a condition was violated.
+
+    A cumulative condition is decided once for the whole window, so it has at most one failure, at the
+    window's end.
+    """
     samples = (
         [SampleResult(window.end, track.last)] if track.cumulative and track.last else track.sample_results
     )
@@ -609,14 +654,18 @@ def _predicate(expression: That) -> Predicate | None:
 
 
 def _is_safety(expression: That) -> bool:
-    """Return whether a condition forbids an event that no delay can cause on a correct network."""
+    """Return whether a condition is a safety property, which a correct network meets however slow it is.
+
+    For example, a slow host can make a node miss a deadline, but cannot make it lose a write.
+    """
     predicate = _predicate(expression)
     if predicate and predicate.delay_can_violate:
         return False
-    # A condition on the window's whole history either forbids an event or awaits one, which may be delayed.
+    # A condition on the window's whole history either forbids an event or awaits one. A delay can make an
+    # awaited event come too late.
     if is_cumulative(expression):
         return not awaits_witness(expression)
-    # A delay only makes nodes idle. "neither" means that idle nodes make the predicate neither pass nor fail.
+    # A delay only makes nodes idle, so it cannot affect a predicate that idle nodes neither pass nor fail.
     return predicate is not None and predicate.needs().when_idle == "neither"
 
 

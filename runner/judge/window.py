@@ -73,22 +73,22 @@ class Track:
         return has_where(self.that)
 
     def needs_sample(self, view: View) -> bool:
-        """Return whether a cumulative expression, which covers the whole window, needs this sample.
+        """Return whether this sample must be evaluated for a condition on the window's whole history.
 
-        Its evaluation at the window's end decides the result. Earlier ones are needed only to follow the
-        nodes that ``where`` selects, and to find the time of the first violation. ``is_clean`` is a cheap
-        check that can rule a violation out.
+        Such a condition is decided when the window ends, so most samples can be skipped. There are two
+        exceptions. A ``where`` may select other nodes at each sample. The time of the first violation must
+        also be found, unless the cheap check ``is_clean`` shows that there is none yet.
         """
         return self.has_where or (self.first_violated is None and not is_clean(self.that, view))
 
     def evaluate(self, view: View) -> Finding:
-        """Evaluate the expression on a sample, record the result and return it.
+        """Evaluate the condition on a sample, record the result and return it.
 
-        A cumulative expression, whose result covers the window's whole history, keeps only its last result
-        and the time of its first violation. Other expressions keep the result of every sample.
+        Most conditions keep the result of every sample. A cumulative condition is about the window's whole
+        history, so it keeps only its last result and the time of its first violation.
         """
         source = self.source
-        # ``source`` is an identical track, if any. Reuse its result if it has evaluated this sample already.
+        # ``source`` is another track of this condition. If it has evaluated this sample, reuse its result.
         if source and source.last and source.sample_results[-1].t == view.now.t:
             self.last = source.last
         elif self.since is None:
@@ -150,10 +150,16 @@ class Window:
         """A hold for each of several members, so that each is followed for as long as it would be alone."""
 
     def _track(self, expression: That) -> Track:
-        """Create the track of one condition. Forbidden events may count from before the window's samples."""
+        """Create the track that collects the results of one condition in this window.
+
+        A condition may forbid events, such as reorgs. These can count for a longer period than the samples
+        do: for example, from the first instant of a fault, before the window opens. The track then remembers
+        the start of that period.
+        """
         since: float | None = None
-        if self.frame.claimed and counts_events(expression):
-            since, _ = self.frame.claimed  # the period in which forbidden events count
+        event_period = self.frame.claimed
+        if event_period and counts_events(expression):
+            since, _ = event_period
         cumulative = self.phase in ("during", "always") and is_cumulative(expression)
         return Track(expression, cumulative, since=since)
 
@@ -172,14 +178,16 @@ class Window:
     def closing_time(self, t: float) -> float | None:
         """Return the time at which to ``finish`` the window, if that is due by ``t``; otherwise None.
 
-        A window is finished once at its end. Some conditions (``_edge_tracks``) forbid events for a longer
-        period, ``frame.claimed``. A window with such conditions is finished again when that period ends.
+        A window is first finished at its end. Forbidden events, such as reorgs, may count for longer than
+        that. If a condition still watches for them, the window is finished a second time when their period
+        ends.
         """
         if not self.finished:
             return self.end if self.is_over(t) else None
-        if not (self.frame.claimed and self._edge_tracks):
+        event_period = self.frame.claimed
+        if not (event_period and self._edge_tracks):
             return None
-        _, events_count_until = self.frame.claimed
+        _, events_count_until = event_period
         return events_count_until if t > events_count_until else None
 
     def wants(self, t: float) -> bool:
@@ -188,11 +196,12 @@ class Window:
             return True
         if t <= self.end + EPSILON:
             return self.frame.covers(t)
-        # After the window's end, a sample is needed only to decide the recovery of one of several
-        # conditions, to time a late recovery, or because an undecided recovery keeps the window open.
+        # The window has ended, but a recovery may still need samples. That of a single condition may be
+        # undecided, or a recovery that missed its deadline is still being timed.
         any_condition_undecided = any(self._outlasts(recovery, t) for _, recovery in self._member_holds)
         if any_condition_undecided or self._awaits_late_recovery(t):
             return True
+        # An undecided recovery of the whole expectation keeps the window itself open.
         return not (self.finished or self.is_over(t))
 
     def _is_at_edge(self, t: float) -> bool:
@@ -206,9 +215,13 @@ class Window:
         return is_missed and not self.late_hold.complete and t < min(self.frame.disturbed, self.frame.run_end)
 
     def feed(self, view: View) -> None:
-        """Evaluate the expectation on a sample that this window wants."""
+        """Evaluate the expectation on a sample, and record the results.
+
+        What is evaluated depends on the sample's time. While the window is open, every condition is. Just
+        before and after it, only the conditions that forbid events are. Once it has closed, samples serve
+        only to follow recoveries that are late or still undecided.
+        """
         t = view.now.t
-        # Just outside the sampled spans, only the conditions that forbid events are checked.
         if self._is_at_edge(t):
             for track in self._edge_tracks:
                 if track.needs_sample(view):
@@ -233,22 +246,24 @@ class Window:
                 _feed_known(recovery, t, finding)
 
     def _note_slow_starts(self, view: View) -> None:
-        """Record for how long each node that is slow to start has gone unchecked, for the window's caveats.
+        """Record for how long each slowly starting node has gone unchecked, so that the verdict can say so.
 
-        A restarted node need not respond during its start-up grace. ``memory.slow_starts`` has the (start,
-        end) of each grace that the network's ``ready.within`` setting extended.
+        A restarted node need not respond during a start-up grace period. The network's ``ready.within``
+        setting can extend that period, and only such extended periods are recorded.
         """
         t = view.now.t
         for node, graces in view.memory.slow_starts.items():
-            start, end = graces[-1]
-            if end >= t:  # the node's latest grace continues
-                self.slow_starts[node] = max(self.slow_starts.get(node, 0.0), t - start)
+            grace_start, grace_end = graces[-1]
+            if grace_end >= t:
+                unchecked_s = t - grace_start
+                self.slow_starts[node] = max(self.slow_starts.get(node, 0.0), unchecked_s)
 
     def _feed_tracks(self, view: View) -> None:
         """Evaluate the conditions on a sample inside the window, and record their results.
 
-        In an ``after`` window, also advance the recovery, both with its deadline (``hold``) and without
-        (``late_hold``).
+        Each condition records its own result. The results are then combined into one, which is also recorded
+        for each node. In an ``after`` window, the combined result advances two recovery trackers: ``hold``
+        decides whether the deadline is met, and ``late_hold`` times the recovery even if it is not.
         """
         t = view.now.t
         if not view.now.is_blind:  # the sample observed something
@@ -265,9 +280,9 @@ class Window:
         findings = applicable([track.evaluate(view) for track in self._sampled])
         follows_node_recoveries = self.phase == "after" and not self._timing_only
         if follows_node_recoveries:
-            # While a 'where' is undecided, it is not known which nodes the result is about.
-            undecided = () if any(track.has_where for track in self._sampled) else view.running()
-            findings = [_per_node(part, view, undecided) for part in findings]
+            # An unknown result applies to all running nodes. With a 'where', its nodes are not known either.
+            nodes_if_unknown = () if any(track.has_where for track in self._sampled) else view.running()
+            findings = [_per_node(part, view, nodes_if_unknown) for part in findings]
         finding = conjunction(findings)
         if len(self._sampled) > 1:
             rules.append(self.joint_track.sample_results, t, finding)
@@ -301,16 +316,16 @@ class Window:
                 self.stopped_unrecovered.setdefault(node, view.now.t)
 
     def finish(self, view: View) -> None:
-        """Close the window: count events since its last sample, and decide checks that were still waiting.
+        """Close the window, and give its conditions their final results.
 
-        Conditions that forbid events beyond the window's last sample (``_edge_tracks``) stay open. A second
-        call, at the end of that longer period, closes them.
+        Some conditions forbid events, such as reorgs, for longer than the window lasts. The first call leaves
+        these (``_edge_tracks``) open. A second call closes them when their longer period ends.
         """
         closing_view = replace(view, window_has_closed=not self.frame.cut_short)
         if self.finished:  # the second call
             tracks, self._edge_tracks = self._edge_tracks, []
         else:
-            # The conditions on the window's whole history, except the edge tracks, which have a ``since``.
+            # Cumulative conditions are decided now, except those with a longer period (``since``).
             tracks = [track for track in self.member_tracks if track.cumulative and track.since is None]
             self._record_evidence_limits(closing_view)
             self._finish_sampled(closing_view)
@@ -323,36 +338,44 @@ class Window:
                 self._record_nodes(view.now.t, track.evaluate(closing_view))
 
     def _record_evidence_limits(self, view: View) -> None:
-        """Record for the verdict what this closing window could not check.
+        """Record what this closing window could not check, so that the verdict can mention it.
 
-        These are the longest halts that ``progress`` would let pass, the nodes that another fault stopped,
-        and the nodes that restarted too close to the window's end to show a halt.
+        There are three such limits. A ``progress`` check overlooks halts up to a certain length. A node that
+        another fault stopped had no chance to meet the condition. A node that restarted shortly before the
+        window's end may have halted unnoticed.
         """
         if not self._timing_only:
             self.progress_limits = progress_limits(self.expectation.that, view, self.frame.tolerate_s)
             self._record_stopped_nodes(view)
         if self.phase == "always" and view.memory.down:
+            # For each restarted node that has made no progress yet: when that would become a violation.
             due_by_node = progress_due(self.expectation.that, view, self.frame.tolerate_s)
             self.restarted_late = [node for node, due_at in due_by_node.items() if due_at > view.now.t]
 
     def _finish_sampled(self, view: View) -> None:
-        """Give the conditions that are evaluated at every sample their final results at the window's end."""
+        """Finalize the conditions that are evaluated at every sample, as the window closes.
+
+        The last sample is not always the final result. A forbidden event may have followed it, or the window
+        may not have been open long enough to decide.
+        """
         for track in self._sampled:
             if self.phase == "after" and track.is_irreversible:  # one forbidden event violates it for good
                 self._record_last_events(track, view)
             else:
                 self._revise_last_result(track, view)
-        # ``joint_track`` combines the conditions. If its last result came too early to decide, recompute it.
+        # If the last combined result of the conditions was too early to decide, combine them again.
         joint_results = self.joint_track.sample_results
         if len(self._sampled) > 1 and joint_results and joint_results[-1].finding.early:
-            finding = conjunction(applicable([track.sample_results[-1].finding for track in self._sampled]))
+            last_findings = [track.sample_results[-1].finding for track in self._sampled]
+            finding = conjunction(applicable(last_findings))
             joint_results[-1] = SampleResult(joint_results[-1].t, finding)
 
     def _revise_last_result(self, track: Track, view: View) -> None:
-        """Evaluate a condition again as the window closes, if its last result was not final.
+        """Evaluate a condition once more as the window closes, if its last result was provisional.
 
-        A result is not final if it came too ``early`` to decide, or is a pass in a ``during`` window. A known
-        result for the same sample replaces it. A pass is withdrawn if the window was too short to confirm it.
+        Two results are provisional: one that came too early in the window to decide, and a pass in a
+        ``during`` window. If the new result is known, it replaces the old result of the same sample. If it is
+        still too early to decide, the window was too short, and a pass is withdrawn.
         """
         if not track.last:
             return
@@ -366,16 +389,22 @@ class Window:
                 track.withdrawn = finding
 
     def _record_last_events(self, track: Track, view: View) -> None:
-        """Record a forbidden event that came after the last sample, but before the window closed."""
-        if track.last is None or track.last.answer is not Answer.VIOLATED:
-            until = min(view.until, self.frame.closes)
-            finding = evaluate(track.that, replace(view, since=track.since or view.since, until=until))
-            # A failure that is only due to a silent node is not an event.
-            if finding.answer is Answer.VIOLATED and finding.silent_since is None:
-                track.last = finding
-                # Sample results are ordered by time, so this one must not precede the last sample.
-                rules.append(track.sample_results, max(until, view.now.t), finding)
-                self._record_nodes(until, finding)
+        """Look for a forbidden event between the last sample and the window's close, and record a violation.
+
+        No sample covers that time, so the condition is evaluated once more. That is unnecessary if it is
+        already violated.
+        """
+        if track.last is not None and track.last.answer is Answer.VIOLATED:
+            return
+        until = min(view.until, self.frame.closes)
+        whole_window = replace(view, since=track.since or view.since, until=until)
+        finding = evaluate(track.that, whole_window)
+        # A failure that is only due to a node not responding is not an event.
+        if finding.answer is Answer.VIOLATED and finding.silent_since is None:
+            track.last = finding
+            # Sample results are ordered by time, so this one must not precede the last sample.
+            rules.append(track.sample_results, max(until, view.now.t), finding)
+            self._record_nodes(until, finding)
 
     def _record_stopped_nodes(self, view: View) -> None:
         """Record the nodes that another fault stopped, and that never met the condition in this window."""
@@ -383,9 +412,8 @@ class Window:
         if not stopped:
             return
         for node in stopped & required_nodes(self.expectation.that, view):
-            # ``first`` has a key for each result that the node has ever had.
-            has_held = node in self.nodes and Answer.HELD in self.nodes[node].first
-            if not has_held:
+            answers_seen = self.nodes[node].first if node in self.nodes else {}
+            if Answer.HELD not in answers_seen:
                 # Without a known stop time, assume that the stop preceded any recovery.
                 self.stopped_unrecovered.setdefault(node, -inf)
 
@@ -400,13 +428,13 @@ class Window:
             results.feed(t, answer, reason, finding.measured_from, is_average=finding.is_average)
 
     def unchecked_nodes(self) -> list[str]:
-        """Return the nodes that have only unknown results in this window.
+        """Return the nodes whose result was unknown at every sample of this window.
 
-        That includes the nodes that had only unknown results just before the window closed
-        (``_never_sampled``), even if the final evaluation of a cumulative condition then gave them a result.
+        The final evaluation, when the window closes, may give such a node a known result. The node still
+        counts as unchecked: ``_never_sampled`` has the list from just before that evaluation.
         """
-        # ``first`` has a key for each result that the node has ever had.
-        unchecked = (node for node, results in self.nodes.items() if results.first.keys() == {Answer.UNKNOWN})
+        answers_by_node = {node: results.first.keys() for node, results in self.nodes.items()}
+        unchecked = [node for node, answers in answers_by_node.items() if answers == {Answer.UNKNOWN}]
         return list(dict.fromkeys([*self._never_sampled, *unchecked]))
 
     def incomplete(self) -> Resolution:
@@ -432,19 +460,22 @@ def _feed_known(hold: Hold, t: float, finding: Finding) -> None:
         hold.feed(t, finding)
 
 
-def _per_node(finding: Finding, view: View, undecided: tuple[str, ...]) -> Finding:
-    """Give every target the result of a collective condition, such as "exactly one leader".
+def _per_node(finding: Finding, view: View, nodes_if_unknown: tuple[str, ...]) -> Finding:
+    """Copy the overall result of a collective condition to each node, so that its recovery can be timed.
 
-    A result that names no node goes to all running nodes or, if it is unknown, to those in ``undecided``.
+    For example, "exactly one leader" holds or fails for all its targets together, so each target gets that
+    same result. If the finding names no nodes, all running nodes get the result. An unknown result goes to
+    ``nodes_if_unknown`` instead.
     """
-    # Leave a result unchanged if it is already per node, is about the whole run, or has no running target.
-    if finding.per_node or finding.overall or (finding.neutral and not finding.early):
+    is_about_whole_run = finding.overall
+    has_no_running_target = finding.neutral and not finding.early
+    if finding.per_node or is_about_whole_run or has_no_running_target:
         return finding
     nodes: Iterable[str]
     if finding.nodes:
         nodes = finding.nodes
     elif finding.answer is Answer.UNKNOWN:
-        nodes = undecided
+        nodes = nodes_if_unknown
     else:
         nodes = view.running()
     return finding._replace(nodes=dict.fromkeys(nodes, (finding.answer, finding.reason)))

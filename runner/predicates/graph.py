@@ -180,10 +180,11 @@ class Connected(GraphPredicate, name="connected"):
     stable = Observed.MATCH
 
     def examine_graph(self, view: View) -> Evidence:
-        """Check that each target is in the main component: the one with the most of the compared nodes.
+        """Check that each target is in the main component of the graph.
 
-        Several targets are compared with each other. A single target is compared with the other running
-        nodes, but only its own outcome is reported.
+        The main component is the one that contains the most targets. A single target would always be in it,
+        so a single target is compared with all running nodes instead. Only the target's own outcome is
+        reported then.
         """
         targets, all_components = self.judged(view), components(view, self.graph)
         compared_nodes = relations.compared(view, self, targets)
@@ -207,8 +208,8 @@ class Connected(GraphPredicate, name="connected"):
             else (Observed.MISMATCH, f"has no connection to the other {len(main_component)}")
             for node in compared_nodes
         }
-        # ``share`` is how many of the targets must be connected. If all must, and the main component has no
-        # majority, its nodes fail too: otherwise the order of the nodes would decide which half is blamed.
+        # If all targets must be connected, a main component without a majority fails too. Otherwise, in a
+        # 5:5 split, the order of the nodes would decide which half is blamed.
         if self.share == "all":
             outcomes |= relations.without_majority(
                 outcomes, disconnected, f"is in a component of only {len(main_component)}"
@@ -313,10 +314,11 @@ class MatchesModel(GraphPredicate, name="matches_model"):
     def _by_reach(
         self, view: View, targets: tuple[str, ...], model: graph_algorithms.Reach
     ) -> dict[str, str] | None:
-        """Describe each target whose observed reachability differs from the model; None if unobserved.
+        """Return why each target's observed reachability differs from what the active faults should cause.
 
-        Both are given as (blocks, cuts): groups of nodes with equal reachability, and the pairs of group
-        indexes between which packets are dropped.
+        ``model`` is the expected reachability. Like the observation, it is a pair (blocks, cuts). A block is
+        a group of nodes with equal reachability, and a cut (i, j) means that block i does not reach block j.
+        Return None if reachability was not observed.
         """
         if view.now.reach is None:
             return None
@@ -325,7 +327,8 @@ class MatchesModel(GraphPredicate, name="matches_model"):
         no_block = -1  # for a node that the observation lacks, which counts as unreachable
         _, modeled_cuts = model
         _, observed_cuts = view.now.reach
-        # Nodes in the same block of both the model and the observation are compared once.
+        # Group the nodes by (modeled block, observed block). Nodes of one group behave alike, so comparing
+        # pairs of groups saves comparing all pairs of nodes.
         nodes_by_blocks: dict[tuple[int, int], list[str]] = {}
         for node in targets:
             blocks = modeled_block_of.get(node, 0), observed_block_of.get(node, no_block)
@@ -346,18 +349,24 @@ class MatchesModel(GraphPredicate, name="matches_model"):
         return mismatches
 
     def _by_edges(self, view: View, model: graph_algorithms.Reach) -> dict[str, str] | None:
-        """Describe each node that crosses a partition or is isolated on its side; None if unobserved."""
+        """Return, by node, why its connections differ from what the active partitions should cause.
+
+        There are two mismatches: a connection across a partition, and a node that is disconnected from the
+        others on its own side. ``model`` is the expected reachability, as groups of nodes (blocks) and the
+        cuts between them. Return None if the graph was not observed.
+        """
         edges, observed_components = edges_of(view, self.graph), components(view, self.graph)
         if edges is None or observed_components is None:
             return None
-        running, block = set(view.running()), graph_algorithms.block_of(model)
+        running, block_of = set(view.running()), graph_algorithms.block_of(model)
         _, cuts = model
         mismatches: dict[str, str] = {}
         for a, b in sorted(edges):
-            if {a, b} <= running and (_is_cut(block, cuts, a, b) or _is_cut(block, cuts, b, a)):
+            if {a, b} <= running and (_is_cut(block_of, cuts, a, b) or _is_cut(block_of, cuts, b, a)):
                 mismatches.setdefault(a, f"is connected to {b} despite the partition")
                 mismatches.setdefault(b, f"is connected to {a} despite the partition")
         for side in graph_algorithms.reach_components(model, view.running()):
+            # The largest connected part of a side counts as correct.
             largest = max((component & side for component in observed_components), key=len)
             for node in side - largest:
                 mismatches.setdefault(

@@ -83,7 +83,12 @@ class Linearizable(WorkloadPredicate, name="linearizable", short="load"):
 
 
 def _evidence(load: WorkloadHistory, history: RegisterHistory, view: View) -> Evidence:
-    """Return the first anomaly as a counterexample, or else the coverage, gaps and caveats of the history."""
+    """Turn the checked history of a register workload into evidence for or against linearizability.
+
+    An anomaly is a set of operations without a valid order, and the first one is the counterexample. Without
+    any, the evidence says how much was checked. Its gaps are the reasons why an anomaly could have been
+    missed, such as a node that served no reads for a long time.
+    """
     if history.anomalies:
         first_anomaly = history.anomalies[0]
         return Evidence(
@@ -102,7 +107,7 @@ def _evidence(load: WorkloadHistory, history: RegisterHistory, view: View) -> Ev
             read_times[operation.node].append(operation.start)
     without_reads = [node for node, times in read_times.items() if not times]
     caveats = [f"{names(without_reads)} served no read"] if without_reads else []
-    # A node is recovering from the end of its start-up grace after a fault until its next read.
+    # After a fault, a node may be slow to serve reads again. Such periods are caveats rather than gaps.
     recovering = {node: recoveries(view.memory.loads, node, times) for node, times in read_times.items()}
     caveats += recovery_caveats(recovering)
     caveats += _history_caveats(history)
@@ -164,17 +169,21 @@ def _describe(anomaly: Anomaly, view: View) -> str:
 
 
 def _failed_controls(load: WorkloadHistory, history: RegisterHistory) -> Iterator[Gap]:
-    """Yield the reasons to distrust the requests, or the order of their operations."""
+    """Yield a gap for each sign that the test itself did not work, so that a clean history proves nothing.
+
+    For example, a history in which no write succeeded is trivially linearizable.
+    """
     if not any(operation.kind != READ and operation.outcome == OK for operation in history.operations):
         yield Gap("no write was acknowledged", rules.CHECK_SEND)
-    if not history.reads_written:
+    has_read_a_written_value = history.reads_written
+    if not has_read_a_written_value:
         remedy = "check that the request, 'value' and 'coded' of 'register.read' match what 'send' writes"
         yield Gap("no read returned a written value", remedy)
     if history.has_repeats:
         yield Gap("two hosts sent the same request after a node had moved", "repeat the run")
     if history.cas_problem:
         yield Gap(history.cas_problem, _CHECK_CAS)
-    elif operation := needless_rejection(history.operations):
+    elif operation := needless_rejection(history.operations):  # a compare-and-set that should have passed
         text = f"key {operation.key} had the expected value, but {operation.describe()}"
         yield Gap(text, "check whether the store rejects on contention; if it does not, this is a defect")
     # Two hosts' clocks can be off in opposite directions, which doubles the error.
@@ -208,23 +217,24 @@ def _silences(
     read_times: Mapping[str, list[float]],
     recovering: Mapping[str, list[Span]],
 ) -> Iterator[Gap]:
-    """Yield the intervals in which writes succeeded, but a node that had to serve completed no read.
+    """Yield a gap for each long period in which a node served no read, although writes succeeded.
 
-    A fault's start or end may cause an election, after which any node may need time to serve again.
+    A stale value at that node would have gone unnoticed then. A node is excused shortly after any fault
+    starts or ends, because that may cause an election. It is also excused during its own faults, and while it
+    recovers from them (``recovering``).
 
-    ``read_times`` has the start times of each node's successful reads. ``recovering`` has the intervals in
-    which a node was still recovering from a fault, and so did not have to serve.
+    ``succeeded`` has all successful operations, and ``read_times`` the start times of each node's successful
+    reads.
     """
     loads = view.memory.loads
-    # Each fault is (start, end). No node has to serve for ``STARTUP_GRACE_S`` after either time.
-    elections = [(t, t + STARTUP_GRACE_S) for fault in loads.faults.values() for t in fault]
+    elections = [(t, t + STARTUP_GRACE_S) for start_and_end in loads.faults.values() for t in start_and_end]
     write_times = [operation.start for operation in succeeded if operation.kind != READ]
     # From the timeline's zero, or the end of the workload's warm-up if that is earlier, to the last request.
     checked_span = min(view.zero, load.ready or view.zero), load.stopped
-    # A node may fail ``READ_TURNS`` reads. It gets one read per two request intervals (``load.every``).
-    allowed_s = RESOLUTION_S + 2 * READ_TURNS * load.every
+    # A node may fail ``READ_TURNS`` reads in a row. Every second request to it is a read.
+    request_interval_s = load.every
+    allowed_s = RESOLUTION_S + 2 * READ_TURNS * request_interval_s
     for node, times in read_times.items():
-        # ``loads.excused`` has the further periods in which this node need not serve.
         excused = sorted([*elections, *loads.excused.get(node, ()), *recovering[node]])
         for start, end in subtract(checked_span, excused):
             for since, until in _read_pauses(times, start, end):

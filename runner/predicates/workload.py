@@ -63,11 +63,11 @@ class WorkloadPredicate(Predicate):
         ]
 
     def _checked(self, load: WorkloadHistory, view: View) -> Evidence:
-        """Examine one workload, and add the coverage requirements that all workload predicates share.
+        """Examine one workload, and add gaps to the evidence where too little was checked to trust it.
 
-        ``self.lookup`` names the request with which the predicate looks writes up, if any: ``find`` (in the
-        final read-back) or ``read``. The requirements are the final read-back for ``find``, requests during
-        every fault, and passed self-tests (``controls``) of the lookup request.
+        Requests must have been sent during every fault. A predicate may also look writes up, with the request
+        that ``self.lookup`` names: ``find`` in the final read-back, or ``read`` during the run. That request
+        must have passed its self-tests. For ``find``, the final read-back must be complete too.
         """
         if self.lookup == "find" and load.read_back is None:
             text = (
@@ -80,8 +80,8 @@ class WorkloadPredicate(Predicate):
         evidence = replace(self.examine_load(load, view), overall=self.whole_run)
         if self.lookup == "find":
             evidence = rules.require_audit(evidence, load, view, every_node=self.whole_run)
-        span = (-inf, inf) if self.whole_run else (view.since, view.now.t)
-        evidence = rules.require_requests(evidence, load, view, span)
+        checked_span = (-inf, inf) if self.whole_run else (view.since, view.now.t)
+        evidence = rules.require_requests(evidence, load, view, checked_span)
         return rules.require_controls(evidence, load, self.lookup) if self.lookup else evidence
 
     def examine_load(self, load: WorkloadHistory, view: View) -> Evidence:
@@ -240,8 +240,10 @@ class NoStaleRead(WorkloadPredicate, name="no_stale_read", short="load"):
         """Report the first stale read since the window opened."""
         evidence = rules.extended(read_coverage(load, view), caveats=rules.value_caveats(load, "read"))
         total = load.reads.count(view.since, view.now.t)
-        if stale := [read for read in load.reads.stale if view.since <= read.t <= view.now.t]:
-            first, stale_count = stale[0], sum(read.count for read in stale)
+        stale = [read for read in load.reads.stale if view.since <= read.t <= view.now.t]
+        if stale:
+            first = stale[0]
+            stale_count = sum(read.count for read in stale)  # one entry can stand for several reads
             key, writer = load.key(first.stream, first.number), load.nodes[first.stream]
             problem = "returned another value for" if first.wrong_value else "did not have"
             text = (
@@ -273,12 +275,13 @@ def _evaluated_interval(load: WorkloadHistory, view: View) -> tuple[int, int]:
 
 
 def recent_s(load: WorkloadHistory, nodes: int) -> float:
-    """Return how many seconds it takes to send at least ``MIN_REQUESTS`` requests to this many nodes.
+    """Return how many seconds to look back to see at least ``MIN_REQUESTS`` requests to this many nodes.
 
-    Each node gets one request per ``load.every`` seconds, and one more per node allows for the interval's
-    edges. The result is at least ``RECENT_S``.
+    The result is at least ``RECENT_S``.
     """
-    return max(RECENT_S, (MIN_REQUESTS + nodes) * load.every / max(nodes, 1))
+    request_interval_s = load.every  # at each node
+    needed_requests = MIN_REQUESTS + nodes  # each node may have one request just outside the period
+    return max(RECENT_S, needed_requests * request_interval_s / max(nodes, 1))
 
 
 def in_percent(share: float) -> str:
@@ -289,7 +292,11 @@ def in_percent(share: float) -> str:
 def describe_first_write(
     load: WorkloadHistory, of: Mapping[str, WritesByStream], view: View, what: str
 ) -> str:
-    """Describe the first write in ``of``: its key, its acknowledgement, and its problem (``what``)."""
+    """Describe the earliest of some lost, duplicated or pending writes, for a message.
+
+    ``of`` has those writes, by the node at which the problem was seen. ``what`` states the problem. With "is
+    missing at", the text reads "KEY, acknowledged by n1 at TIME, is missing at n2".
+    """
     write = next(affected_writes(load, of))
     return f"{write.key}, acknowledged by {write.node} at {view.at(write.at)}, {what} {names(write.readers)}"
 
@@ -338,7 +345,12 @@ def _read_back(load: WorkloadHistory, view: View) -> tuple[Coverage, ...]:
 
 
 def _labelled(evidence: Evidence, name: str, several: bool) -> Evidence:
-    """Put the workload's name before every reason, and into the coverage if there are several workloads."""
+    """Return the evidence with the workload's ``name`` in its texts, so that readers know its source.
+
+    Each message gets the name as a prefix, as in "transfers: nothing was acknowledged". If ``several``
+    workloads are checked, each coverage unit gets it as a suffix too. The coverage is also sorted for
+    display.
+    """
 
     def label(gap: Gap) -> Gap:
         return Gap(f"{name}: {gap.text}", gap.remedy)

@@ -52,7 +52,7 @@ class ExpectationStatus:
             if expectation.phase != "before"
         )
         # The longest window (``within`` plus ``hold``) that can follow a fault.
-        self._longest_s = max(windows, default=0.0)
+        self._longest_window_s = max(windows, default=0.0)
         # The minimum time between evaluations. A small network is evaluated at every sample.
         node_count = sum(len(group.members) for group in scenario.network.groups)
         self._every_s = EVERY_S if node_count > SMALL_NETWORK else 0
@@ -86,13 +86,16 @@ class ExpectationStatus:
         }
 
     def _timeline_end(self) -> float | None:
-        """Return when the last known window closes, which is the end of the displayed timeline."""
+        """Return where the displayed timeline ends: when the longest window after the last fault would close.
+
+        Return None while no fault has a known end.
+        """
         ends = [
             occurrence.end
             for occurrence in self._judge.history.occurrences.values()
             if occurrence.end is not None
         ]
-        return max(ends) + self._longest_s if ends else None
+        return max(ends) + self._longest_window_s if ends else None
 
     def _display_name(self, pending: Pending) -> str:
         """Return an expectation's name, with its fault occurrence in parentheses if that adds something."""
@@ -103,11 +106,15 @@ class ExpectationStatus:
         return f"{name} ({pending.occurrence})"
 
     def _row(self, pending: Pending, now: float) -> dict[str, Any]:
-        """Return a window's row of the ``standing`` event. An announced failure remains ``violated``."""
+        """Return the status of one window for the live view. Once announced, a failure stays ``violated``.
+
+        ``settled`` says that the result can no longer change. ``closes`` is the time at which an unsettled
+        window closes, if that is known.
+        """
         name = self._display_name(pending)
         has_failed = self._announced.get(name) in ("violated", "missed")
-        # A result is final once it has failed, or its window is no longer open and has no time left.
-        settled = has_failed or (pending.state != "open" and not pending.left_s)
+        is_over = pending.state != "open" and not pending.left_s
+        settled = has_failed or is_over
         if has_failed:
             answer = "violated"
         elif pending.state == "held":
@@ -123,7 +130,12 @@ class ExpectationStatus:
         }
 
     def _notices(self, pending: Pending, now: float) -> Iterator[Notice]:
-        """Yield the new notices for one window. A violation is announced once it outlasts ``tolerate``."""
+        """Yield the new progress messages about one window, each as (text, style).
+
+        An ``after`` window reports on its recovery. A ``during`` or ``always`` window reports that it still
+        awaits an event, or that it is violated. A violation is announced only once, when it has lasted longer
+        than the expectation's ``tolerate``.
+        """
         name, part = self._display_name(pending), self._parts[pending.name]
         if pending.phase == "after":
             yield from self._recovery_notices(name, pending, now)
@@ -141,34 +153,38 @@ class ExpectationStatus:
                 yield f"{name} is violated: {pending.reason}", "bad"
 
     def _is_faulted(self, pending: Pending, now: float) -> bool:
-        """Return whether the fault of a ``during`` window has taken effect and is not between two flaps.
+        """Return whether an expectation applies at ``now``, which for ``during`` depends on its fault.
 
-        That requires ``now`` to be in one of the fault's intervals, and the expectation's ``within`` to have
-        passed since the agents applied it. For any other phase, return True: it does not depend on a fault.
+        The fault must be active, and not in a pause between two flaps. The nodes must also have had the
+        expectation's ``within`` to react, counted from when the agents finished applying the fault.
+        Expectations of other phases always apply.
         """
         if pending.phase != "during":
             return True
-        # The expectation applies only ``within`` after the fault, plus a margin at the window's edge.
         within_s, _ = within_and_hold(self._parts[pending.name], self._units)
-        delay_s = within_s + EDGE_S
+        delay_s = within_s + EDGE_S  # with a safety margin
         for start, end in self._fault_spans(pending.occurrence):
             if start <= now <= end - EDGE_S:
-                # Find the agents' change that started the span; ``done`` is when it was complete.
-                change = self._judge.history.model_timeline.near(start)
-                if change and change.done + delay_s <= now:
+                injection = self._judge.history.model_timeline.near(start)  # the change scheduled then
+                if injection and injection.done + delay_s <= now:
                     return True
         return False
 
     def _fault_spans(self, occurrence: str) -> list[tuple[float, float]]:
-        """Return the (start, end) of each period in which a fault occurrence counts as active."""
+        """Return the (start, end) of each period in which a fault occurrence counts as active.
+
+        A flapping fault has separate intervals, and each is a period. A staggered fault reaches its targets
+        one after another, so its intervals overlap. It counts as active only while all of them are: for
+        example, from 12 s to 20 s for the intervals 10-20 s and 12-22 s.
+        """
         intervals = self._judge.history.occurrences[occurrence].intervals
         spans = [(interval.start, interval.end or inf) for interval in intervals]
         if not spans:
             return []
         last_start = max(start for start, _ in spans)
         first_end = min(end for _, end in spans)
-        # If all spans overlap, the fault is gradual. It counts once it has reached all its targets.
-        return [(last_start, first_end)] if last_start < first_end else spans
+        all_overlap = last_start < first_end
+        return [(last_start, first_end)] if all_overlap else spans
 
     def _recovery_notices(self, name: str, pending: Pending, now: float) -> Iterator[Notice]:
         """Yield a notice when an ``after`` expectation is met, relapses, is awaited or misses its window.

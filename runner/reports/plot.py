@@ -89,8 +89,11 @@ def _selection(summary: Mapping[str, Any], quantities: Sequence[str]) -> tuple[l
 def _side_by_side(groups: Sequence[Group], metrics: Sequence[Metric]) -> _Figure:
     """Lay out a figure that compares several scenarios, with one row per quantity and phase.
 
-    A group is the trials of one scenario with the same parameter values. The x axis has a category for each
-    group and each subject of a metric (``metric.of``): an expectation, a log pattern or a workload.
+    A group is the trials of one scenario with the same parameter values. A metric's subject (``of``) is the
+    expectation, log pattern or workload that it measures.
+
+    Each pair of a group and a subject gets one category on the x axis, labelled "GROUP: SUBJECT". All rows
+    share these categories.
     """
     varied_names = [parameter.name for parameter in varied_factors(group["values"] for group in groups)]
     rows = []
@@ -110,17 +113,21 @@ def _side_by_side(groups: Sequence[Group], metrics: Sequence[Metric]) -> _Figure
         title = Metric(name, of="", phase=phase).title(among=())
         panel = Panel(title="", series=[(0, cells)])  # a single series, in the first style
         rows.append(_row(title, matching[0], [estimate for _, _, estimate in measured], [panel]))
-    # All rows share one x axis, which has the category (``at``) of every cell.
+    # A cell is one plotted estimate, and ``at`` is its category.
     categories = dict.fromkeys(cell.at for row in rows for cell in row.panels[0].cells)
-    return _Figure(Factor(name="", texts=tuple(categories), numbers={}), rows, series=[])
+    x_factor = Factor(name="", texts=tuple(categories), numbers={})
+    return _Figure(x_factor, rows, series=[])
 
 
 def _over_parameter(groups: Sequence[Group], metrics: Sequence[Metric], *, has_pass_rate: bool) -> _Figure:
-    """Lay out a row per metric over the parameter with the most values, preferably a numeric one.
+    """Lay out a figure that shows how one scenario's metrics depend on its swept parameters.
 
-    That parameter is the x axis. One other parameter selects the series, and each combination of the
-    remaining ones gets a panel. A factor is a parameter with the values (``texts``) that it takes in
-    ``groups``, the sets of trials with equal parameter values.
+    Each metric gets a row. The x axis is the parameter with the most values, preferably a numeric one. A
+    second parameter gets one series per value. Each combination of any further parameters gets its own panel
+    in the row.
+
+    A group is the trials with equal parameter values. A factor is a parameter together with the values that
+    it takes (``texts``).
     """
     factors = varied_factors(group["values"] for group in groups)
     name = groups[0]["scenario"] if groups else ""
@@ -177,7 +184,11 @@ def _panel(
 
 
 def _row(title: str, metric: Metric, measured: Sequence[Estimate], panels: Sequence[Panel]) -> Row:
-    """Build a row. Its censored trials are labelled with their limit if they all share one."""
+    """Build the row of panels for one metric, whose estimates are ``measured``.
+
+    A censored trial has no value, only a limit that it exceeded, such as a recovery deadline. If all censored
+    trials have the same limit, the row shows that limit as their label.
+    """
     limits = {estimate["limit"] for estimate in measured if estimate["censored"]}
     y_max = 100.0 if metric.quantity.unit == "%" else None
     shared_limit = limits.pop() if len(limits) == 1 else None
@@ -264,19 +275,19 @@ def _describe_trial_counts(counts: set[int]) -> str:
 
 def _document(figure: _Figure, caption: str, name: str) -> str:
     """Draw a figure's legend, panels and caption, and return the SVG document."""
-    # ``over`` is the x-axis parameter. Many categories widen the panel, by ``CATEGORY`` each.
+    x_factor = figure.over  # the parameter on the x axis
     panel_width = WIDTH
-    if not figure.over.is_number:
-        panel_width = max(WIDTH, LEFT + RIGHT + CATEGORY * len(figure.over.texts))
+    if not x_factor.is_number:  # each category needs the width ``CATEGORY``, between the two margins
+        panel_width = max(WIDTH, LEFT + RIGHT + CATEGORY * len(x_factor.texts))
     lines = _panel_lines(figure.rows, is_narrow=panel_width == WIDTH)
     width = panel_width * max(map(len, lines), default=1)
-    rotate_labels, label_height = _x_label_layout(figure.over, panel_width)
+    rotate_labels, label_height = _x_label_layout(x_factor, panel_width)
     drawing = Drawing()
     y = _legend(drawing, figure.series, width)
     for line in lines:
         for column, (row, panel) in enumerate(line):
             left, right = panel_width * column, panel_width * (column + 1) - RIGHT
-            axis: XAxis = x_axis(figure.over, left + LEFT, right)
+            axis: XAxis = x_axis(x_factor, left + LEFT, right)
             draw(row, panel, drawing, axis, x=left, y=y, right=right, bottom=y + HEIGHT, turn=rotate_labels)
         y += HEIGHT + label_height
     for text in textwrap.wrap(caption, int(width / CHAR_WIDTH)):

@@ -106,9 +106,10 @@ class Metric(NamedTuple):
 
 
 def estimates(group: Group) -> dict[Metric, Estimate]:
-    """Return the statistical estimates of a summary's group of trials, by metric.
+    """Return the statistics (median, confidence interval and so on) of a group of trials, by metric.
 
-    The summary of an earlier version has only ``recoveries``, whose keys are converted to the current names.
+    An earlier version of Seatrial stored only recovery times, under ``recoveries`` and with other key names,
+    such as ``median_s`` for ``median``. These are converted to the current format.
     """
     if "quantities" in group:
         return {Metric.from_json(estimate): estimate for estimate in group["quantities"]}
@@ -157,7 +158,11 @@ def _select_by_name(measured: Sequence[Metric], text: str) -> list[Metric]:
 
 
 def _in_default_phase(metrics: Sequence[Metric]) -> list[Metric]:
-    """Keep one phase of a quantity for each subject (``of``), such as a workload: ``during`` if measured."""
+    """Choose which phase of a quantity to show if the user named none.
+
+    Each subject (``of``), such as a workload, keeps one metric. It is that of ``during`` if measured, or else
+    of the next phase in ``phase_preference``.
+    """
     phase_preference = ("during", "before", "after", "")
     most_preferred_last = sorted(
         metrics, key=lambda metric: phase_preference.index(metric.phase), reverse=True

@@ -84,12 +84,9 @@ def _check_node_names(group: ParsedGroup, kind_by_name: Mapping[str, str], conte
 
     ``kind_by_name`` maps each name that is taken to what it names: a node or a group.
     """
-    # A single node may have the name of its own group.
-    clashes = [
-        member
-        for member in group.members
-        if member in kind_by_name and not (group.named and member == group.name)
-    ]
+    # If the scenario gives the group a name, one of its nodes may have that same name.
+    own_name = group.name if group.named else None
+    clashes = [member for member in group.members if member in kind_by_name and member != own_name]
     if clashes and group.validated is not None and group.validated.find:  # existing nodes, found by discovery
         _report_duplicate(clashes[0], kind_by_name[clashes[0]], (*group.loc, "find"), context)
     elif clashes:

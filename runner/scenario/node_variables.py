@@ -32,17 +32,22 @@ _TOKEN = re.compile(
 
 
 def check_node_variables(network: Network, groups: Sequence[ParsedGroup], context: Context) -> None:
-    """Report the first node of each group for which a list, a partner or an expression is undefined."""
+    """Report the variables in a group's settings that cannot be computed for one of its nodes.
+
+    A setting is written once per group, but its variables differ by node. For example, ``$cl.address`` is
+    undefined for a node without a partner in the group ``cl``. Arithmetic and ``lists`` are checked too. Each
+    setting is reported only for the first node at which it fails.
+    """
     # Selectors choose from this pool of nodes. The fixed seed makes the check repeatable.
     pool = Pool(describe_nodes(network), random.Random(0))
     all_nodes = _variables_by_node(network, pool)
     for parsed, group in zip(groups, network.groups, strict=True):
         for key, text in _texts_with_variables(group):
-            problems = (
-                _variable_problem(text, group, all_nodes[name], all_nodes, pool) for name in group.members
-            )
-            if problem := next(filter(None, problems), None):
-                context.report.add((*parsed.loc, *key), problem)
+            for name in group.members:
+                problem = _variable_problem(text, group, all_nodes[name], all_nodes, pool)
+                if problem:
+                    context.report.add((*parsed.loc, *key), problem)
+                    break
         for key, problem in _list_problems(group, all_nodes, pool):
             context.report.add((*parsed.loc, *key), problem, key=True)
 
@@ -66,9 +71,11 @@ def _variables_by_node(network: Network, pool: Pool) -> Mapping[str, Mapping[str
 
 
 def check_templates(network: Network, groups: Sequence[ParsedGroup], context: Context) -> None:
-    """Report the first missing template file of each entry of a group's ``files``.
+    """Report the template files that a group's ``files`` setting names, but that do not exist.
 
-    Nothing is checked if the scenario already has problems, or has set-up steps, which may create templates.
+    A template's path may contain variables, so it is checked for each node. Only the first missing file of
+    each entry is reported. Nothing is checked if the scenario already has problems, or has set-up steps,
+    which may create templates.
     """
     if context.report.found or network.setup or not any(group.files for group in network.groups):
         return
@@ -98,11 +105,14 @@ def _texts_with_variables(group: Group) -> Iterator[tuple[Loc, str]]:
 def _variable_problem(
     text: str, group: Group, values: Mapping[str, str], all_nodes: Mapping[str, Mapping[str, str]], pool: Pool
 ) -> str | None:
-    """Return why an expression or partner variable in the text is undefined for one node, or None.
+    """Return why a variable in ``text`` cannot be computed for one node, or None if all can.
 
-    ``values`` has that node's variables, and ``all_nodes`` those of every node. ``pool.participants.layers``
-    has the groups that form participants, which can be used as ``$GROUP.VARIABLE``.
+    Three kinds are checked: arithmetic, ``$participant``, and ``$GROUP.VARIABLE``. The last reads a variable
+    of the node's partner, which is the node in GROUP that belongs to the same participant.
+
+    ``values`` has the node's own variables, and ``all_nodes`` those of every node.
     """
+    partner_groups = pool.participants.layers
     for match in _TOKEN.finditer(text):
         tree = arithmetic.parse(match["arithmetic"] or "")
         name = match["name"]  # of ``$name`` or ``$name.part``
@@ -112,9 +122,9 @@ def _variable_problem(
             except (ValueError, KeyError) as error:
                 reason = f"it has no numeric variable {error}" if isinstance(error, KeyError) else error
                 return f"cannot compute '{match[0]}' for {values['name']}: {reason}"
-        elif name in values or name in pool.participants.nodes:
+        elif name in values or name in pool.participants.nodes:  # a known variable, or a node's name
             continue
-        elif name in pool.participants.layers and (problem := _partner_problem(match, values, all_nodes)):
+        elif name in partner_groups and (problem := _partner_problem(match, values, all_nodes)):
             return problem
         elif name == "participant" and pool.participants.declared:
             return f"{values['name']} belongs to no participant: add '{group.name}' to 'participants'"
@@ -131,7 +141,8 @@ def _partner_problem(
     group_name, variable = match["name"], match["part"]
     if not variable:
         return f"'${group_name}' is a group: name a variable of the partner, such as ${group_name}.address"
-    partner_key = f"{group_name}."  # a key that ends with a dot holds the name of a partner
+    # A node's variables name its partners under keys that end with a dot, as in {"cl.": "cl1"}.
+    partner_key = f"{group_name}."
     if partner_key not in values:
         return f"{values['name']} has no single partner in '{group_name}': use 'lists', or a node's name"
     partner_values = all_nodes[values[partner_key]]

@@ -59,9 +59,11 @@ def read_participants(
 ) -> tuple[ParsedGroup, ...]:
     """Parse ``network.participants``, and return the groups with each node's participant, stake and zone.
 
-    A participant consists of nodes from each of the listed groups, which are called layers. The groups are
-    returned unchanged if no participants are declared, if the declaration or a group is invalid, or if the
-    nodes are not discovered yet.
+    For example, ``participants: [el, cl]`` pairs the first node of ``el`` with the first of ``cl``, and so
+    on. With ``label``, nodes are paired by that label instead. The listed groups are called layers.
+
+    The groups are returned unchanged if no participants are declared, if the declaration or a group is
+    invalid, or if the nodes are not discovered yet.
     """
     raw = network.get("participants")
     loc = (*loc, "participants")
@@ -82,12 +84,12 @@ def read_participants(
         if not all(group.members for group in layers.values()):  # the nodes are not discovered yet
             return groups
         # Group → the participant of each of its nodes.
-        numbers = (
+        participants_by_group = (
             _participants_by_label(layers, fields.label)
             if fields.label
             else _participants_by_position(layers, fields.of)
         )
-        assigned = _assign(layers, numbers, staked_groups, fields.consensus)
+        assigned = _assign(layers, participants_by_group, staked_groups, fields.consensus)
     except _Invalid as error:
         context.report.add(loc, str(error), key=True)
         return groups
@@ -135,10 +137,11 @@ def _check_declaration(
 def _participants_by_position(
     layers: Mapping[str, Group], listed: Sequence[str]
 ) -> dict[str, tuple[str, ...]]:
-    """Return, by group, the participant number of each node, according to its position. Raises _Invalid.
+    """Pair the nodes by position; return, for each group, the participant number of each of its nodes.
 
-    ``listed`` has the group names as declared. A group that is listed k times has k consecutive nodes per
-    participant. The first group determines the number of participants.
+    ``listed`` has the group names as declared. A group that is listed twice has two consecutive nodes in each
+    participant. For example, [el, cl, cl] with two and four nodes gives "1", "2" for ``el`` and "1", "1",
+    "2", "2" for ``cl``. Raises _Invalid if the group sizes do not fit together.
     """
     nodes_per_participant = Counter(listed)
     first_group = listed[0]
@@ -176,20 +179,23 @@ def _participants_by_label(layers: Mapping[str, Group], label: str) -> dict[str,
 
 def _assign(
     layers: Mapping[str, Group],
-    numbers: Mapping[str, tuple[str, ...]],
+    participants_by_group: Mapping[str, tuple[str, ...]],
     staked_groups: Sequence[str],
     consensus: str | None,
 ) -> dict[str, Group]:
-    """Give each client its participant's number and stake, and its zone unless the client has its own.
+    """Return the groups with each node's participant, stake and zone filled in. Raises _Invalid.
 
-    ``layers`` has the groups by name, and ``numbers`` the participant of each of their nodes. The stakes come
-    from ``staked_groups``. ``consensus`` names the group whose links carry the votes. Raises _Invalid.
+    A node takes its participant's stake, which comes from ``staked_groups``. It also takes the participant's
+    zone, unless it has its own.
+
+    ``layers`` has the groups by name, and ``participants_by_group`` the participant of each of their nodes.
+    ``consensus`` names the group whose links carry the votes.
     """
-    stakes = _stakes_by_participant(layers, numbers, staked_groups)
-    zones = _zones_by_participant(layers, numbers)
+    stakes = _stakes_by_participant(layers, participants_by_group, staked_groups)
+    zones = _zones_by_participant(layers, participants_by_group)
     assigned: dict[str, Group] = {}
     for name, group in layers.items():
-        participants = numbers[name]
+        participants = participants_by_group[name]
         node_zones = tuple(
             own_zone or zones.get(participant, "")
             for participant, own_zone in zip(participants, group.zones, strict=True)
@@ -205,22 +211,26 @@ def _assign(
 
 
 def _stakes_by_participant(
-    layers: Mapping[str, Group], numbers: Mapping[str, tuple[str, ...]], staked_groups: Sequence[str]
+    layers: Mapping[str, Group],
+    participants_by_group: Mapping[str, tuple[str, ...]],
+    staked_groups: Sequence[str],
 ) -> dict[str, float]:
     """Return each participant's stake, from its nodes in ``staked_groups``; nothing without such groups.
 
-    ``layers`` has the groups by name, and ``numbers`` the participant of each of their nodes. Raises _Invalid
-    if a participant has two different stakes, or none.
+    ``layers`` has the groups by name, and ``participants_by_group`` the participant of each of their nodes.
+    Raises _Invalid if a participant has two different stakes, or none.
     """
     if not staked_groups:
         return {}
     stakes: dict[str, float] = {}
     for name in staked_groups:
-        for number, stake in zip(numbers[name], layers[name].stakes, strict=True):
+        for number, stake in zip(participants_by_group[name], layers[name].stakes, strict=True):
             first_stake = stakes.setdefault(number, stake)
             if first_stake != stake:
                 raise _Invalid(f"the nodes of '{name}' give participant {number} two stakes: make them equal")
-    without_stake = [number for name in layers for number in numbers[name] if number not in stakes]
+    without_stake = [
+        number for name in layers for number in participants_by_group[name] if number not in stakes
+    ]
     if without_stake:
         raise _Invalid(
             f"participant {without_stake[0]} has no node in '{staked_groups[0]}' to read its stake from: "
@@ -230,16 +240,18 @@ def _stakes_by_participant(
 
 
 def _zones_by_participant(
-    layers: Mapping[str, Group], numbers: Mapping[str, tuple[str, ...]]
+    layers: Mapping[str, Group], participants_by_group: Mapping[str, tuple[str, ...]]
 ) -> dict[str, str]:
     """Return each participant's zone, from the first of the groups in ``layers`` that gives it one.
 
-    ``numbers`` has, by group, the participant of each node.
+    ``participants_by_group`` has the participant of each node in each group.
     """
     zones: dict[str, str] = {}
     for name, group in layers.items():
         group_zones = {
-            participant: zone for participant, zone in zip(numbers[name], group.zones, strict=True) if zone
+            participant: zone
+            for participant, zone in zip(participants_by_group[name], group.zones, strict=True)
+            if zone
         }
         zones = group_zones | zones  # the zones from earlier groups take precedence
     return zones

@@ -50,13 +50,17 @@ def _problems(step: Step, twins: Twins, network: Network) -> Iterator[str]:
 
 
 def with_twin_keys(network: Network, steps: Iterable[Step]) -> Network:
-    """Return the network with extra set-up steps that copy each original node's key files to its twin."""
-    copies = [
-        Setup.model_validate({"of": twin, "copy": f"${original}.data/{key}", "to": f"$data/{key}"})
-        for step in steps
-        if isinstance(step.fault, Twins)
-        for twin, original in step.fault.pairs(describe_nodes(network)).items()
-        # Set-up steps expand variables, so a dollar sign in a path is escaped.
-        for key in (key.replace("$", "$$") for key in step.fault.keys)
-    ]
+    """Return the network with extra set-up steps that copy each original node's key files to its twin.
+
+    A twin is a spare node that runs with the identity of another node, its original.
+    """
+    copies: list[Setup] = []
+    for step in steps:
+        if not isinstance(step.fault, Twins):
+            continue
+        for twin, original in step.fault.pairs(describe_nodes(network)).items():
+            for key_file in step.fault.keys:
+                path = key_file.replace("$", "$$")  # set-up steps would expand it as a variable
+                fields = {"of": twin, "copy": f"${original}.data/{path}", "to": f"$data/{path}"}
+                copies.append(Setup.model_validate(fields))
     return replace(network, setup=(*network.setup, *copies))

@@ -20,12 +20,15 @@ def restore_source_text(
 
 
 def _source_text(value: Any, loc: Loc, context: Context) -> Any:
-    """Replace numbers and booleans by their source text, recursively; report text cut by a comment."""
+    """Return the value with each number and boolean in it replaced by its text in the scenario file.
+
+    For example, YAML reads the argument ``1.10`` as the number 1.1, and this restores "1.10".
+    """
     if isinstance(value, list):
         return [_source_text(item, (*loc, index), context) for index, item in enumerate(value)]
     if isinstance(value, dict):
         return {key: _source_text(item, (*loc, key), context) for key, item in value.items()}
-    context.free_text(loc)
+    context.free_text(loc)  # reports unquoted text that YAML cut off at " #", as a comment
     if isinstance(value, bool | int | float):
         return context.scalar_texts.get(loc, format_scalar(value))
     return value

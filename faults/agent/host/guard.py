@@ -37,15 +37,18 @@ def daemon(folder: str) -> int:
 
 
 def guard(folder: str, patience_s: float, first_s: float) -> None:
-    """Block until the container may exit.
+    """Keep the container alive while an agent daemon runs in it, and return when the container may exit.
 
-    It may exit after ``patience_s`` without a daemon, or ``first_s`` if none has run yet. On a stop signal,
-    the daemon first gets SIGTERM and time to heal.
+    The first daemon has ``first_s`` seconds to start. After that, the container exits once no daemon has run
+    for ``patience_s`` seconds. A daemon is recognized by its lock in the state ``folder``.
+
+    On SIGTERM or SIGINT, the daemon is told to stop, and gets time to heal its faults first.
     """
     stop_signals = {signal.SIGTERM, signal.SIGINT}
     signal.pthread_sigmask(signal.SIG_BLOCK, stop_signals)
     signal.signal(signal.SIGCHLD, signal.SIG_IGN)  # as PID 1, reap orphans automatically
     deadline = time.monotonic() + first_s
+    # Sleep for one polling interval at a time. A stop signal ends the loop.
     while not signal.sigtimedwait(stop_signals, min(POLL_S, patience_s / 4)):
         if daemon(folder):
             deadline = time.monotonic() + patience_s

@@ -43,9 +43,10 @@ class CommandTransport:
         self._waiting: deque[tuple[Key, NodeCommand, float]] = deque()
 
     def ask(self, asked: Key, key: bytes, until: float) -> None:
-        """Queue the command for a request, with its placeholders filled in.
+        """Queue the command that performs one request, with its placeholders filled in.
 
-        ``asked`` is the request's stream and number, ``key`` its key as text, and ``until`` its deadline.
+        ``asked`` identifies the request as (stream number, request number). ``key`` is the key that the
+        request writes or reads, and ``until`` is its deadline.
         """
         template, random_word = self._command, self._random_words.of(*asked)
         _, request_number = asked

@@ -99,9 +99,10 @@ class HttpRegisters:
         self, factory: TransportFactory, node: str, kind: str, request: Mapping[str, Any]
     ) -> tuple[Template, Pool]:
         """Create the request template and the connection pool for one ``kind`` of operation at a node."""
-        # The key length is unused: ``Template.filled`` computes Content-Length for each request.
+        # ``key_length`` serves only to precompute Content-Length. Here, that is computed for each request.
         template = Template(node, request, key_length=0, words=factory.words)
-        classifier = ResponseClassifier(request, finding=kind == READ)  # a read is classified as a lookup
+        is_lookup = kind == READ  # the response to a lookup may say that the key is missing
+        classifier = ResponseClassifier(request, finding=is_lookup)
         on_response = partial(self._on_response, classifier)
         # The pools for writes, reads and CAS share the transport's limit.
         max_connections = max(2, factory.max_connections // 3)
@@ -121,15 +122,20 @@ class HttpRegisters:
     def _on_response(
         self, classifier: ResponseClassifier, token: tuple[Key, Call], at: float, status: int, body: bytes
     ) -> None:
-        """Interpret a response as a value read, an empty register, a CAS conflict or a plain outcome."""
+        """Interpret the HTTP response to a register operation, and pass the result on.
+
+        ``classifier`` first decides whether the request succeeded or was refused. A successful read then
+        yields its value. Two refusals are regular results rather than errors: a refused read means that the
+        register is empty, and a refused CAS may mean that its comparison failed.
+        """
         key, call = token
         response = Response(classifier.judge(status, body, call.fill))
         outcome_kind, _ = response.outcome
         is_refused = outcome_kind == REFUSED
         if call.kind == READ and response.outcome is DONE:
             response = read_response(self._read, body)
-        elif call.kind == READ and is_refused:  # a lookup's refusal means that the key is missing
-            response = Response(DONE)
+        elif call.kind == READ and is_refused:
+            response = Response(DONE)  # a successful read without a value
         elif call.kind == CAS and is_refused and (status // 100 == 2 or status in _CONFLICT_STATUSES):
             # The comparison failed: a 2xx response says so in its body, and 409 or 412 by its status.
             response = Response((CONFLICT, ""))
@@ -201,9 +207,9 @@ class ProgramRegisters(ProgramTransport):
 
         def on_outcome(key: Key, at: float, outcome: Outcome) -> None:
             del self._kinds[key]
-            # An outcome is (kind, reason). A successful read has its value in place of the reason.
-            kind, value_read = outcome
-            response = Response(DONE, value=value_read or None) if kind == ACKED else Response(outcome)
+            # An outcome is (status, reason). A successful read has its value in place of the reason.
+            status, value_read = outcome
+            response = Response(DONE, value=value_read or None) if status == ACKED else Response(outcome)
             responded(key, at, response)
 
         super().__init__(factory.loop, factory.nodes, factory.words, described, on_outcome, compare=None)

@@ -48,9 +48,10 @@ class Finding:
 
 
 def omitted_files(evidence: Manifest, content: FolderContent) -> set[str]:
-    """Return the listed files that a copy without secrets lacks, and on which no result depends.
+    """Return the files that the manifest lists and the folder lacks, but whose absence is acceptable.
 
-    These are a run's whole ``logs`` folder, and the files that other programs wrote into its folder.
+    A folder may be shared without the files that can contain secrets, since no result depends on them. These
+    are a run's whole ``logs`` folder, and the files that other programs wrote directly into a run's folder.
     """
     runs = set(content.runs)
 
@@ -59,9 +60,11 @@ def omitted_files(evidence: Manifest, content: FolderContent) -> set[str]:
         top_name, _, subpath = name.removeprefix(f"{run}/").partition("/")
         if top_name == "logs":  # the logs may be omitted only as a whole
             return run in runs and not os.path.lexists(content.path / run / top_name)
-        return run in runs and not subpath and top_name not in _RESULTS
+        is_from_other_program = not subpath and top_name not in _RESULTS
+        return run in runs and is_from_other_program
 
-    return set(filter(is_optional, evidence.files.keys() - content.files.keys()))
+    absent_files = evidence.files.keys() - content.files.keys()
+    return set(filter(is_optional, absent_files))
 
 
 def compare_files(evidence: Manifest, found: FolderContent) -> Iterator[Finding]:
@@ -140,9 +143,10 @@ def _run_of(name: str) -> str:
 
 
 def _verdict_difference(run: Path, *, allow_exec: bool) -> tuple[str, bool]:
-    """Judge a run again; return how its stored verdict differs ("" if not), and whether that is serious.
+    """Judge a run again from its journal, and compare the result with its stored verdict.
 
-    It is serious if the stored verdict hides a violation, or if the run cannot be judged.
+    Return (description, is serious). The description is of the first difference, or "" if there is none. A
+    difference is serious if the stored verdict hides a violation, or if the run cannot be judged.
     """
     try:
         stored_verdict = Verdict.from_json(json.loads(read_bounded(run / "verdict.json") or b""))
@@ -241,9 +245,14 @@ def _compare_trials(listed: Iterable[Result], derived: Iterable[Result]) -> Iter
 def _verify_coverage(
     gate: Path, result: Result, required: Collection[str], *, allow_exec: bool
 ) -> Iterator[Finding]:
-    """Repeat the blind-spot analysis of a trial that the gate's ``covers`` rule relied on."""
+    """Yield a finding if a trial claims that it would have caught a defect, but its journal disagrees.
+
+    A gate's ``covers`` rule lists the defects (``required``) that its trials must be able to detect. The
+    blind-spot analysis is repeated to check this trial's claims. A control trial is skipped.
+    """
     claimed = [defect for defect in required if defect in result.covered]
-    if not claimed or result.trial.undisturbed:
+    is_control_trial = result.trial.undisturbed
+    if not claimed or is_control_trial:
         return
     run = f"{gates.TRIALS}/{result.run}"
     try:
@@ -258,11 +267,13 @@ def _verify_coverage(
 
 
 def _comparable_fields(result: Result) -> tuple[Any, ...]:
-    """Return the fields of a result that must be equal in ``gate.json`` and in the trial's folder.
+    """Return the parts of a trial's result that ``gate.json`` must state as the trial's own folder does.
 
-    These are the outcome, the recovery times and the violated ``never`` predicates (``broken``).
+    These are the outcome, each recovery's time and deadline, and the predicates that were violated although
+    the gate's ``never`` rule forbids that.
     """
     recovered = {
         name: (_rounded(recovery.seconds), recovery.within_s) for name, recovery in result.recoveries.items()
     }
-    return result.outcome, recovered, result.broken
+    violated_predicates = result.broken
+    return result.outcome, recovered, violated_predicates

@@ -96,9 +96,10 @@ class Trial:
 
     @property
     def unexplained_outage(self) -> str:
-        """The name and reason of an outage that the judge did not count because of CPU pressure, or "".
+        """Describe an outage that may be due to an overloaded host, as "NAME: REASON"; "" if there is none.
 
-        The judge gives such an ``always`` expectation the remedy ``MORE_CPU``.
+        The judge does not count such an outage as a violation. It can be recognized by its remedy,
+        ``MORE_CPU``, on an ``always`` expectation.
         """
         expectations = self.verdict.expectations if self.verdict else ()
         outages = (e for e in expectations if (e.phase, e.remedy) == ("always", MORE_CPU))
@@ -109,23 +110,22 @@ class Trial:
         """Whether the ``after`` expectations were met; None if unknown."""
         expectations = self.verdict.expectations if self.verdict else ()
         results = {expectation.verdict for expectation in expectations if expectation.phase == "after"}
-        # An uncounted failure is a failed recovery that is no violation only because a fault was unverified.
+        # If a fault was unverified, the judge does not call a failed recovery violated. It still failed.
         if self.uncounted_failure or "violated" in results:
             return False
         return True if results == {"held"} else None
 
     @property
     def suspect(self) -> str:
-        """The name of the fault that probably lost writes, or "" if there is none.
+        """The name of the fault that probably made the network lose writes, or "" if there is none.
 
-        It is the last fault that began before, or just after, the first lost write was acknowledged.
+        The suspect is the last fault that began before the first lost write was acknowledged. A fault up to
+        ``UNREPLICATED_S`` later counts too, because the write may not have been replicated yet. If a workload
+        lost no writes, its duplicated writes are used instead.
         """
-        # A workload's ``astray`` has its first lost writes or, without any, its first duplicated ones.
         loads = self.verdict.workload.values() if self.verdict else ()
-        first_lost_s = min(
-            (write.acknowledged_s for load in loads for write in load.astray), default=-math.inf
-        )
-        # A fault can also lose a write that was acknowledged shortly before it, but not yet replicated.
+        lost_writes = [write for load in loads for write in load.astray]
+        first_lost_s = min((write.acknowledged_s for write in lost_writes), default=-math.inf)
         earlier_faults = _started_faults(self.verdict, until_s=first_lost_s + UNREPLICATED_S)
         if not earlier_faults:
             return ""
@@ -162,7 +162,12 @@ class TrialRunner:
         return TrialPool(Processes(), folder=self.folder, blames=False)
 
     def _run_schedules(self, schedules: Iterator[Schedule | None]) -> Generator[Trial, None, None]:
-        """Run schedules and yield results as they finish. Closing the generator cancels running trials."""
+        """Run each schedule as a trial, and yield the trials as they finish.
+
+        Running trials are cancelled if the caller closes the generator, or on a SearchError. Two problems
+        take precedence over either: a signal, which raises Interrupted, and a fault that a trial left behind,
+        which raises a SearchError of its own.
+        """
         pool = self._pool
         pool.parallel = self.parallel
         pool.reset = self.reset
@@ -176,16 +181,17 @@ class TrialRunner:
                 if pool.processes.stopped:  # a signal came while the last result was examined
                     self._end(pool)  # raises Interrupted or SearchError
                 pool.cancel("cancelled")
-                # If a trial left a fault behind, or a signal came during the cancellation, drop this
-                # exception, so that ``_end`` below raises the more important one.
-                if not (pool.left_fault or pool.processes.is_signalled):
+                # The cancellation may have left a fault or met a signal. ``_end`` below raises for those.
+                has_worse_problem = pool.left_fault or pool.processes.is_signalled
+                if not has_worse_problem:
                     raise
             self._end(pool)
 
     def _feed(self, schedules: Iterator[Schedule | None], pool: TrialPool) -> Iterator[Trial]:
-        """Offer schedules to the pool, and yield each finished trial, until all have run or the pool stops.
+        """Start a trial for each schedule and yield the finished ones, until all have run or the pool stops.
 
-        A None among ``schedules`` means that no schedule is ready yet.
+        Each pass of the loop starts at most one trial, and then collects those that have ended. A None among
+        ``schedules`` means that the search has no schedule ready yet.
         """
         # Trials with the same non-empty network key share that network, so the pool runs them serially.
         network = "existing" if self.reset or shared_network(self.scenario.network) else ""
@@ -206,6 +212,7 @@ class TrialRunner:
                     self.trials = trial.number
                     self._running[trial] = schedule
                     schedule = None
+            # Block only if there is nothing to do but wait for the running trials.
             can_start_another = has_more and pool.has_room(network)
             is_finished = not has_more and not pool.is_busy
             timeout_s = 0 if can_start_another or is_finished else POLL_INTERVAL_S
@@ -246,22 +253,25 @@ class TrialRunner:
             self._inputs = result.identity
 
     def _accept(self, schedule: Schedule, result: Result, ended: ProcessExit[Any]) -> Trial:
-        """Build the ``Trial`` of a finished schedule, with the rounds that it reached and their victims.
+        """Build the ``Trial`` record for a schedule whose process has ended, and print its progress line.
 
-        Also print a progress line, and delete the nodes' data unless the trial shows a new symptom. Raises
-        SearchError if the inputs have changed, or if the network has never been able to start.
+        The record has the steps that really ran, with their targets. If a host lacks support for a generated
+        fault, the record says that instead. The nodes' data is deleted unless the trial failed in a new way.
+
+        Raises SearchError if the inputs have changed, or if the network has never been able to start.
         """
         verdict = stored_verdict(self.folder / TRIALS / result.run)
         faults = _started_faults(verdict)
-        if result.counts:  # conclusive
+        is_conclusive = result.counts
+        if is_conclusive:
             self._check_inputs(result)
-        elif ended.code in (BAD_INPUT, ABORTED) and not faults:
+        elif ended.code in (BAD_INPUT, ABORTED) and not faults:  # it gave up before the first fault
             if unsupported := self._unsupported(schedule, ended.unsupported):
                 return Trial(schedule, executed_schedule=(), result=result, unsupported=unsupported)
             # ``_inputs`` is None until a trial is conclusive, so the network may be unable to start at all.
             if self._inputs is None and not result.began:
                 raise SearchError(result.reasons[0], ended.code)
-        executed = self._executed_steps(schedule, faults, is_conclusive=result.counts)
+        executed = self._executed_steps(schedule, faults, is_conclusive=is_conclusive)
         fault_summary = "; ".join(
             " + ".join(map(self.space.kind, round_steps)) for round_steps in rounds_of(executed)
         )
@@ -273,7 +283,11 @@ class TrialRunner:
     def _executed_steps(
         self, schedule: Schedule, faults: Sequence[FaultVerdict], *, is_conclusive: bool
     ) -> Schedule:
-        """Return the steps, with their victims, up to the last round in which one of ``faults`` started."""
+        """Return the part of a schedule that a trial really ran, with each step's targets filled in.
+
+        A schedule consists of rounds of steps, and a trial may end before its last round. ``faults`` are the
+        faults that started. The rounds after the last of them are dropped.
+        """
         # Step name → targets. An occurrence of a repeated step is named STEP.NUMBER.
         victims = {fault.name.partition(".")[0]: fault.targets for fault in faults}
         steps = [replace(step, victims=victims.get(self.space.name(step), ())) for step in schedule]
@@ -286,14 +300,17 @@ class TrialRunner:
     def _symptom(self, trial: Trial) -> str:
         """Return a key that is equal for trials that failed in the same way; "" if the trial did not fail.
 
-        All failed recoveries that were not counted as violations, because a fault was unverified, share the
-        key ``uncounted``.
+        The judge does not call a failed recovery a violation if a fault could not be verified. All such
+        trials share the key ``uncounted``.
         """
         if not trial.failed:
             return "uncounted" if trial.uncounted_failure else ""
-        if (violation := trial.violation) and violation.causes:
+        violation = trial.violation
+        if violation and violation.causes:
             return symptom_of(violation, trial.faults)
-        return symptom(trial.reason, {node.name for node in nodes_of(self.scenario.network)})
+        # Without a recorded cause, derive the key from the text of the reason.
+        node_names = {node.name for node in nodes_of(self.scenario.network)}
+        return symptom(trial.reason, node_names)
 
     def _discard_node_data(self, trial: Trial) -> None:
         """Keep the nodes' data only for the first failure of each symptom, or a search fills the disk."""
@@ -304,16 +321,18 @@ class TrialRunner:
             shutil.rmtree(self.folder / TRIALS / trial.result.run / "data", ignore_errors=True)
 
     def _unsupported(self, schedule: Schedule, refusals: Mapping[str, str]) -> dict[int, str]:
-        """Return the reason, by template index, for each default fault in a schedule that a host cannot run.
+        """Return the default faults in a schedule that a host cannot inject, as template index → reason.
 
-        A template describes a fault that the search may generate, and a default one was not requested by the
-        user. ``refusals`` maps the names of steps to the reasons why a host lacks a capability for them.
+        The search generates each step from a template. Default templates are those that Seatrial chose,
+        rather than the user. ``refusals`` maps the name of each step that a host refused to the reason.
         """
-        return {
-            step.template: refusals[name]
-            for step in schedule
-            if step.template in self.space.defaults and (name := self.space.name(step)) in refusals
-        }
+        reasons: dict[int, str] = {}
+        for step in schedule:
+            if step.template in self.space.defaults:
+                name = self.space.name(step)
+                if name in refusals:
+                    reasons[step.template] = refusals[name]
+        return reasons
 
 
 def stored_verdict(run: Path) -> Verdict | None:

@@ -64,20 +64,22 @@ def choose_baseline(
 
 
 def _load_baseline(
-    named: str, gate: Gate, out: Path, own: Path | None, note: Callable[[str], None]
+    choice: str, gate: Gate, out: Path, resumed_folder: Path | None, note: Callable[[str], None]
 ) -> tuple[Gate, Baseline | None]:
-    """Find and read the baseline ``named``; return the gate with the baseline's path, and the baseline.
+    """Find and read the baseline, the earlier gate to compare with. Raises SetupError.
 
-    Earlier gates are sought beside a resumed gate's folder ``own``, or else in ``out``. Warnings about the
-    baseline go to ``note``.
+    Return the gate with the baseline's path filled in, and the baseline, or None if there is none.
+
+    ``choice`` is a path, ``last``, ``none`` or empty. Earlier gates are sought in ``out`` or, if this gate is
+    resumed, beside its ``resumed_folder``. Warnings about the baseline go to ``note``.
     """
     try:
-        gates_folder = own.absolute().parent if own else out
-        path = baselines.locate(named, gate, gates_folder, own)
+        gates_folder = resumed_folder.absolute().parent if resumed_folder else out
+        path = baselines.locate(choice, gate, gates_folder, resumed_folder)
         baseline = baselines.read(path) if path else None
     except GateFolderError as error:
         raise SetupError(str(error)) from error
-    if path is None and named.lower() == LAST:
+    if path is None and choice.lower() == LAST:
         note(f"{out}: no baseline: gate '{gate.name}' has no earlier 'launch' decision")
     for warning in baselines.warnings(gate, baseline):
         note(f"warning: {warning}")

@@ -50,13 +50,16 @@ def _phase(plan: Plan, now_s: float) -> dict[str, str]:
 
 
 def _require_observed(scenario: Scenario, running: Scenario) -> None:
-    """Refuse conditions for which the run has no data, instead of waiting for an unknown result."""
+    """Raise RequestRefused if the run in progress cannot evaluate a newly added expectation.
+
+    ``scenario`` contains only that expectation, and ``running`` is the scenario of the run. Some predicates
+    are decided only after the run. A log pattern or a probe has data only if the run has collected it from
+    the start.
+    """
     remedy = "add it to the scenario file as an 'always' expectation"
     for leaf in leaves(scenario.expect[0].that):
         if isinstance(leaf, Named) and leaf.predicate.afterwards:
             raise RequestRefused(f"'{leaf.predicate.name}' is decided at the end of the run: {remedy}")
-    if (
-        patterns(scenario).keys() - patterns(running).keys()
-        or probes(scenario).keys() - probes(running).keys()
-    ):
+    new_patterns = patterns(scenario).keys() - patterns(running).keys()
+    if new_patterns or probes(scenario).keys() - probes(running).keys():
         raise RequestRefused(f"a log pattern or probe must be known when the network starts: {remedy}")

@@ -39,13 +39,15 @@ class Anchors:
     def add(self, name: str, point: Point, t: float) -> None:
         """Save the node's block from before the fault ``name``, which starts at ``t``, for a later re-read.
 
-        A watched block is due for a check at once; any other only after the fault ends or the node restarts.
+        ``point`` is the block's (height, hash). If the node's blocks are watched, the block is due for a
+        check at once. Otherwise it becomes due only when the fault ends or the node restarts.
         """
         self._anchors.pop(name, None)
         ended = [fault_name for fault_name, anchor in self._anchors.items() if not anchor.fault_active]
-        # At the limit, drop the second oldest anchor among those whose fault has ended.
+        # At the limit, make room by dropping the block of a fault that has ended. The oldest is kept,
+        # because 'after: faults' compares with the time before the first fault.
         if len(self._anchors) >= MAX_ANCHORS and len(ended) > 1:
-            del self._anchors[ended[1]]  # 'after: faults' needs the first fault's anchor
+            del self._anchors[ended[1]]
         self._anchors[name] = _Anchor(point, due=t, attempts=1) if self._watched else _Anchor(point, due=inf)
         self._reschedule()
 
@@ -79,9 +81,11 @@ class Anchors:
         return confirmed
 
     def urgent_height(self, tip: int, t: float) -> int | None:
-        """Choose a pre-fault block that the node has reached but not confirmed since a fault or restart.
+        """Return the height of a pre-fault block that must be read again soon, or None if there is none.
 
-        Return its height, or None if there is none. Such a block still has priority ``attempts`` left.
+        A block becomes urgent when its fault ends or the node restarts. It stays urgent until it has been
+        read, or its ``attempts`` are used up, since the node may have pruned it. Blocks above ``tip``, the
+        node's current height, cannot be read yet.
         """
         if self.due > t:
             return None
@@ -90,10 +94,10 @@ class Anchors:
         return self._choose(urgent, t)
 
     def routine_height(self, tip: int, t: float) -> int | None:
-        """Choose, round-robin, the next pre-fault block that is due for a periodic re-read.
+        """Return the height of the next pre-fault block to read as a periodic check, or None if none is due.
 
-        Return its height, or None if there is none. The block must not be above ``tip``, the node's current
-        height. It may be chosen up to half of the period ``REPEAT_S`` before it is due.
+        The blocks take turns, and each is due every ``REPEAT_S`` seconds. A block may be read up to half of
+        that period early. Blocks above ``tip``, the node's current height, cannot be read yet.
         """
         if not self._watched:  # only watched blocks are read periodically
             return None
@@ -111,10 +115,11 @@ class Anchors:
 
     @staticmethod
     def _choose(anchors: list[_Anchor], t: float) -> int | None:
-        """Return the height of the next pre-fault block to query, and count the query; None if there is none.
+        """Choose which pre-fault block to query at ``t``; return its height, or None if there is none.
 
-        The block with the most priority attempts left wins, then the one queried longest ago, then the
-        newest.
+        An urgent block has ``attempts`` left, and the block with the most goes first. Among equals, the one
+        that has waited longest since its last query wins, and then the one saved last. The query uses up one
+        attempt.
         """
         if not anchors:
             return None

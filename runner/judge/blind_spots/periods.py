@@ -63,7 +63,7 @@ def periods_of(index: JournalIndex) -> list[Period]:
     for occurrence in occurrences:
         end = run_end if occurrence.end is None else min(occurrence.end, run_end)
         if end > occurrence.start:
-            # Name the step only if its fault is still active at the end of the run.
+            # Remember a step that lasts to the end of the run, since no ``after`` window can follow it.
             open_step = occurrence.step if end == run_end else ""
             periods.append(Period(f"during {occurrence.step}", occurrence.start, end, open_step))
         if end < run_end:
@@ -79,11 +79,11 @@ def periods_of(index: JournalIndex) -> list[Period]:
 def onsets_of(
     index: JournalIndex, periods: list[Period], *, is_permanent: bool, stall_s: float
 ) -> list[Onset]:
-    """Return the earliest and the latest onset in each period, in order of time.
+    """Return the times at which to plant a defect: the earliest and the latest in each period, sorted.
 
-    An onset is a time at which a defect is planted. A momentary defect keeps a distance from the period's
-    edges. A permanent one must begin early enough to show before the period ends, which takes the stall time
-    ``stall_s`` and a few holds. A hold is the time for which a recovery must persist to count.
+    A momentary defect, such as a crash, keeps a small distance from the period's edges. A permanent defect,
+    such as a halt, needs time to show before the period ends. That takes the stall time ``stall_s`` plus a
+    few times ``hold_s``, the time for which a recovery must last.
     """
     hold_s = float(index.learnt.get("hold_s") or HOLD_S)  # a run may lengthen it for slow blocks
     time_to_show_s = stall_s + HOLDS_TO_SHOW * hold_s
@@ -101,10 +101,10 @@ def onsets_of(
 
 
 def stall_time_s(scenario: Scenario, index: JournalIndex, events: Events) -> float:
-    """Return the longest time without a block that ``progress`` accepts in this run.
+    """Return for how many seconds a chain may go without a block before this run counts it as halted.
 
-    The result is in seconds: the maximum over all ``progress`` checks and layers, given the block intervals
-    that a replay of the journal shows.
+    That time depends on the block intervals seen in the run, so the journal's ``events`` are replayed first.
+    Each ``progress`` check has its own time for each layer of the network, and the longest is returned.
     """
     history = History(index, required_facts(scenario), groups=declarations(scenario.network))
     history.memory.random_facts = random_facts(scenario)
@@ -133,10 +133,11 @@ def progress_checks(scenario: Scenario) -> list[Progress]:
 
 
 def node_classes(scenario: Scenario, index: JournalIndex) -> list[tuple[str, ...]]:
-    """Group the nodes that no step, expectation, layer or workload distinguishes into classes.
+    """Group the nodes that the scenario treats alike, so that a defect need be planted at only one of each.
 
-    Each of these selects sets of nodes, and the nodes of a class belong to exactly the same selections. A
-    defect therefore needs to be planted at only one node of each class.
+    Steps, expectations, layers and workloads each select sets of nodes. Two nodes are in the same class if
+    every such set contains both or neither. For example, if n1 is killed and all checks apply to all nodes,
+    the classes are n1 and the rest.
     """
     targets_by_name: dict[str, tuple[str, ...]] = {}  # a name that expectations can select → its nodes
     for occurrence in index.occurrences.values():
@@ -148,7 +149,8 @@ def node_classes(scenario: Scenario, index: JournalIndex) -> list[tuple[str, ...
     selections += [set(members) for members in layers.members.values()]
     selections.append(set(layers.exempt("height")))  # clients whose partner reports the height instead
     for load in index.loads.values():
-        selections += [set(load.readers), set(load.streams)]
+        request_receivers = set(load.streams)
+        selections += [set(load.readers), request_receivers]
     classes: dict[Hashable, list[str]] = {}
     for node in roster.members:
         memberships = tuple(node in selection for selection in selections)
@@ -157,7 +159,11 @@ def node_classes(scenario: Scenario, index: JournalIndex) -> list[tuple[str, ...
 
 
 def _fault_selections(index: JournalIndex) -> list[set[str]]:
-    """Return the targets of each step. The targets of all faults that leave nodes running form one set."""
+    """Return the sets of nodes that the faults make the checks treat differently: the targets of each step.
+
+    Some faults, such as partitions, leave their targets running and exempt none from a check. The targets of
+    all these faults are merged into one set, under an empty key.
+    """
     targets_by_step: dict[str, set[str]] = {}
     for occurrence in index.occurrences.values():
         selection_key = "" if occurrence.kind in LEAVE_RUNNING else occurrence.step
@@ -168,10 +174,11 @@ def _fault_selections(index: JournalIndex) -> list[set[str]]:
 def _earlier_selections(
     scenario: Scenario, index: JournalIndex, last_targets: dict[str, tuple[str, ...]]
 ) -> Iterator[set[str]]:
-    """Yield the node sets that the expectations select after the earlier occurrences of repeated steps.
+    """Yield the node sets that the expectations select for the earlier occurrences of repeated steps.
 
-    A repeated step may have other targets each time. ``last_targets`` has only the last ones, by the name
-    with which expectations select them.
+    An expectation can select nodes by a step's name, and a repeated step may have other targets each time.
+    For example, ``crash`` may mean n1 at first and n3 later. ``last_targets`` maps each such name only to its
+    last targets (n3), so the selections are repeated with the earlier ones (n1).
     """
     for occurrence in index.occurrences.values():
         own_targets = targets_of(occurrence)
@@ -199,8 +206,8 @@ def lasting_nodes(index: JournalIndex) -> list[str]:
     started |= {
         node
         for node, samples in index.sampled_processes.items()
-        if any(sample.state != "none" for sample in samples)
+        if any(sample.state != "none" for sample in samples)  # "none": the node has no process
     }
-    # Without any process samples, all nodes are assumed to have started.
+    # A journal without process samples cannot show which nodes started, so assume that all did.
     candidates = [node.name for node in index.nodes if node.name in started or not index.sampled_processes]
     return [node for node in candidates if index.model_timeline.status(run_end, node) == "running"]

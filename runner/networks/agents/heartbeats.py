@@ -57,15 +57,17 @@ class Heartbeats:
         return self._pop_confirmed(pair)
 
     def _pop_confirmed(self, pair: _Pair) -> list[dict[str, Any]]:
-        """Pop a pair's confirmed events, and return those that change its reported reachability.
+        """Work through the queued heartbeat reports of a node pair, and return the real reachability changes.
 
-        An event's ``through`` is false for a loss of heartbeats, and true when they resume. A loss stays
-        queued, with all later events, until it is known whether the sender was sending at the time.
+        A report says that heartbeats stopped or resumed. Missed heartbeats show a cut only if the sender was
+        sending them. If the sender had paused, the report is dropped. If that is not known yet, the report
+        stays queued, with all later ones. A report that repeats the last reported state is dropped too.
         """
         events, confirmed = self._unconfirmed[pair], list[dict[str, Any]]()
         while events:
             event = events[0]
-            if not event["through"]:
+            is_reachable = event["through"]
+            if not is_reachable:
                 next_event = events[1] if len(events) > 1 else None
                 if self._is_due_to_sending_gap(event, next_event):
                     del events[0]
@@ -76,8 +78,8 @@ class Heartbeats:
                 event["since"] = loss_start
             del events[0]
             del event["sender"]  # ``beat`` added this key only for the confirmation
-            if self._reported.get(pair) is not event["through"]:
-                self._reported[pair] = event["through"]
+            if self._reported.get(pair) is not is_reachable:
+                self._reported[pair] = is_reachable
                 confirmed.append(event)
         if not events:
             del self._unconfirmed[pair]

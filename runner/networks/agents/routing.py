@@ -40,7 +40,11 @@ def request_for_host(do: str, fields: Mapping[str, Any], host: str, host_of: Hos
 
 
 def _fields_for_host(do: str, fields: Mapping[str, Any], host: str, host_of: HostOf) -> dict[str, Any]:
-    """Return the fields of a request of type ``do``, without the entries that concern only other hosts."""
+    """Return the fields of a request of type ``do``, without the entries that concern only other hosts.
+
+    For example, ``nodes: [n1, n2]`` becomes ``nodes: [n1]`` for the host of n1. Fields name their nodes in
+    different ways, so each kind of field has its own filter below. Other fields are copied unchanged.
+    """
     host_fields = dict(fields)
     # A reachability scan (``sweep``) keeps all its nodes.
     if fields.get("nodes") is not None and do != "sweep":
@@ -48,7 +52,7 @@ def _fields_for_host(do: str, fields: Mapping[str, Any], host: str, host_of: Hos
 
     # In these lists, each entry names its node: queries, and the parts of a workload or its read-back.
     per_node_lists = ["gets", "fetch"]
-    if do in ("load", "seek"):
+    if do in ("load", "seek"):  # start a workload, or read its writes back
         per_node_lists += ["streams", "walks", "reads", "finds"]
     for field in per_node_lists:
         if field in fields:
@@ -123,10 +127,12 @@ def own_addresses(addresses: Mapping[str, Sequence[str]], host_of: HostOf) -> di
 def with_host_addresses(
     addresses: Mapping[str, Sequence[str]], hosts: Mapping[str, Sequence[str]], host_of: HostOf
 ) -> dict[str, list[str]]:
-    """Add to each host's only node the addresses under which NAT makes it appear to other hosts.
+    """Return each node's addresses, including its host's NAT addresses where they identify the node.
 
-    ``addresses`` maps nodes to their own addresses, and ``hosts`` maps hosts to their NAT addresses. A NAT
-    address is left out if its host has several nodes, or if a node or another host has it too.
+    Behind NAT, other hosts see a node's packets come from an address of its host. That address identifies the
+    node only if the host has no other node, and no node or other host has the same address.
+
+    ``addresses`` maps nodes to their own addresses, and ``hosts`` maps hosts to their NAT addresses.
     """
     node_counts = Counter(map(host_of, addresses))
     address_counts = Counter(
@@ -259,9 +265,11 @@ def _with_inner_ports(
 ) -> dict[tuple[str, str, str], Any]:
     """Undo port forwarding in the keys of ``remote_streams``, so that both ends of a connection match.
 
-    Each key is (node, peer, "PORT>PEER_PORT"), and ``listening`` has each node's listening ports. If port 80
-    is published as 8080, the client reports "5000>8080" but the server "80>5000". The client's key then
-    becomes "5000>80". The values are unchanged.
+    Each key is (node, peer, "PORT>PEER_PORT"). For example, if port 80 is published as 8080, the client
+    reports "5000>8080", but the server "80>5000". Both know the client's port, 5000, so it links the two
+    reports. The client's key then becomes "5000>80". The values are unchanged.
+
+    ``listening`` has each node's listening ports. An end whose own port is not among them is a client.
     """
     endpoints = {
         (node, peer, *ports.split(">")): counters for (node, peer, ports), counters in remote_streams.items()
@@ -272,7 +280,7 @@ def _with_inner_ports(
         for node, peer, port, peer_port in endpoints
         if (peer, node, peer_port, port) not in endpoints
     }
-    # (client, server, client's port) → the port that the server sees.
+    # Read each unmatched end as if it were a server's: (client, server, client's port) → the server's port.
     server_ports = {(peer, node, peer_port): port for node, peer, port, peer_port in unmatched}
     rekeyed = {}
     for (node, peer, port, peer_port), counters in endpoints.items():
@@ -332,19 +340,18 @@ def group_into_blocks(missing: Collection[tuple[str, str]], order: Sequence[str]
 
 
 def _with_changes(dropped: Mapping[str, Any], sample: Mapping[str, Any]) -> Mapping[str, Any]:
-    """Return ``sample`` with the changes of an earlier, dropped sample filled in.
+    """Return ``sample`` with the news from an earlier sample of its host that was dropped for being late.
 
-    Samples carry some fields only when they change, so those would otherwise be lost.
+    A host sends some values (``CHANGES``) only when they change, so dropping a sample would lose them. Where
+    both samples have a value, that of ``sample`` wins.
     """
     if not dropped:
         return sample
     combined = dict(sample)
+    height_queries = dropped.get("asked", ())  # queries for a particular height, which are not carried over
     for key in CHANGES:
-        # Leave out the responses to queries for a particular height, which ``asked`` lists.
         carried_over = {
-            name: value
-            for name, value in (dropped.get(key) or {}).items()
-            if name not in dropped.get("asked", ())
+            name: value for name, value in (dropped.get(key) or {}).items() if name not in height_queries
         }
         if carried_over:
             combined[key] = {**carried_over, **(sample.get(key) or {})}

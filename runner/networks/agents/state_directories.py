@@ -152,17 +152,16 @@ def _owner_of(record: Mapping[str, Any]) -> str:
 
 
 def run_keeping_down(way: str, what: str) -> str:
-    """Describe the run that keeps the selected node down, or return an empty string.
+    """Describe the run whose fault currently keeps a node down, or return an empty string if none does.
 
-    Only undo records on this machine are searched.
-
-    ``way`` and ``what`` are the method and the value of the node's selector, such as a unit's name.
+    ``way`` is how the node is found, and ``what`` is the value to find, such as a systemd unit's name. Only
+    the undo records on this machine are searched.
     """
     for folder in folders():
         for record in read_open(str(folder)):  # the records that have not been undone
-            # A record has the kind of change in ``what``, the selector in ``find``, and its run in ``of``.
-            if record["what"] == "down" and record.get("find") == [way, what] and record.get("of"):
-                return describe_owner(record["of"])
+            change_kind, selector, run = record["what"], record.get("find"), record.get("of")
+            if change_kind == "down" and selector == [way, what] and run:
+                return describe_owner(run)
     return ""
 
 
@@ -240,7 +239,10 @@ def _was_used_within(folder: Path, within: Path) -> bool:
 
 
 def _heal_lab(folder: Path) -> Iterator[tuple[Path, HealResult]]:
-    """Heal and remove a state directory of the ``local`` driver, unless a live agent has locked it."""
+    """Heal and remove the state directory of a lab, unless a live agent has locked it.
+
+    Yield the folder and the result of healing. Yield nothing if it is locked, or has no undo records.
+    """
     healed = heal(folder) if (folder / RECORDS).exists() else None
     is_locked = healed is not None and healed.holder is not None
     if not is_locked:
@@ -250,7 +252,11 @@ def _heal_lab(folder: Path) -> Iterator[tuple[Path, HealResult]]:
 
 
 def _remove(folder: Path) -> None:
-    """Remove a state directory unless it is locked or has pending records or unknown files."""
+    """Remove a state directory if it is no longer needed.
+
+    It is kept if an agent has locked it, if it records changes that have not been undone, or if it contains
+    files that Seatrial did not create.
+    """
     try:
         state = StateFolder(str(folder), make=False)
         lock = state.lock({"run": "heal", "owner": f"process {os.getpid()}"})

@@ -33,10 +33,13 @@ class UnmatchedEndpoint(NamedTuple):
 def relayed_pairs(
     strays: Iterable[UnmatchedEndpoint], listening: Mapping[int, Iterable[int]]
 ) -> Iterator[tuple[UnmatchedEndpoint, UnmatchedEndpoint]]:
-    """Yield the (client, server) endpoints whose byte counts show that a proxy connects them.
+    """Yield the (client, server) endpoints that a proxy connects, recognized by their byte counts.
 
-    ``strays`` are the endpoints with an unknown peer, and ``listening`` has the listening ports by node
-    index.
+    Behind a proxy, neither end sees the other's address, but their counts mirror each other. For example, a
+    client that sent 900 bytes and received 400 matches a server that received 900 and sent 400. Only a unique
+    match counts.
+
+    ``strays`` are the endpoints with an unknown peer. ``listening`` has the listening ports by node index.
     """
     listening_ports = {
         node: {port.to_bytes(2, "big") for port in numbers} for node, numbers in listening.items()
@@ -53,8 +56,7 @@ def relayed_pairs(
                 clients.append(endpoint)
     if not servers:
         return
-    # What a client sent (``acked``) its server has received, and vice versa. Either side's ``acked`` may be
-    # one byte higher, because it may count the SYN. Only a unique match counts.
+    # ``acked`` counts the bytes sent. On either side it may also count the SYN, so try with and without it.
     for client in clients:
         matches = [
             server

@@ -33,14 +33,15 @@ class _Stream:
         self._sock = owner.nodes.open(owner.nodes.get(target.node), family, socket.SOCK_STREAM)
         self._sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self._tls = target.tls.wrap(self._sock, target.host) if target.tls else None
-        self._sock = self._tls or self._sock
+        self._sock = self._tls or self._sock  # with TLS, all further calls go through its wrapper
         code = self._sock.connect_ex((target.host, target.port))
         if code not in (0, errno.EINPROGRESS):
             self._sock.close()
             raise OSError(code, "")
         self._local_end = target.node, self._sock.getsockname()[1]
         # Register the connection as Seatrial's own, which keeps it out of the peer graph.
-        if not target.host.startswith("127."):
+        is_loopback = target.host.startswith("127.")
+        if not is_loopback:
             owner.nodes.probe_connections.add(self._local_end)
         owner.loop.watch(self._sock.fileno(), select.EPOLLOUT, self._on_ready)
 

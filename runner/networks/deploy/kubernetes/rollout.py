@@ -202,22 +202,23 @@ class Rollout:
         return [text for text in events if pods.HELD not in text and "InvalidImageName" not in text]
 
     def _release_and_check(self, item: Json) -> str:
-        """Start a pod that Seatrial held back, unless its node starts late; describe why it is not running.
+        """Let a pod start if Seatrial is holding it back, and return why it is not running yet.
 
-        Return an empty string if nothing is wrong. Raises NetworkError if waiting will not help, except for
-        crashes of a Job or of a container in ``may_fail``.
+        The pod of a node that joins later stays held back. Return an empty string if nothing is wrong. Raises
+        NetworkError if waiting will not help. A crash raises nothing if the pod belongs to a Job, or if the
+        container is listed in ``may_fail``.
         """
         pod = pods.read(item)
         if pod.is_held:
             starts_late = any(group.waits and pods.matching([pod], group.find) for group in self._groups)
             if not starts_late:
-                set_images(self._namespace, item)
+                set_images(self._namespace, item)  # restores its real image names, so that it starts
         is_job = pod.workload_kind == "Job"  # a Job retries failed pods
         if _phase(item) == "Succeeded" or (is_job and pod.leaving):
             return ""
         cause = obstacle(item)
-        is_allowed = bool(cause and self._may_fail(cause.crashed, pod.workload_name))
-        return check(self._namespace, item, allow_crashes=is_job or is_allowed)
+        may_crash = bool(cause and self._may_fail(cause.crashed, pod.workload_name))
+        return check(self._namespace, item, allow_crashes=is_job or may_crash)
 
     def _has_started(self, item: Json, group: Group, *, ready: bool) -> bool:
         """Return whether a pod's required containers run (and are ready, with ``ready``).
