@@ -58,19 +58,25 @@ class LinkSetFault(Fault):
         return ("from", "to"), self.from_, self.to
 
     def units(self, chosen: Chosen) -> Sequence[Unit]:
-        """Return the links as (from, to). With ``between``, each pair appears once."""
+        """List the individual links that the fault affects, as (from, to).
+
+        With ``between``, a link stands for both directions, so each pair of nodes appears once.
+        """
         first_side, second_side = chosen.sides.values()
-        links: dict[Unit, None] = {}
-        spares_internal_links = chosen.participants.spares_internal_links(first_side, second_side)
+        participants = chosen.participants
+        spares_internal_links = participants.spares_internal_links(first_side, second_side)
 
-        # A link is skipped if both ends have the same owner.
-        def owner(node: str) -> str:
-            return chosen.participants.key(node) if spares_internal_links else node
+        def is_spared(source: str, target: str) -> bool:
+            """Return whether a link leads from a node to itself, or stays inside a spared participant."""
+            if spares_internal_links:
+                return participants.key(source) == participants.key(target)
+            return source == target
 
+        links: dict[Unit, None] = {}  # an ordered set
         for source in first_side:
             for target in second_side:
                 reverse_is_listed = self.between is not None and (target, source) in links
-                if owner(source) != owner(target) and not reverse_is_listed:
+                if not is_spared(source, target) and not reverse_is_listed:
                     links[(source, target)] = None
         return tuple(links)
 
@@ -119,7 +125,11 @@ def links_between(
 
 
 def bidirectional_links(one: Iterable[str], two: Iterable[str]) -> list[Links]:
-    """Return the links between two sets in both directions, without duplicates if the sets overlap."""
+    """Return the links between two node sets in both directions, as (sources, targets) entries.
+
+    An entry stands for the links from each of its sources to each of its targets. No link is in two entries,
+    even if the sets overlap.
+    """
     first, second = frozenset(one), frozenset(two)
     overlap = first & second
     # The forward direction already has the links within the overlap, so the reverse direction omits them.

@@ -124,27 +124,31 @@ class Participants:
         return sum(self._stakes.get(key, self.nodes[key].stake) for key in keys)
 
     def external_links(self, sources: Iterable[str], targets: Iterable[str]) -> list[Links]:
-        """Return the links from ``sources`` to ``targets``, except those inside a participant."""
+        """Return the links from ``sources`` to ``targets``, except those inside a participant.
+
+        The result has (senders, receivers) entries, each of which links all its senders to all its receivers.
+        For example, let a1 and a2 be the clients of one participant. The links from {a1, b} to {a2, c} then
+        become ({a1}, {c}) and ({b}, {a2, c}).
+        """
         senders, receivers = frozenset(sources), frozenset(targets)
         links: list[Links] = []
-        # Each entry links all of its senders to all of its receivers. Where that would link two clients of
-        # one participant, move its senders to a separate entry that omits its receivers.
         for clients in self.members.values():
             own_senders, own_receivers = senders.intersection(clients), receivers.intersection(clients)
-            if own_senders and own_receivers and len(own_senders | own_receivers) > 1:
+            has_internal_link = own_senders and own_receivers and len(own_senders | own_receivers) > 1
+            if has_internal_link:
+                # Give this participant's senders their own entry, without its receivers.
                 links.append((own_senders, receivers - own_receivers))
                 senders -= own_senders
-        return [
-            (from_nodes, to_nodes)
-            for from_nodes, to_nodes in (*links, (senders, receivers))
-            if from_nodes and to_nodes
-        ]
+        links.append((senders, receivers))  # all remaining senders
+        return [(from_nodes, to_nodes) for from_nodes, to_nodes in links if from_nodes and to_nodes]
 
     def spares_internal_links(self, one: Iterable[str], two: Iterable[str]) -> bool:
         """Return whether a fault between two node sets leaves the links inside each participant unaffected.
 
-        It does if the sets have a layer in common, such as the beacon nodes, and span several participants.
-        Otherwise the fault is taken to aim at the links between a participant's own clients.
+        It does if the sets have a layer in common and span several participants. For example, a cut between
+        "all nodes" and "all nodes" separates the participants, but each beacon node keeps its execution
+        client. A cut between the beacon nodes and the execution clients has no common layer: it is meant to
+        hit the links inside the participants.
         """
         first, second = frozenset(one), frozenset(two)
         # The empty layer stands for nodes that belong to no declared participant.

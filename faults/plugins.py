@@ -72,7 +72,10 @@ def load(kind: PluginKind, name: str) -> object:
 
 
 def describe(kind: PluginKind, name: str, loaded: object) -> Plugin:
-    """Return the record of a loaded entry point. The hash reveals edits that keep the version."""
+    """Return the record of a loaded plugin: its kind, name, source and the hash of its module's file.
+
+    The hash reveals edits that keep the package's version. It is empty if the file cannot be read.
+    """
     # A class or function knows its module. For other objects, use the module that the entry point names.
     module = loaded.__module__ if callable(loaded) else declared(kind)[name][0].module
     digest = ""

@@ -92,10 +92,10 @@ class Twins(Fault, kind="twins", timed=True):
         return (*chosen.sides["a"], *chosen.sides["b"])
 
     def moments(self, chosen: Chosen) -> Sequence[tuple[Unit, float, float | None]]:
-        """Return the schedule as (node, from, to) in seconds from the step's start.
+        """Return when the fault applies to each node, as (node, from, to) in seconds from the step's start.
 
-        Every node except the twins is partitioned for the whole step. Each twin gets a zero-length interval,
-        which triggers the event that starts it.
+        Every node except the twins is partitioned for the whole step. A twin is started ``START_DELAY_S``
+        into the step. That start is an instant, so its interval begins and ends at the same time.
         """
         # The targets are the original validators (``of``) and their twins.
         twins = [name for name in chosen.targets if name not in self.of]

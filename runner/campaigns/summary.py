@@ -21,29 +21,34 @@ MAX_LABEL_SETTINGS = 3
 
 
 def summarize(found: FoundRuns) -> dict[str, Any]:
-    """Return the summary as plain data, with groups sorted by their parameter values."""
+    """Group the runs, and return their summary as plain data.
+
+    A group has the runs of one scenario with equal labels; control trials form their own groups. A run's
+    labels are its parameters, and any other settings that vary between the runs. Groups are sorted by
+    scenario, and then by their labels.
+    """
     groups: dict[Hashable, list[RunRecord]] = {}
-    values: dict[Hashable, dict[str, str]] = {}  # each group's labels
-    # A run's labels are its parameters, and the other settings that vary between the runs.
+    labels_by_group: dict[Hashable, dict[str, str]] = {}
     labelled = list(zip(found.records, _group_labels(found.records), strict=True))
     # This can add labels in place, so it must run before the records are grouped.
     warnings = _label_inputs_and_warn(labelled)
     for record, labels in labelled:
         key = record.scenario, tuple(labels.items()), record.undisturbed
         groups.setdefault(key, []).append(record)
-        values[key] = labels
-    factors = varied_factors(values.values())  # the labels that differ, each with its values in order
+        labels_by_group[key] = labels
+    # A factor is a label that differs between the groups. It knows the sort order of its values.
+    factors = varied_factors(labels_by_group.values())
 
     def sort_key(group_key: Hashable) -> tuple[Any, ...]:
-        first_record, group_labels = groups[group_key][0], values[group_key]
+        first_record, group_labels = groups[group_key][0], labels_by_group[group_key]
         positions = [factor.index_of(group_labels.get(factor.name, "")) for factor in factors]
         return first_record.scenario, first_record.undisturbed, positions
 
     order = sorted(groups, key=sort_key)
     return {
         "schema": SCHEMA,
-        "groups": [_summarize_group(groups[key], values[key]) for key in order],
-        "trials": [_summarize_trial(record, values[key]) for key in order for record in groups[key]],
+        "groups": [_summarize_group(groups[key], labels_by_group[key]) for key in order],
+        "trials": [_summarize_trial(record, labels_by_group[key]) for key in order for record in groups[key]],
         "unread": [{"path": path, "why": reason} for path, reason in found.unread.items()],
         "warnings": warnings,
         "gates": [
@@ -68,30 +73,36 @@ def _label_inputs_and_warn(labelled: Sequence[tuple[RunRecord, dict[str, str]]])
 
 
 def _label_inputs(runs: Sequence[tuple[RunRecord, dict[str, str]]]) -> list[str]:
-    """Label one scenario's runs ``inputs=#N`` if their programs or files differ, and return warnings.
+    """Keep one scenario's runs in separate groups if their programs or files differ; return warnings.
 
-    ``runs`` pairs each run with its group labels, which are modified in place.
+    ``runs`` pairs each run with its group labels. If there are several variants (versions) of the inputs, a
+    label such as ``inputs=#2`` is added to each run's labels, in place.
     """
-    # A variant is one version of the inputs. ``assign`` appends any new one, and returns the run's variant.
     variants: list[Variant] = []
-    indexes = [
-        assign(variants, (tuple(values.items()), run.undisturbed), run.identity) for run, values in runs
-    ]
-    # The scenario may have a parameter called "inputs".
+    variant_indexes = []
+    for run, values in runs:
+        group_key = (tuple(values.items()), run.undisturbed)
+        # ``assign`` returns the index of the run's variant, which it appends to ``variants`` if it is new.
+        variant_indexes.append(assign(variants, group_key, run.identity))
+    # Avoid a clash with a scenario parameter called "inputs".
     label = "input hashes" if any("inputs" in values for _, values in runs) else "inputs"
     warnings = [
         f"{label}=#{number} is counted apart from #1; changed: {', '.join(variant.changes)}"
         for number, variant in enumerate(variants[1:], 2)
     ]
-    if warnings:
-        for (_, values), index in zip(runs, indexes, strict=True):
+    if len(variants) > 1:
+        for (_, values), index in zip(runs, variant_indexes, strict=True):
             values[label] = f"#{index + 1}"
     conclusive = [run for run, _ in runs if run.outcome != "inconclusive"]
     return warnings + _comparability_warnings(conclusive)
 
 
 def _comparability_warnings(conclusive: Sequence[RunRecord]) -> list[str]:
-    """Return warnings if one scenario's conclusive trials may differ in their programs or scenario file."""
+    """Return warnings if one scenario's conclusive trials may not be comparable.
+
+    One warning applies if only some trials recorded their node programs. The other applies if trials with
+    different parameter values also used different versions of the scenario file.
+    """
     warnings = []
     unidentified = sum(not run.identity.programs for run in conclusive)
     if 0 < unidentified < len(conclusive):
@@ -99,7 +110,8 @@ def _comparability_warnings(conclusive: Sequence[RunRecord]) -> list[str]:
             f"{unidentified} of {len(conclusive)} trials did not record their node programs, which may differ"
         )
     scenario_hashes = {str(run.verdict.scenario.get("sha256")) for run in conclusive}
-    if len(scenario_hashes) > 1 and len({tuple(run.parameters.items()) for run in conclusive}) > 1:
+    parameter_combinations = {tuple(run.parameters.items()) for run in conclusive}
+    if len(scenario_hashes) > 1 and len(parameter_combinations) > 1:
         warnings.append(
             f"parameter values were run with {len(scenario_hashes)} versions of the scenario file"
         )
@@ -107,29 +119,38 @@ def _comparability_warnings(conclusive: Sequence[RunRecord]) -> list[str]:
 
 
 def _group_labels(records: Sequence[RunRecord]) -> list[dict[str, str]]:
-    """Return each run's parameters, plus other settings that vary (``--set``, ``--network``)."""
+    """Return, for each run, the labels by which the summary groups it, such as ``{"loss": "10%"}``.
+
+    The labels are the run's parameters. If runs of one scenario also differ in other settings, through
+    ``--set`` or ``--network``, those settings become labels too. Too many settings are replaced by one hash.
+    """
     runs_by_scenario: dict[Hashable, list[RunRecord]] = {}
     for record in records:
         runs_by_scenario.setdefault((record.scenario, record.undisturbed), []).append(record)
     varying_paths = {key: _varying_paths(runs) for key, runs in runs_by_scenario.items()}
-    values = []
+    labels = []
     for record in records:
         paths = varying_paths[record.scenario, record.undisturbed]
         settings = {path: record.conditions.get(path, "") for path in paths}
         if len(settings) > MAX_LABEL_SETTINGS:
             settings = {"conditions": f"#{fingerprint(settings)}"}
-        values.append({**record.parameters, **settings})
-    return values
+        labels.append({**record.parameters, **settings})
+    return labels
 
 
 def _varying_paths(runs: Sequence[RunRecord]) -> list[str]:
-    """Return the scenario paths that differ between runs with equal parameters."""
-    first_conditions: dict[Hashable, Mapping[str, str]] = {}
+    """Return the scenario settings, by path, that differ between runs although their parameters are equal.
+
+    The parameters do not explain such a difference; it comes from an override such as ``--set``. Each run is
+    compared with the first run that has the same parameters.
+    """
+    first_settings_by_parameters: dict[Hashable, Mapping[str, str]] = {}
     paths: set[str] = set()
     for run in runs:
-        first = first_conditions.setdefault(tuple(run.parameters.items()), run.conditions)
-        if run.conditions != first:
-            paths |= {p for p in {*first, *run.conditions} if first.get(p) != run.conditions.get(p)}
+        settings = run.conditions
+        first = first_settings_by_parameters.setdefault(tuple(run.parameters.items()), settings)
+        if settings != first:
+            paths |= {path for path in {*first, *settings} if first.get(path) != settings.get(path)}
     return sorted(paths)
 
 

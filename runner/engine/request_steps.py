@@ -86,10 +86,11 @@ class RequestSteps:
         self._requests.close()
 
     def _send(self, occurrence: str, request: Request, nodes: tuple[str, ...], callback: Callback) -> None:
-        """Send a request. A membership change is journaled first, because its response may never come.
+        """Send an admin request to the nodes, and pass its reply to ``callback``.
 
-        It is journaled again once it has succeeded. ``left``, the nodes that were asked to leave, is updated
-        too.
+        A request that changes the nodes' stake, such as leaving the validator set, is a membership change. It
+        is journaled twice: before it is sent, because the response may never come, and again once it has
+        succeeded. ``self.left``, the set of nodes that were asked to leave, is kept up to date.
         """
         stake, change_number = request.new_stake, next(self._change_numbers)
 

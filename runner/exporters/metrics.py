@@ -67,9 +67,13 @@ class Metrics:
                     self._forget(cutoff=_unix_time(event) - RETENTION_S)
 
     def families(self) -> list[Family]:
-        """Return every metric that has a sample, in a fixed order."""
+        """Return every metric that has a sample, in a fixed order. A family is a metric with its samples.
+
+        Several runs can report the same metric, so their samples are merged into one family. The samples of
+        concurrent runs get a ``run`` label to distinguish them. Sequential runs have an empty key and no
+        label.
+        """
         families: dict[str, Family] = {}
-        # Merge the runs' samples by metric. Only concurrent runs have a key, which becomes a ``run`` label.
         for run, metrics in self._runs.items():
             for family in metrics.families():
                 samples = tuple(
@@ -77,7 +81,8 @@ class Metrics:
                 )
                 earlier_samples = families[family.name].samples if family.name in families else ()
                 families[family.name] = replace(family, samples=(*earlier_samples, *samples))
-        return [*families.values(), *(family for family in self._campaign_metrics() if family.samples)]
+        campaign_families = [family for family in self._campaign_metrics() if family.samples]
+        return [*families.values(), *campaign_families]
 
     def _forget(self, cutoff: float) -> None:
         """Drop the metrics of concurrent runs whose process exited before a Unix time."""
@@ -99,12 +104,13 @@ class Metrics:
             ),
         )
         gate, waiting = self._gate_event, self._waiting_event
+        # Once the gate has decided, each possible decision has a sample: 1 for the actual one, otherwise 0.
+        decisions = GATE_DECISIONS if gate else ()
         yield _family(
             "seatrial_gate_answer",
             tuple(
                 ({"gate": gate["gate"], "answer": decision}, gate["answer"] == decision)
-                for decision in GATE_DECISIONS
-                if gate
+                for decision in decisions
             ),
         )
         yield _family(
@@ -186,10 +192,7 @@ class RunMetrics:
                 )
 
     def _run_metrics(self) -> Iterable[Family]:
-        """Yield the current run's identity, times, unhealed changes and workload counters.
-
-        ``left`` is the number of fault changes that could not be undone.
-        """
+        """Yield the current run's identity, times, unhealed changes and workload counters."""
         run = self.run
         if run:
             labels = {
@@ -201,9 +204,10 @@ class RunMetrics:
             yield _family("seatrial_run_info", ((labels, 1),))
         yield _gauge("seatrial_run_start_timestamp_seconds", self.began)
         yield _gauge("seatrial_run_end_timestamp_seconds", self.ended)
-        yield _gauge("seatrial_left_behind", self.left)
+        unhealed_change_count = self.left
+        yield _gauge("seatrial_left_behind", unhealed_change_count)
         sent_by_load: Counter[str] = Counter()
-        for (load, _), sent in self.sent.items():
+        for (load, _node), sent in self.sent.items():
             sent_by_load[load] += sent
         yield _family(
             "seatrial_load_sent_total",
@@ -222,17 +226,7 @@ class RunMetrics:
         occurrences, active = self.faults.occurrences, self.faults.active
         kinds = {occurrence.step: occurrence.kind for occurrence in occurrences.values()}
         active_steps = {occurrences[name].step for name in active}
-        group_of = {node["name"]: str(node["group"]) for node in self.run.get("nodes", ())}
-        # Start with every (step, group) that a fault touches, so that an inactive fault reports 0.
-        affected: dict[tuple[str, str], set[str]] = {
-            (occurrence.step, group_of[node]): set()
-            for occurrence in occurrences.values()
-            for node in occurrence.involved_nodes
-            if node in group_of
-        }
-        for name, nodes in active.items():
-            for node in nodes & group_of.keys():
-                affected.setdefault((occurrences[name].step, group_of[node]), set()).add(node)
+        affected = self._affected_nodes()
         yield _family(
             "seatrial_fault_in_force",
             tuple(({"fault": step, "kind": kind}, step in active_steps) for step, kind in kinds.items()),
@@ -248,6 +242,23 @@ class RunMetrics:
             "seatrial_fault_begun_total",
             tuple(({"fault": step, "kind": kind}, self.activations[step]) for step, kind in kinds.items()),
         )
+
+    def _affected_nodes(self) -> dict[tuple[str, str], set[str]]:
+        """Return the nodes that faults affect right now, by (timeline step, node group).
+
+        An inactive fault has an empty set for each group that it involves, so that its metric shows 0.
+        """
+        occurrences = self.faults.occurrences
+        group_of = {node["name"]: str(node["group"]) for node in self.run.get("nodes", ())}
+        affected: dict[tuple[str, str], set[str]] = {}
+        for occurrence in occurrences.values():
+            for node in occurrence.involved_nodes:
+                if node in group_of:
+                    affected[occurrence.step, group_of[node]] = set()
+        for name, nodes in self.faults.active.items():
+            for node in nodes & group_of.keys():
+                affected.setdefault((occurrences[name].step, group_of[node]), set()).add(node)
+        return affected
 
     def _verdict_metrics(self) -> Iterable[Family]:
         """Yield the metrics of the last verdict: outcome, expectations, fault evidence and workloads."""

@@ -111,22 +111,22 @@ class LiveJudge:
     # -- queries from the engine
 
     def evaluate(self, that: That, *, since: float = 0.0) -> Finding:
-        """Evaluate the expression ``that`` on the latest sample. The result is cached until the next sample.
+        """Evaluate a trigger, a condition that the engine waits for, on the latest sample.
 
-        ``since`` is the start of monitoring, in timeline seconds.
+        ``since`` is when the wait began, in seconds from the timeline's start. The result is cached until the
+        next sample.
         """
         snapshot = self.history.snapshot
         if snapshot is None:
             return NOTHING_SEEN
         key = (id(that), since)
         if key not in self._cache:
-            # A trigger has no fault of its own, so the start of monitoring serves as the fault's start.
-            monitored_from = since + (self.history.zero or 0.0)
-            # The entry keeps the expression alive, so that no other object can reuse its ``id``.
-            self._cache[key] = (
-                that,
-                self._evaluate(that, "trigger", since=monitored_from, fault_began_at=monitored_from),
-            )
+            timeline_start = self.history.zero or 0.0
+            # A trigger has no fault of its own, so the start of the wait serves as the fault's start.
+            waiting_since = timeline_start + since
+            finding = self._evaluate(that, "trigger", since=waiting_since, fault_began_at=waiting_since)
+            # Store the expression too, so that no other object can reuse its ``id``.
+            self._cache[key] = (that, finding)
         _, finding = self._cache[key]
         return finding
 
@@ -136,7 +136,11 @@ class LiveJudge:
         return self._evaluate(that, "after", timeline_start + ended_s, timeline_start + began_s)
 
     def follow_recovery(self, expectation: Expectation, began_s: float, ended_s: float) -> LiveRecovery:
-        """Follow an ``after`` expectation from the next sample on, for faults between two timeline times."""
+        """Start tracking the recovery that a step with ``after_recovery`` waits for; return the tracker.
+
+        The ``after`` expectation defines the recovery. The faults lasted from ``began_s`` to ``ended_s``, in
+        seconds from the timeline's start. Tracking begins with the next sample.
+        """
         timeline_start = self.history.zero or 0.0
         fault_began_at, opens = timeline_start + began_s, timeline_start + ended_s
         times = self._times(expectation, fault_began_at, opens)
@@ -203,7 +207,10 @@ class LiveJudge:
         # All have held. Allow up to the longest ``within`` for learning the block interval.
         limits = (within_and_hold(expectation, self._units) for expectation in expectations)
         allowance_s = max(within for within, _ in limits)
-        return self._await_intervals(now, allowance_s) or SteadyStatus(True, learnt=self.learnt())
+        still_learning = self._await_intervals(now, allowance_s)
+        if still_learning is not None:
+            return still_learning
+        return SteadyStatus(reached=True, learnt=self.learnt())
 
     def _streak_status(self, expectation: Expectation, sampled_at: float, now: float) -> SteadyStatus:
         """Check whether one ``before`` expectation has held long enough, as of the sample at ``sampled_at``.
@@ -225,31 +232,40 @@ class LiveJudge:
         return SteadyStatus(reached=False, reason=reason)
 
     def _steady_by_responses(self, now: float) -> SteadyStatus:
-        """Check the steady state of a scenario without ``before`` expectations: all nodes must respond."""
+        """Check the steady state of a scenario without ``before`` expectations: all nodes must respond.
+
+        The check fails if they still do not respond ``BEFORE_WITHIN_S`` after the first sample.
+        """
         status = self._all_respond()
         if status.reached:
             # The steady state may still have to wait until the block interval has been learned.
-            return self._await_intervals(now, allowance_s=BEFORE_WITHIN_S) or status
-        if now > (self.history.first_sample or now) + BEFORE_WITHIN_S:
+            still_learning = self._await_intervals(now, allowance_s=BEFORE_WITHIN_S)
+            return status if still_learning is None else still_learning
+        deadline = (self.history.first_sample or now) + BEFORE_WITHIN_S
+        if now > deadline:
             return replace(
                 status, failed=True, reason=f"not met within {BEFORE_WITHIN_S:g} s: {status.reason}"
             )
         return status
 
     def _await_intervals(self, now: float, allowance_s: float) -> SteadyStatus | None:
-        """Return a pending status while an interval needed to judge progress is still unknown.
+        """Delay the steady state until Seatrial has learned how often the chain normally grows.
 
-        Return None once all intervals are known or ``allowance_s`` has elapsed.
+        Without that interval, a slow chain cannot be told from a halted one. Return a "not reached" status
+        while an interval is unknown. Return None once all are known, or ``allowance_s`` after the first
+        sample.
         """
         if now > (self.history.first_sample or now) + allowance_s:
             return None
         memory = self.history.memory
-        unlearned = [
-            fact
-            for fact in facts_needing_interval(self._scenario)
-            for layer in memory.by_layer.values() or (memory,)
-            if fact in layer.interval_estimators and not layer.interval_estimators[fact].is_established(now)
-        ]
+        # Each layer has its own intervals. A network without layers has a single history.
+        histories = memory.by_layer.values() or (memory,)
+        unlearned = []
+        for fact in facts_needing_interval(self._scenario):
+            for history in histories:
+                estimators = history.interval_estimators
+                if fact in estimators and not estimators[fact].is_established(now):
+                    unlearned.append(fact)
         if not unlearned:
             return None
         return SteadyStatus(
@@ -292,9 +308,13 @@ class LiveJudge:
     ) -> Finding:
         """Evaluate an expression on the latest sample; the result is unknown before the first sample.
 
-        ``phase`` is that of the expectation, or "trigger" for a condition that the engine waits for. The
-        times are on the run clock: ``since`` is when the window opened, and ``onset`` is when its fault
-        (``occurrence``) took effect (only in a ``during`` window). A recovery must begin by ``deadline``.
+        The other arguments describe the expression's window. Times are on the run clock.
+
+        - ``phase``: the expectation's phase, or "trigger" for a condition that the engine waits for.
+        - ``since``: when the window opened.
+        - ``occurrence`` and ``fault_began_at``: the name and the start of the window's fault.
+        - ``onset``: when that fault took effect. Only a ``during`` window has it.
+        - ``deadline``: the time by which a recovery must begin. Only an ``after`` window has it.
         """
         snapshot = self.history.snapshot
         if snapshot is None:
@@ -358,37 +378,39 @@ class LiveJudge:
                 continue
             # The window of ``after: faults`` belongs to all faults.
             own_faults = occurrences if fault_name == "faults" else [fault_name]
-            # From ``excused_from`` on, a relapse is attributed to a fault that is not the window's own.
+            # Another fault may break a condition that has recovered. Tell the tracker from when on such
+            # a failure is excused.
             others = other_faults(occurrences.values(), own_faults, opens, expectation.despite)
             self._feed(recovery, t, fault_name, others.excused_from)
 
     def _recovery(
         self, expectation: Expectation, occurrence: str, opens: float, fault_began_at: float
     ) -> LiveRecovery:
-        """Return the tracker of an ``after`` window; a new one if there is none or its opening has moved.
+        """Return the tracker for the recovery from the fault ``occurrence``, creating it if necessary.
 
-        ``opens`` is the end of the fault ``occurrence``. A new tracker's deadline is extended by ``LATER_S``,
-        because the final verdict may date that end later.
+        The fault ended at ``opens``, which opens the ``after`` window. An existing tracker is reused if its
+        own opening time is within ``LATER_S`` of that. The caller stores a new tracker.
         """
         existing = self._recoveries.get((expectation.name, occurrence))
         if existing and abs(existing.opens - opens) <= LATER_S:
             return existing
-        return LiveRecovery(
-            expectation, self._times(expectation, fault_began_at, opens), fault_began_at, late_s=LATER_S
-        )
+        times = self._times(expectation, fault_began_at, opens)
+        # The final verdict may date the fault's end a little later, so extend the deadline by ``LATER_S``.
+        return LiveRecovery(expectation, times, fault_began_at, late_s=LATER_S)
 
     def _feed(self, recovery: LiveRecovery, t: float, occurrence: str, excused_from: float) -> None:
         """Evaluate a recovery's condition on the latest sample, and pass the result to its tracker.
 
-        ``t`` is the sample's time, and ``occurrence`` names the window's fault. From ``excused_from`` on,
-        another fault excuses a relapse.
+        ``t`` is the sample's time. ``occurrence`` names the fault from which the network must recover.
+        ``excused_from`` is when another fault interferes: if a recovered condition fails again from then on,
+        that does not count against this recovery.
         """
         expression = recovery.expectation.that
         finding = self._evaluate(
             expression,
             "after",
-            recovery.opens,
-            recovery.fault_began_at,
+            since=recovery.opens,
+            fault_began_at=recovery.fault_began_at,
             occurrence=occurrence,
             deadline=recovery.hold.limit,
         )
@@ -396,11 +418,13 @@ class LiveJudge:
 
     @property
     def awaits_progress(self) -> bool:
-        """Whether the run must continue because a recovery needs more blocks, or may be relapsing.
+        """Return whether the run must continue to see if the chain keeps growing.
 
-        With an ``always`` expectation of ``progress``, a restarted node whose chain has not grown has a
-        deadline. The run also continues until one resolution after that deadline, so that a halt can be
-        proved.
+        There are two reasons:
+
+        - A recovery is undecided, because it needs more blocks or may be failing again.
+        - A restarted node has not made progress yet, although an ``always`` expectation requires it by a
+          deadline. The run must outlast that deadline by the resolution, so that a halt can be proved.
         """
         snapshot = self.history.snapshot
         if snapshot is None:
@@ -428,22 +452,28 @@ class LiveJudge:
 
     @property
     def awaits_start(self) -> bool:
-        """Whether the run must continue because a result depends on whether a restarted node comes back.
+        """Return whether the run must continue to see if a restarted node comes back.
 
-        A restarted node has a start-up grace, during which it need not respond. If it is still unresponsive
-        afterwards, it is observed for one more resolution, so that a lasting failure can be proved.
+        A restarted node has a start-up grace period, in which it need not respond. A run that ended then
+        could not tell a slow start from a failed one.
+
+        With an ``always`` expectation, the run waits for every such node. With ``during`` expectations only,
+        it waits just for a node whose grace period ``ready.within`` has extended.
         """
         snapshot, memory = self.history.snapshot, self.history.memory
         phases = {expectation.phase for expectation in self._scenario.expect}
         if snapshot is None:
             return False
         if "always" in phases:
-            # ``memory.down`` has the nodes that were ever down.
-            return any(self._is_start_undecided(name, snapshot) for name in memory.down)
-        # Otherwise only a ``during`` expectation waits, and only while a node uses a grace that
-        # ``ready.within`` extended. ``slow_starts`` has each node's (start, latest sample) of such graces.
-        latest_graces = (spans[-1] for spans in memory.slow_starts.values())
-        return "during" in phases and any(until >= snapshot.t for _, until in latest_graces)
+            nodes_ever_down = memory.down
+            return any(self._is_start_undecided(name, snapshot) for name in nodes_ever_down)
+        if "during" not in phases:
+            return False
+        for extended_graces in memory.slow_starts.values():
+            _, last_seen_in_grace = extended_graces[-1]
+            if last_seen_in_grace >= snapshot.t:
+                return True
+        return False
 
     def _is_start_undecided(self, name: str, snapshot: Snapshot) -> bool:
         """Return whether it is too early to tell if a node that was down has come back.
@@ -476,17 +506,20 @@ class LiveJudge:
         ]
 
     def _ended_at(self, occurrence: Occurrence) -> float | None:
-        """Return the time at which the fault occurrence actually ended, or None if it has not."""
+        """Return when a fault actually ended, or None if it has not ended yet.
+
+        ``occurrence.end`` is only the planned end. Healing the fault takes some time beyond that.
+        """
         if occurrence.end is None:
             return None
         if "activity" in occurrence.claims:  # an activity is not healed; it ends when its result is journaled
             result = self.history.activities.get(occurrence.name)
             return None if result is None else float(result["t"])
-        # Find the network change that was scheduled for the fault's end. It was fully applied at ``done``.
-        removal = self.history.model_timeline.near(occurrence.end)
+        # The heal is the network change that was scheduled for the planned end.
+        heal = self.history.model_timeline.near(occurrence.end)
+        if heal is not None:
+            return heal.done  # when the change was fully applied
         snapshot = self.history.snapshot
-        if removal is not None:
-            return removal.done
         # Without a recorded change of the network, trust the planned end once a sample is 1 s past it.
         return occurrence.end if snapshot is not None and snapshot.t > occurrence.end + 1.0 else None
 

@@ -19,7 +19,10 @@ _MIN_SIMILARITY = 0.55
 
 
 def explain_missing(document: Any, name: str, definition: Any, height: int | None = None) -> tuple[str, str]:
-    """Return why a fact is missing from a JSON document, and the nearest path or an empty string.
+    """Explain to the user why a fact could not be read from a node's JSON response, ``document``.
+
+    Return (reason, suggested path). The suggestion is a similar path that the response does have, or empty.
+    An example is ("the response has no 'result.heigth'", "result.height").
 
     ``name`` and ``definition`` are the fact's entry in the observer's ``facts``. ``height`` is the queried
     block height, if any.
@@ -27,7 +30,8 @@ def explain_missing(document: Any, name: str, definition: Any, height: int | Non
     paths = list(facts.json_paths({name: definition}))
     wants_list = _needs_collection(name, definition)
     if isinstance(definition, Mapping) and "each" in definition:
-        # For a list of blocks, examine its first item, or else the path of the list itself.
+        # The fact is a list of blocks: ``each`` is the list's path, and ``point`` is read from each item.
+        # If the list has items, examine the first one. Otherwise the list's own path is the problem.
         items = find(document, definition["each"], height)
         if items and isinstance(items, list):
             return explain_missing(items[0], name, definition["point"], height)
@@ -58,11 +62,15 @@ def _needs_collection(name: str, definition: Any) -> bool:
 
 
 def nearest_series(selector: str, metrics: str) -> str:
-    """Return the series in Prometheus text that resembles a selector most, or an empty string."""
+    """Suggest a replacement for a metric ``selector`` that matched nothing; return "" if none is similar.
+
+    ``metrics`` is the response in Prometheus text format. The result is the first series of the metric with
+    the most similar name, such as ``chain_head{network="main"}``.
+    """
     # Each series is (metric name, labels in braces or an empty string).
     series = re.findall(r"^([a-zA-Z_:][\w:]*)(\{.*\}|)\s", metrics, re.MULTILINE)
     labels_by_name = dict(reversed(series))  # reversed, so that each metric's first series wins
-    wanted_name = re.split(r"[{.]", selector)[0]
+    wanted_name = re.split(r"[{.]", selector)[0]  # the metric name ends at the first brace or dot
     name = nearest(wanted_name, islice(labels_by_name, _MAX_PATHS))
     return name + labels_by_name[name] if name else ""
 

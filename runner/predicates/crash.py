@@ -65,10 +65,11 @@ class NoCrash(NodePredicate, name="no_crash"):
 
 def _gap(view: View, node: str) -> Gap | None:
     """Return the reason why a crash of the node could have been missed, or None if there is none."""
-    index = view.memory.processes
-    until = view.now.t if view.until == inf else view.until
+    index = view.memory.processes  # the record of all nodes' process starts and exits
+    until = view.now.t if view.until == inf else view.until  # an open-ended window is examined up to now
     if node in index.ambiguous:
-        text = f"is one of the containers of its pod ({index.ambiguous[node]}), but 'find' has no 'container'"
+        containers = index.ambiguous[node]
+        text = f"is one of the containers of its pod ({containers}), but 'find' has no 'container'"
         return Gap(text, "name the node's container in 'find.container'")
     if node in view.memory.unfollowed:
         text = f"its processes cannot be observed ({view.memory.unfollowed[node]})"

@@ -33,8 +33,14 @@ class LayerHistory(FactHistory):
     """The values that ``nodes`` reported. Everything else, such as downtime, is the full history's."""
 
     def __init__(self, full_history: FactHistory, layer: str, nodes: Collection[str]) -> None:
+        """Create an empty history for the ``nodes`` of one layer, such as the execution clients.
+
+        It stores only the values that those nodes report (the attributes in ``_OWN``). All other attributes
+        are read from ``full_history``.
+        """
         super().__init__(full_history._tracked_facts)
-        # Remove the attributes that all layers share, so that ``__getattr__`` reads the full history's.
+        # The base class has also created the shared attributes. Delete them, because Python calls
+        # ``__getattr__``, which forwards to the full history, only for missing attributes.
         for name in vars(self).keys() - _OWN:
             delattr(self, name)
         self._full_history = full_history

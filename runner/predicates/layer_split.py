@@ -35,8 +35,10 @@ def worst(outcomes: Iterable[NodeEvidence]) -> NodeEvidence:
 
 
 def exempt_nodes(view: View, needs: Needs) -> frozenset[str]:
-    """Return the clients that are not checked, because another client of their participant reports the needed
-    fact or graph.
+    """Return the clients that a check skips, because a partner reports the needed fact or graph for them.
+
+    A partner is another client of the same participant. For example, if only the beacon nodes report a fact,
+    their execution clients are exempt from checks of that fact.
     """
     return view.memory.layers.exempt(_subject(view, needs))
 
@@ -47,11 +49,13 @@ def _subject(view: View, needs: Needs) -> str:
 
 
 def split(view: View, targets: Targets, needs: Needs, *, also_whole: bool = False) -> list[Part]:
-    """Split a check into one part for each layer of its targets.
+    """Split a check into one part for each layer of its targets, so that layers are examined separately.
 
-    A layer is a kind of client, such as execution or consensus. ``needs`` names the fact that the check
-    reads. A client is exempt, and left out, if another client of its participant reports that fact for it.
-    With ``also_whole``, a check on several layers gets a further part that spans all of them.
+    A layer is a kind of client, such as execution or consensus. Each has its own chain, so values such as
+    heights are comparable only within a layer. ``needs`` names the fact that the check reads.
+
+    A client is exempt, and left out, if a partner (another client of its participant) reports that fact for
+    it. With ``also_whole``, a check on several layers gets a further part that spans all of them.
     """
     layers = view.memory.layers
     if layers.is_plain:  # the network has no layers
@@ -70,10 +74,11 @@ def split(view: View, targets: Targets, needs: Needs, *, also_whole: bool = Fals
 def _layer_parts(
     view: View, target_nodes: Sequence[str], fact: str, exempt: frozenset[str], *, also_whole: bool
 ) -> list[Part]:
-    """Return a part for each layer that has target nodes, or a single part if ``fact`` is not per layer.
+    """Return the parts in which a check examines its targets: normally one part for each layer.
 
-    An empty ``fact`` means that the check reads the peer graph. No part includes the ``exempt`` nodes. With
-    ``also_whole``, several layers get a further part that spans all of them.
+    ``fact`` is the fact that the check reads; it is empty for the peer graph. If the fact is not kept per
+    layer, a single part spans all layers. With ``also_whole``, that part is added to those of several layers.
+    No part includes the ``exempt`` nodes.
     """
     layers = view.memory.layers
     is_about_peer_graph = not fact
@@ -81,8 +86,8 @@ def _layer_parts(
     targeted_layers = {layers.of(node).layer for node in target_nodes}
     layer_names = [name for name in layers.members if name in targeted_layers] if is_per_layer else []
     all_layers = view.within(layer="", without=exempt)
-    # In the peer graph, nodes without a layer connect the others in every part. Each layer's part excludes
-    # them from its targets (``but``), and a further part examines ``only`` them.
+    # A node without a layer, such as a bootnode, is in every layer's peer graph. To examine it only once,
+    # exclude it from the targets of each layer (``but``), and add a part for ``only`` such nodes.
     without_layer: tuple[str, ...] = ()
     if is_about_peer_graph:
         without_layer = tuple(node for node in target_nodes if not layers.of(node).layer)
@@ -95,14 +100,17 @@ def _layer_parts(
 
 
 def _targeted_without_partner(view: View, targets: Targets, exempt: frozenset[str]) -> frozenset[str]:
-    """Return the exempt clients that the check targets explicitly, without any of their partners.
+    """Return the targets that cannot be checked, because the check names them but not their partners.
 
-    A client is exempt if a partner, another client of its participant, reports the fact for it.
+    An ``exempt`` client does not report the checked fact; a partner, another client of its participant,
+    reports it instead. For example, a check of a beacon node's fact that names only an execution client would
+    otherwise examine nothing for that participant.
     """
     if targets.of is None or not exempt:  # without ``of``, the check names no targets explicitly
         return frozenset()
     # A partner counts as targeted even if the selector's ``but`` excludes it.
-    reporting_targets = set(view.targets(targets.model_copy(update={"but": None}))) - exempt
+    selector_without_but = targets.model_copy(update={"but": None})
+    reporting_targets = set(view.targets(selector_without_but)) - exempt
     exempt_targets = exempt.intersection(view.targets(targets))
     return frozenset(
         node for node in exempt_targets if reporting_targets.isdisjoint(view.memory.layers.partners(node))
@@ -112,22 +120,22 @@ def _targeted_without_partner(view: View, targets: Targets, exempt: frozenset[st
 def examine(
     parts: Sequence[Part], check: Check, collect: Callable[[View, Check], tuple[Evidence, Needs]]
 ) -> tuple[Evidence, Needs]:
-    """Call ``collect`` for each part of a check; return the merged evidence and the observations it needs.
+    """Examine each part of a check that was split by layer, and merge the results.
 
-    A part is usually the view of one layer. It may limit the targets that count (``only``), exclude nodes
-    (``but``), or name a fact that its targets do not report (``lacks``), which makes them gaps. The check's
-    ``share``, the portion of its targets that must comply, applies to all parts together.
+    ``collect`` examines one part. Like this function, it returns the evidence and the observations that the
+    check needs. The evidence is merged before it is judged, because the check's ``share`` (how many targets
+    must comply) applies to all parts together.
     """
     if len(parts) == 1 and not parts[0].but:
         return collect(parts[0].view, check)
     evidence_by_layer: list[tuple[str, Evidence]] = []
     needs_of_parts: list[Needs] = []
     for part in parts:
-        if part.lacks:
+        if part.lacks:  # its targets do not report the fact, so their results are unknown
             evidence_by_layer.append(("", _missing_fact_evidence(part, check)))
             continue
         part_check = check
-        if part.but:
+        if part.but:  # these nodes are examined in another part
             part_check = check.model_copy(update={"but": (*(check.but or ()), *part.but)})
         evidence, needs = collect(part.view, part_check)
         evidence_by_layer.append((part.layer, _restrict(evidence, part, needs)))
@@ -146,23 +154,29 @@ def _common_needs(needs_of_parts: Sequence[Needs], check: Targets) -> Needs:
 
 
 def _missing_fact_evidence(part: Part, check: Targets) -> Evidence:
-    """Return a gap for each running target of a part whose targets do not report the fact ``part.lacks``."""
-    gaps = {
-        node: part.view.lacks(node, part.lacks)
-        for node in sorted(part.only or ())
-        if part.view.is_running(node)
-    }
+    """Return the evidence for a part whose targets do not report the fact that the check reads.
+
+    Each running target gets a gap, which makes its result unknown.
+    """
+    missing_fact, target_nodes = part.lacks, sorted(part.only or ())
+    gaps = {node: part.view.lacks(node, missing_fact) for node in target_nodes if part.view.is_running(node)}
+    # The check has a ``share`` field, although its declared type ``Targets`` does not.
     return Evidence(nodes=gaps, share=vars(check)["share"])
 
 
 def _restrict(evidence: Evidence, part: Part, needs: Needs) -> Evidence:
-    """Keep the outcomes of the part's own targets, with gaps where required observations are missing."""
+    """Prepare one part's evidence for merging with that of the other parts.
+
+    Drop the outcomes of nodes that are not among the part's own targets (``part.only``). If a node lacks the
+    observations that the check ``needs``, its outcome may be replaced by a gap.
+    """
     if evidence.nodes is None:
         return evidence
     nodes = {
         node: outcome for node, outcome in evidence.nodes.items() if part.only is None or node in part.only
     }
-    # The overall reason may name nodes that were just dropped, so keep it only if none was.
+    # ``mismatch`` is the text that explains a failure. It may name dropped nodes, so keep it only if
+    # no node was dropped.
     mismatch = evidence.mismatch if len(nodes) == len(evidence.nodes) else ""
     return replace(evidence, nodes=soundness.admissible(nodes, part.view, needs), mismatch=mismatch)
 
@@ -173,7 +187,11 @@ def _named_facts(check: Targets) -> tuple[str, ...]:
 
 
 def _merge(by_layer: Sequence[tuple[str, Evidence]]) -> Evidence:
-    """Merge the evidence of several layers. A node in more than one keeps its worst outcome."""
+    """Combine the evidence of several layers, given as (layer name, evidence), into that of one check.
+
+    Lists, such as gaps and caveats, are concatenated, and texts are labelled with their layer. Where only one
+    value fits, the worst is kept: a node's worst outcome, and the largest distance from the check's bound.
+    """
     parts = [evidence for _, evidence in by_layer]
     nodes = _worst_outcomes(parts)
     farthest_from_bound = max(parts, key=lambda part: part.distance or 0.0)
@@ -181,15 +199,19 @@ def _merge(by_layer: Sequence[tuple[str, Evidence]]) -> Evidence:
     share = next((part.share for part in parts if part.nodes), "all")
     # Node → the time up to which its progress is confirmed.
     confirmations = {node: t for part in parts for node, t in (part.confirmations or {}).items()}
+    # Empty ``nodes`` mean that faults stopped all targets. None means that no node was examined separately.
+    has_node_outcomes = bool(nodes) or _is_idle(parts)
+    # A remedy is advice for closing the gaps of nodes, so only a part with such gaps can supply it.
+    remedy = next((part.remedy for part in parts if part.remedy and _has_outcome(part, Observed.GAP)), "")
     return Evidence(
         summary=_merged_summary(by_layer),
         counterexample=_join_texts(by_layer, "counterexample"),
         coverage=_total_coverage([item for part in parts for item in part.coverage]),
         gaps=tuple(gap for part in parts for gap in part.gaps),
-        nodes=nodes if nodes or _is_idle(parts) else None,
+        nodes=nodes if has_node_outcomes else None,
         share=share,
         mismatch=_merged_mismatch(by_layer),
-        remedy=next((part.remedy for part in parts if part.remedy and _has_outcome(part, Observed.GAP)), ""),
+        remedy=remedy,
         pending=next((part.pending for part in parts if part.pending), None),
         caveats=tuple(dict.fromkeys(text for part in parts for text in part.caveats)),
         distance=farthest_from_bound.distance,
@@ -225,10 +247,10 @@ def _merged_summary(by_layer: Sequence[tuple[str, Evidence]]) -> str:
 
 
 def _total_coverage(items: Sequence[Coverage]) -> tuple[Coverage, ...]:
-    """Add up the layers' counts of examined and required items, for each unit, such as blocks.
+    """Add up how many items the layers examined and had to examine, separately for each unit.
 
-    If any layer examined too few items, return the counts unchanged: in a sum, another layer's surplus could
-    hide that gap.
+    For example, "3 of 3 blocks" and "5 of 5 blocks" become "8 of 8 blocks". If any layer examined too few
+    items, return the counts unchanged: in a sum, another layer's surplus could hide that gap.
     """
     if soundness.coverage_gap(Evidence(coverage=tuple(items))):
         return tuple(items)

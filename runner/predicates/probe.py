@@ -56,10 +56,10 @@ class Probe(Predicate, ActivityFields, name="probe"):
         return {self.key: self.activity}
 
     def examine(self, view: View) -> Evidence:
-        """Use the latest response requested inside the window, unless the next one is overdue.
+        """Check whether the probe's latest response meets the tolerance.
 
-        A reply's ``t`` is its arrival time. ``met`` is whether it meets the tolerance, or None if the probe
-        failed with the error ``why``.
+        The result is unknown if the window has no response yet, if the next response is overdue, or if the
+        probe failed with an error.
         """
         name, now = self.activity["name"], view.now.t
         from runner.predicates.fact_history import Replies  # slow to import, and the parser does not need it
@@ -74,12 +74,14 @@ class Probe(Predicate, ActivityFields, name="probe"):
                 return _unanswered(f"{name} has not responded for {now - view.since:.1f} s")
             return Evidence(pending=Gap(f"{name} has not responded yet", "lengthen the window"))
         requested_at, silent_s = _next_call(last_reply, next_reply, recorded_until=max(now, replies.until))
-        if requested_at <= now and silent_s > timeout_s:
+        is_next_overdue = requested_at <= now and silent_s > timeout_s
+        if is_next_overdue:
             return _unanswered(f"{name} did not respond for {silent_s:.1f} s")
-        if last_reply.met is None:
+        meets_tolerance = last_reply.met
+        if meets_tolerance is None:  # the probe failed
             return _unanswered(f"probe {name} failed: {last_reply.why or 'no reason is known'}")
         summary = f"{name} returned {shown(last_reply.output)}"
-        counterexample = "" if last_reply.met else f"{summary}, not {shown(self.tolerance)}"
+        counterexample = "" if meets_tolerance else f"{summary}, not {shown(self.tolerance)}"
         reply_count = replies.count(min(view.since, last_reply.requested_at), now)
         return Evidence(
             summary=summary,
@@ -89,23 +91,25 @@ class Probe(Predicate, ActivityFields, name="probe"):
 
 
 def _response_timeout_s(previous: Reply | None) -> float:
-    """Return the time that a probe's next response may take, given its previous one.
+    """Return how long to wait for a probe's next response before it counts as overdue.
 
-    The first response may take ``FIRST_S`` seconds. A later one may take the minimum timeout ``OPEN_S``, or
-    the previous call's duration multiplied by the factor ``LATE`` if that is longer.
+    The first response gets a fixed time, ``FIRST_S``. Later ones get at least ``OPEN_S``, and a slow probe
+    gets more. For example, after a call that took 3 s, the next may take ``LATE`` times 3 s.
     """
     if previous is None:
         return FIRST_S
-    if previous.met is None:  # the call failed, so its duration sets no precedent
+    has_failed = previous.met is None
+    if has_failed:  # its duration says nothing about a normal call
         return OPEN_S
     return max(OPEN_S, LATE * previous.took_s)
 
 
 def _next_call(last_reply: Reply, next_reply: Reply | None, recorded_until: float) -> tuple[float, float]:
-    """Return when the probe's call after ``last_reply`` began, and for how long it went unanswered.
+    """Estimate the probe's call after ``last_reply``, so that the caller can detect a hanging probe.
 
-    The call began at most ``EVERY_S`` after that reply's arrival. Without a ``next_reply``, it counts as
-    unanswered until ``recorded_until``, the time up to which a reply would have been recorded.
+    Return (the call's start time, the seconds for which it got no response). The journal has only replies,
+    but a new call starts at most ``EVERY_S`` after the last reply arrived. If there is no ``next_reply``,
+    that call was still waiting at ``recorded_until``, the end of the observations.
     """
     requested_at = min(last_reply.t + EVERY_S, next_reply.requested_at if next_reply else inf)
     silent_until = next_reply.t if next_reply else recorded_until

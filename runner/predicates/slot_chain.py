@@ -89,13 +89,16 @@ class SlotChains:
             return None
         # Convert both times to slots, counting from the time at which the head (``tip``) was first seen.
         first_slot = tip.slot + ceil((start - tip.seen) / slot_s)
-        last_slot = tip.slot + floor((now - tip.seen) / slot_s) - 1 - back
+        current_slot = tip.slot + floor((now - tip.seen) / slot_s)
+        last_slot = current_slot - 1 - back
         if limit is None:
             last_slot = max(last_slot, tip.slot)
         else:
             first_slot = max(first_slot, last_slot - limit + 1)
         links = list(self.walk(node, first_slot))
-        missed_after_head = max(0, last_slot - max(tip.slot, first_slot - 1))
+        # Every slot of the period that comes after the head has no block.
+        first_slot_after_head = max(tip.slot + 1, first_slot)
+        missed_after_head = max(0, last_slot - first_slot_after_head + 1)
         missed_below_head = _count_empty_slots(links, first_slot, last_slot)
         return Period(
             slots=max(0, last_slot - first_slot + 1),
@@ -138,10 +141,11 @@ class SlotChains:
         return None
 
     def _block(self, slot: int, root: str) -> Block:
-        """Return the block with the hash ``root`` in a slot, and cache it.
+        """Return the block with the hash ``root`` in a slot, with its parent and proposer if they are known.
 
-        Nodes report only the parent and proposer of their head. Both therefore come from a node whose head
-        was in this slot when it first reported the block, and are None if there is no such node.
+        A node reports a parent and a proposer only for its current head. So they are taken from a node for
+        which this block was the head when it first reported the block. If there is no such node, they are
+        None. The result is cached.
         """
         if (slot, root) not in self._blocks:
             reporters = self._ledger.reports[slot][root]  # node → the time of its first report

@@ -82,10 +82,10 @@ class Column:
         return self._series_by_node
 
     def _add(self, t: float, value: float | None, nodes: Sequence[str]) -> None:
-        """Append a value to the nodes' series.
+        """Append a value to the series of each of these nodes.
 
-        Nodes with the same history share one series object. A series that other nodes share too is copied
-        first, so that those nodes do not get the value.
+        To save memory, nodes with the same history share one series object. For example, if n1, n2 and n3
+        share a series and only n1 and n2 report the value, those two first get a copy. n3 keeps the original.
         """
         # Group the nodes by their series object; None stands for nodes without a series.
         series_by_id = {id(series): series for series in map(self._series_by_node.get, nodes)}
@@ -103,7 +103,11 @@ class Column:
             series.add(t, value)
 
     def _unshare(self, series: Series[float] | None, nodes: Sequence[str]) -> Series[float]:
-        """Give these nodes their own copy of a shared series."""
+        """Give these nodes a new series that they share only with each other, and return it.
+
+        It starts as a copy of their current ``series``, or empty if that is None. Other nodes keep the
+        original. ``_sharers`` counts the nodes that use each series.
+        """
         copy = Series[float]() if series is None else Series(list(series.times), list(series.values))
         if series is not None:
             self._sharers[id(series)] -= len(nodes)
@@ -112,17 +116,20 @@ class Column:
         return copy
 
     def record(self, t: float, value: float, nodes: Sequence[str]) -> list[tuple[str, float]]:
-        """Record a value for several nodes. Return (node, previous value) for each decrease."""
+        """Record that several nodes reported ``value`` at the time ``t``.
+
+        Return (node, previous value) for each of them whose value went down. If a node had stopped reporting
+        the fact, its previous value is the last one that it did report.
+        """
         # ``_now`` has each node's current value, or None for a node that stopped reporting the fact.
         previous_values = set(map(self._now.get, nodes))
-        if previous_values == {value}:
+        if previous_values == {value}:  # nothing has changed
             return []
         decreases = []
         if any(last is None or last > value for last in previous_values):
             for node in nodes:
                 last = self._now.get(node)
-                # Compare a node that had stopped reporting with its last value before that.
-                if last is None and node in self._now:
+                if last is None and node in self._now:  # the node had stopped reporting
                     last = self.series()[node].last()
                 if last is not None and last > value:
                     decreases.append((node, last))

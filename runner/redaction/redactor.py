@@ -51,7 +51,8 @@ class Redactor:
         for secret in set(_secret_strings(secrets)) - self._added - {""}:
             self._added.add(secret)
             self._index(secret, word=True)  # with ``word``, a short secret matches only as a whole word
-            # A secret that contains something like an escape decodes differently once it is escaped itself.
+            # Text is unescaped before it is searched. If a server URL-encodes the secret, unescaping that
+            # may not give exactly the secret, so index the result of this round trip too.
             round_tripped, _offsets = decoded(quote(secret, errors="surrogatepass"))
             self._index(round_tripped, word=True)
             # Also index the hex and base64 encodings, unless the secret is very short.
@@ -60,11 +61,14 @@ class Redactor:
                     self._index(form, word=False)
 
     def _index(self, text: str, *, word: bool) -> None:
-        """Index one encoding of a secret for searching: as a whole, and by its substrings.
+        """Add one form of a secret, such as its base64 encoding, to the search indexes.
 
-        Fragments are the substrings that are redacted even without the rest, and anchors are shorter ones
-        that locate fragments quickly. With ``word``, text shorter than a fragment matches only as a whole
-        word.
+        A long form is found by its fragments, which are all its substrings of ``FRAGMENT`` characters. That
+        also finds a secret that was truncated. Anchors are shorter substrings that speed up the search for
+        fragments.
+
+        A form that is shorter than a fragment is searched for directly. With ``word``, it then matches only
+        as a whole word.
         """
         unescaped, _offsets = decoded(text)
         for form in {text, unescaped} - {"", " "}:
@@ -80,9 +84,11 @@ class Redactor:
         return _masked(text[:limit], self._spans(text))
 
     def name(self, text: str, *, fragments: bool = True) -> str:
-        """Redact an identifier. Only matches with a secret that are too long for a coincidence are masked.
+        """Redact an identifier, such as a JSON key or a hash.
 
-        Without ``fragments``, a match must also be a whole secret.
+        A short match with a secret may be a coincidence, so only matches of at least ``UNAMBIGUOUS``
+        characters are masked. If ``fragments`` is False, a part of a secret is not masked either, only a
+        whole secret.
         """
         if len(text) < UNAMBIGUOUS or _NUMBER.fullmatch(text):
             return text
@@ -91,10 +97,11 @@ class Redactor:
         return _masked(text, to_mask)
 
     def document(self, text: str) -> str:
-        """Redact a response that is still to be parsed.
+        """Redact a node's response (JSON, Prometheus metrics or plain text) so that it can still be parsed.
 
-        A weak password such as ``height`` or ``1234`` must not change a verdict, so keys, metric names,
-        numbers and hashes survive short matches.
+        A weak password, such as ``height`` or ``1234``, may equal a key or a number in the response. Masking
+        that would destroy a fact and could change the verdict. So numbers are never masked, and keys, metric
+        names and hashes only if the match is too long to be a coincidence.
         """
         if not self._spans(text):
             return text
@@ -120,7 +127,11 @@ class Redactor:
         return self._redact_value(line)
 
     def _redact_value(self, text: str) -> str:
-        """Redact a value of a response. Numbers are kept, and hashes are treated as identifiers."""
+        """Redact a value in a node's response, without damaging numbers and hashes.
+
+        A number is never masked. A hash may contain a short secret by chance, so only long matches are masked
+        in it. In any other text, all matches are masked.
+        """
         if _NUMBER.fullmatch(text):
             return text
         is_hash = len(text) >= 2 * UNAMBIGUOUS and text.isalnum()
@@ -137,16 +148,21 @@ class Redactor:
         return _merged(_whole_escapes(text, *span) for span in spans)
 
     def _matches(self, text: str) -> Iterator[Span]:
-        """Yield the ranges of literal matches: fragments of long secrets, then whole short secrets.
+        """Yield the (start, end) of each place where ``text`` literally contains a secret or a part of one.
 
-        A fragment is any ``FRAGMENT`` consecutive characters of a secret. Wherever it lies in the text, it
-        covers a shorter substring (an anchor) at a multiple of ``_STRIDE``, so only those offsets are tested.
+        A long secret is found by its fragments, which are any ``FRAGMENT`` consecutive characters of it.
+        Testing every offset of the text would be slow. So only every ``_STRIDE``-th offset is tested, for an
+        anchor: a substring of a secret that is short enough for every fragment to cover one at such an
+        offset. Fragments are then looked for only next to those anchors.
         """
         anchors = self._anchors
         anchor_hits = [i for i in range(0, len(text), _STRIDE) if text[i : i + _ANCHOR] in anchors]
         # A fragment starts less than one stride before its anchor.
-        starts = (i for hit in anchor_hits for i in range(max(0, hit - _STRIDE + 1), hit + 1))
-        fragments = ((i, i + FRAGMENT) for i in starts if text[i : i + FRAGMENT] in self._fragments)
+        fragments: list[Span] = []
+        for hit in anchor_hits:
+            for i in range(max(0, hit - _STRIDE + 1), hit + 1):
+                if text[i : i + FRAGMENT] in self._fragments:
+                    fragments.append((i, i + FRAGMENT))
         for start, end in _merged(fragments):
             # A whole secret always matches, but a fragment not if it is an ordinary word or number.
             if text[start:end] in self._whole or not _is_ordinary(text[start:end]):
@@ -163,9 +179,10 @@ class Redactor:
 
 
 def _is_ordinary(fragment: str) -> bool:
-    """Check whether a fragment of a secret is too ordinary to redact by itself.
+    """Return whether a part of a secret is so common that it should not be masked on its own.
 
-    That is padding, or one word or number, like ``validator`` in ``validator-pass-7``.
+    One case is a single repeated character, such as padding. The other is one short word or number. For
+    example, the password ``validator-pass-7`` must not cause every ``validator`` in a log to be masked.
     """
     if len(set(fragment)) == 1:
         return True

@@ -96,14 +96,8 @@ class Canvas:
         self.y += 8
         span = self.end_s - self.start_s
         # Choose the shortest round interval that divides the axis into at most 12 parts, or else an hour.
-        step_s = next(
-            (
-                interval_s
-                for interval_s in (1, 2, 5, 10, 20, 30, 60, 120, 300, 600)
-                if span / interval_s <= 12
-            ),
-            3600,
-        )
+        round_intervals_s = (1, 2, 5, 10, 20, 30, 60, 120, 300, 600)
+        step_s = next((interval_s for interval_s in round_intervals_s if span / interval_s <= 12), 3600)
         tick_s = 0
         while tick_s <= self.end_s:
             x = self.x(tick_s)
@@ -112,7 +106,7 @@ class Canvas:
             )
             self.text(x, self.y + 16, f"{tick_s} s", "soft small", "middle")
             tick_s += step_s
-        zero = self.x(0)
+        zero = self.x(0)  # the steady state is at time 0
         # Insert the line first, so that it lies behind all else. It starts below the heading.
         self.parts.insert(
             0, f'<line x1="{zero:.1f}" x2="{zero:.1f}" y1="56" y2="{self.y:.1f}" class="zero"/>'

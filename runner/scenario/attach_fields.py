@@ -66,10 +66,11 @@ def check_attach_group(
     driver: str = "attach",
     shortage: str = "",
 ) -> None:
-    """Check the required and forbidden keys of a group of existing nodes.
+    """Check that a group of existing nodes has a valid ``find``, and no keys for starting nodes.
 
-    ``together`` is the largest number of the group's nodes on one host, and ``shortage`` explains why
-    they share it.
+    ``find`` is the parsed selector, or None if it is missing or invalid. ``together`` is the largest number
+    of the group's nodes on one host. ``shortage`` is a text for error messages, such as "only 2 hosts were
+    found for 4 nodes", or empty.
     """
     for key, reason in STARTED_KEYS.items():
         if key in raw:
@@ -82,7 +83,8 @@ def check_attach_group(
         return
     ready = raw.get("ready")
     # Waiting for a log line needs a log: the group's ``log`` file, or a container's output.
-    has_log = not {"log", "container"}.isdisjoint({*raw, *find.methods()})
+    given_keys = {*raw, *find.methods()}
+    has_log = "log" in given_keys or "container" in given_keys
     if isinstance(ready, dict) and "log" in ready and not has_log:
         text = "'ready.log' needs the path of the node's log: add log: /path/to/the/log to the group"
         context.report.add((*loc, "ready", "log"), text, key=True)

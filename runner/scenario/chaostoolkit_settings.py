@@ -142,19 +142,21 @@ def redacted_secrets(secrets: Mapping[str, Any], within: str = "") -> Iterator[s
 
 
 def is_toolkit_syntax(loc: Loc, value: Any) -> bool:
-    """Return whether the value is in Chaos Toolkit syntax, and so exempt from substitution.
+    """Return whether the value at the document path ``loc`` is written in Chaos Toolkit syntax.
 
-    This applies to the top-level ``chaostoolkit`` section, a step's ``activity``, and a ``probe`` inside a
-    condition. ``loc`` is the value's document path.
+    Seatrial does not substitute its parameters in such a value, because Chaos Toolkit expands ``${name}``
+    itself. This applies to the top-level ``chaostoolkit`` section, a step's ``activity``, and a ``probe``
+    inside a condition.
     """
     if not isinstance(value, dict):
         return False
     if loc[-1] != "probe":
-        # The section itself, or the path ("timeline", index, "activity").
-        return loc == (KEY,) or (len(loc) == 3 and loc[0] == "timeline" and loc[2] == "activity")
+        is_step_activity = len(loc) == 3 and loc[0] == "timeline" and loc[2] == "activity"
+        return loc == (KEY,) or is_step_activity
     if loc[0] == "timeline":
-        # A probe below a step's ``when``, ``until`` or ``roll``.
+        # A probe in a step's condition, as in ("timeline", 0, "when", "probe").
         return len(loc) > 3 and loc[2] in _EXPRESSIONS
+    # A probe in another section with conditions, as in ("expect", 0, "that", "probe").
     return loc[0] in ("expect", "abort", "define") and len(loc) > 2
 
 

@@ -128,7 +128,11 @@ class ParsedGroup:
 def read_groups(
     raw: Any, loc: Loc, read: Callable[[Any, Loc], ParsedGroup | None], context: Context
 ) -> tuple[tuple[ParsedGroup, ...], bool]:
-    """Parse each group with ``read``. Return the groups and whether all their members are known."""
+    """Parse a network's ``nodes``, which is one group or a list of groups, calling ``read`` for each.
+
+    Return the groups that could be parsed, and whether the names of all nodes are known. They are not after
+    an error such as an invalid ``count``. Also report a network that has too many nodes, or only helpers.
+    """
     if raw is not None and not isinstance(raw, dict | list):
         context.report.add(
             loc,
@@ -190,7 +194,7 @@ def read_group(raw: Any, loc: Loc, driver: str | None, context: Context) -> Pars
     # A missing or unknown driver is assumed to start its nodes.
     starts_nodes = driver is None or driver not in DRIVERS or driver_keys(driver).starts_nodes
     rejected_keys = reject_attach_keys(raw, loc, context) if starts_nodes else set()
-    # ``observe`` is parsed separately below.
+    # Parse the fields, except those that were just rejected and ``observe``, which is parsed below.
     own_fields = {key: value for key, value in raw.items() if key not in {*rejected_keys, "observe"}}
     verbatim = _with_source_text(own_fields, loc, context)
     fields = validate_model(GroupFields, verbatim, loc, context.report, what="a group of nodes")
@@ -199,6 +203,7 @@ def read_group(raw: Any, loc: Loc, driver: str | None, context: Context) -> Pars
     collect(fields, verbatim, loc, context)  # records the references to nodes, facts and times
     members = _members(fields)
     hosts = assign_hosts(fields.host, len(members), (*loc, "host"), context)
+    # A group that Seatrial starts must say what to run. A group of existing nodes must say how to find them.
     if starts_nodes:
         _check_program(fields, verbatim, loc, context)
     else:
@@ -238,26 +243,37 @@ def _check_absolute_paths(fields: GroupFields, loc: Loc, context: Context) -> No
 
 
 def _are_members_known(fields: GroupFields, raw: Mapping[str, Any]) -> bool:
-    """Return whether each key that determines the node names is either valid, or absent and not misspelt."""
-    return all(
-        getattr(fields, key) is not None if key in raw else not misspelt(key, raw, keys_of(GroupFields))
-        for key in ("group", "names", "count")
-    )
+    """Return whether a group's node names can be trusted, even if the group has errors.
+
+    The names follow from the keys ``group``, ``names`` and ``count``. If one of those is invalid or misspelt,
+    the names come from a default that the user did not intend.
+    """
+    for key in ("group", "names", "count"):
+        if key in raw:
+            if getattr(fields, key) is None:  # validation dropped the invalid value
+                return False
+        elif misspelt(key, raw, keys_of(GroupFields)):
+            return False
+    return True
 
 
 def _with_source_text(raw: dict[str, Any], loc: Loc, context: Context) -> dict[str, Any]:
-    """Return a group's fields with commands and paths as written, such as 1.10, which YAML reads as 1.1."""
+    """Return a group's fields with their commands and paths exactly as the user wrote them.
+
+    YAML converts unquoted text that looks like a number, so that the argument ``1.10`` would become ``1.1``.
+    The original text is restored in the group itself, and in its ``find``, ``ready`` and ``versions``.
+    """
     verbatim = restore_source_text(raw, loc, _VERBATIM_KEYS, context)
     for key, text_keys in (("find", tuple(FindFields.model_fields)), ("ready", ("http", "log"))):
         if isinstance(verbatim.get(key), dict):
             verbatim[key] = restore_source_text(verbatim[key], (*loc, key), text_keys, context)
     if isinstance(verbatim.get("versions"), dict):
-        verbatim["versions"] = {
-            name: restore_source_text(version, (*loc, "versions", name), ("run", "env"), context)
-            if isinstance(version, dict)
-            else version
-            for name, version in verbatim["versions"].items()
-        }
+        versions = dict(verbatim["versions"])
+        for name, version in verbatim["versions"].items():
+            if isinstance(version, dict):
+                version_loc = (*loc, "versions", name)
+                versions[name] = restore_source_text(version, version_loc, ("run", "env"), context)
+        verbatim["versions"] = versions
     return verbatim
 
 

@@ -125,18 +125,21 @@ def _read_source(
 
 
 def _pop_origin(assembly: overrides.Assembly) -> Mapping[str, Any]:
-    """Remove and return the source metadata of a stored scenario; empty for any other document.
+    """Remove and return the record of where a stored scenario came from; empty for any other document.
 
-    It also restores the bases of relative paths: ``home`` for the scenario's own, and ``folder`` for the
-    network's.
+    Runs and ``explore`` store a copy of their scenario in another folder. Relative paths in the copy must
+    still resolve as in the original, so this function also restores their base folders: ``assembly.home`` for
+    the scenario's own paths, and ``assembly.folder`` for the network's.
     """
     data = assembly.document.data
     if not isinstance(data, dict) or not isinstance(data.get(RESOLVED), dict):
         return {}
     origin: Mapping[str, Any] = data.pop(RESOLVED)
     if "search" in origin:
-        # A finding of 'explore' refers back to the original scenario only while it is in its search's folder.
-        if assembly.home.resolve().name == origin["search"]:
+        # 'explore' stored this scenario. It recorded ``home`` relative to the search's output folder, so that
+        # path is valid only if the file has not been moved out of that folder.
+        is_in_search_folder = assembly.home.resolve().name == origin["search"]
+        if is_in_search_folder:
             assembly.home = Path(os.path.normpath(assembly.home.resolve() / str(origin.get("home", "."))))
         assembly.folder = assembly.home / str(origin.get("folder", "."))
         return origin
@@ -162,14 +165,17 @@ def _check(
     notes: list[str] | None = None,
     allow_exec: bool = False,
 ) -> tuple[Scenario | None, list[Problem]]:
-    """Run all checks. ``discovered`` has the discovered nodes; inventory lookups are added to ``notes``.
+    """Substitute the parameters into an assembled document, and validate the result.
 
-    ``origin`` is the source metadata of a stored run. Return the scenario, or None if it is invalid, and all
-    problems.
+    Return the scenario, or None if it is invalid, and all problems.
+
+    ``origin`` (where a stored scenario came from) and ``sha256`` (the input's hash) are passed on to the
+    scenario. ``discovered`` has the nodes that discovery found, if it has run. The results of inventory
+    lookups are appended to ``notes``.
     """
     document = assembly.document
     report = Report(document.where, found=document.problems, notes=[] if notes is None else notes)
-    # Positions with a YAML error get no follow-on errors (``settled``), and count as reported.
+    # The parser has already reported some positions. Marking them as settled suppresses follow-on errors.
     report.settled.update(
         Position(problem.file, problem.line, problem.column) for problem in document.problems
     )

@@ -81,28 +81,33 @@ def _field_accepting_list(cls: type[BaseModel], raw: Any) -> str | None:
 def _report_errors(
     cls: type[BaseModel], error: ValidationError, raw: Any, loc: Loc, report: Report, subject: str
 ) -> set[str]:
-    """Report each pydantic error at its document path; return the top-level keys that are invalid."""
+    """Add pydantic's errors to ``report``, with one message for each position in the document.
+
+    ``error`` arose from validating ``raw``, which is at ``loc``, as ``cls``. ``subject`` names ``raw`` in
+    messages. Return the invalid top-level keys, so that the caller can retry without them.
+    """
     invalid_keys: set[str] = set()
     # The messages by (document path, whether they concern the key rather than the value).
     by_loc: dict[tuple[Loc, bool], list[str]] = {}
-    incomplete: set[Loc] = set()
+    with_missing_fields: set[Loc] = set()
     for detail in error.errors(include_url=False):
-        if detail["loc"] and isinstance(detail["loc"][0], str):
-            invalid_keys.add(detail["loc"][0])
-        path = _document_path(raw, detail["loc"])
+        pydantic_loc = detail["loc"]
+        if pydantic_loc and isinstance(pydantic_loc[0], str):
+            invalid_keys.add(pydantic_loc[0])
+        path = _document_path(raw, pydantic_loc)
         if detail["type"] == "missing":
             parent = _value_at(raw, path)
             # A misspelt key is reported as unknown, so it is not also reported as missing.
             if isinstance(parent, dict) and misspelt(
-                str(detail["loc"][-1]), parent, _allowed_keys(cls, detail["loc"][:-1])
+                str(pydantic_loc[-1]), parent, _allowed_keys(cls, pydantic_loc[:-1])
             ):
                 continue
-            incomplete.add(loc + path)
+            with_missing_fields.add(loc + path)
         path, is_key, message = _locate_problem(cls, detail, raw, path, subject)
         by_loc.setdefault((loc + path, is_key), []).append(message)
     for (error_loc, is_key), messages in by_loc.items():
         # Several messages for one value are the alternatives of a union, unless fields are missing.
-        separator = "; " if error_loc in incomplete else "; or "
+        separator = "; " if error_loc in with_missing_fields else "; or "
         report.add(error_loc, separator.join(dict.fromkeys(messages)), key=is_key)
     return invalid_keys
 
@@ -127,7 +132,7 @@ def _locate_problem(
         return _missing_tag_problem(cls, error_loc, path, _value_at(raw, path))
     message = _format_error(detail)
     value = _value_at(raw, path)
-    # If the error's type is the name of one of the mapping's keys, point at that key.
+    # A custom validator can blame one key of a mapping by using that key as the error's type.
     if isinstance(value, dict) and kind in value:
         return (*path, kind), True, message
     if kind == "union_tag_invalid":
@@ -153,20 +158,18 @@ def _missing_message(cls: type[BaseModel], error_loc: tuple[Any, ...], subject: 
 def _missing_tag_problem(
     cls: type[BaseModel], error_loc: tuple[Any, ...], path: Loc, value: Any
 ) -> tuple[Loc, bool, str]:
-    """Return (document path, whether it points at a key, message) for a mapping that lacks its ``type``.
+    """Explain the error for a mapping that lacks the ``type`` key, which selects one of several models.
 
     ``value`` is that mapping. It is at ``path`` in the document, and at pydantic's ``error_loc`` in ``cls``.
-    A key that looks like a misspelling of ``type`` is reported as unknown instead.
+    Return (document path, whether it points at a key, message).
     """
     kinds = ", ".join(str(tag) for model in _models_at(cls, error_loc) for tag in _tags(model))
     allowed_keys = _allowed_keys(cls, error_loc)
-    typo = (
-        next((key for key in value if misspelt("type", [key], allowed_keys)), None)
-        if isinstance(value, dict)
-        else None
-    )
-    if typo is not None:
-        return (*path, typo), True, _unknown_key(typo, allowed_keys, "")
+    # If there is a key such as ``tpye``, report that misspelling instead.
+    if isinstance(value, dict):
+        for key in value:
+            if misspelt("type", [key], allowed_keys):
+                return (*path, key), True, _unknown_key(key, allowed_keys, "")
     return path, False, f"'type' is missing: one of {kinds}"
 
 
@@ -214,7 +217,11 @@ def _legacy_boolean_hint(value: Any) -> str:
 
 
 def _pattern_error(value: str, pattern: str) -> str:
-    """Describe a pattern mismatch. For names, also suggest a valid spelling."""
+    """Explain that a value does not match a regular expression.
+
+    For a name, list the allowed characters in words instead of showing the pattern. Also suggest a valid
+    spelling, such as ``my-node`` for ``My Node``.
+    """
     if "a-z" not in pattern:  # not the pattern of a name
         return f"invalid: it must match {pattern}"
     # Find out which characters the pattern allows by trying sample names.
@@ -268,7 +275,12 @@ def _allowed_keys(cls: type[BaseModel], error_loc: tuple[Any, ...]) -> list[str]
 
 
 def _models_at(cls: type[BaseModel], error_loc: tuple[Any, ...]) -> list[type[BaseModel]]:
-    """Return the candidate models at a pydantic error location, resolving union tags."""
+    """Return the models that may describe the value at a pydantic error location inside ``cls``.
+
+    The location is followed part by part. A field name leads to the models in that field's annotation; a
+    union has several. A union tag keeps only the model with that ``type``. Any other part, such as a list
+    index, changes nothing.
+    """
     models = [cls]
     for part in error_loc:
         field_models = [
@@ -279,7 +291,6 @@ def _models_at(cls: type[BaseModel], error_loc: tuple[Any, ...]) -> list[type[Ba
             for nested in models_in(field.annotation)
         ]
         tagged = [model for model in models if "type" in model.model_fields and part in _tags(model)]
-        # A part is a field name, a union tag, or something that keeps the models, such as a list index.
         models = field_models or tagged or models
     return models
 

@@ -54,7 +54,11 @@ def undo(record: Mapping[str, Any]) -> str | None:
 
 
 def _restore(result_fd: int, record: Mapping[str, Any]) -> None:
-    """Restore the node's clocks in the forked child, and write the problems to ``result_fd`` as JSON."""
+    """Remove the clock skew from a node's processes, and write the problems to ``result_fd`` as JSON.
+
+    This runs in a forked child. The tracer that applied the skew has died, which leaves the processes patched
+    but untraced. A new tracer attaches to them and restores their clocks.
+    """
     from faults.agent.clock.tracer import TracerService
 
     # Drop the signal handling and descriptors that were inherited from the parent.
@@ -69,7 +73,8 @@ def _restore(result_fd: int, record: Mapping[str, Any]) -> None:
     for _ in range(rounds):
         tracer_by_pid = _patched_processes(int(record["inode"]))
         untraced = [pid for pid, tracer_pid in tracer_by_pid.items() if not tracer_pid]
-        # ``keeper`` is the pid of the tracer that applied this skew. Other tracers' processes are ignored.
+        # A process that is still traced cannot be attached to. That is a problem only if its tracer is the
+        # one that applied this skew, whose pid is ``record["keeper"]``.
         problems = [
             f"process {pid} is still traced by the clock tracer ({tracer_pid})"
             for pid, tracer_pid in tracer_by_pid.items()

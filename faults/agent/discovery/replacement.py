@@ -32,9 +32,10 @@ def request_replacement(emit: Emit, node: Node, resume: Callable[[], None]) -> b
 
 
 def kill_obsolete(node: Node, pids: Iterable[int]) -> None:
-    """Kill ``pids``, the processes of an old container that its restart policy revived during a replacement.
+    """Kill ``pids``, the processes of an old container that came back while it was being replaced.
 
-    Do nothing unless the node is being replaced and has a restart command.
+    The container's restart policy can revive it in that time. Do nothing unless the node is being replaced
+    and has a restart command.
     """
     restart_command = node.spec.back
     if node.replacement is None or not restart_command:
@@ -66,10 +67,13 @@ def finish_replacement(emit: Emit, node: Node, gone: bool | None, why: str) -> N
 
 
 def start_delegate(emit: Emit, node: Node) -> Callable[[], None] | None:
-    """Return the function that asks the runner for the node's next start, if the runner performs it."""
-    # The runner performs either all starts, or only the first start of each new container.
-    # ``is_new`` marks a replacement container that has not completed a start yet.
-    if node.spec.runner_starts == "all" or (node.spec.runner_starts and node.is_new):
+    """Return a function that asks the runner to start the node, or None if the agent starts it itself.
+
+    ``spec.runner_starts`` says which starts the runner performs: ``all``, the ``first`` of each replacement
+    container, or none.
+    """
+    is_first_start_of_container = node.is_new
+    if node.spec.runner_starts == "all" or (node.spec.runner_starts and is_first_start_of_container):
         return partial(emit, "start_due", node=node.name)
     return None
 

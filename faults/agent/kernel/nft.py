@@ -339,7 +339,10 @@ class Nft(Netlink):
         self.commit_prepared(prepare(commands))
 
     def commit_prepared(self, batch: bytes) -> None:
-        """Commit a transaction that ``prepare`` encoded in advance."""
+        """Send a transaction that ``prepare`` encoded in advance, and wait until the kernel has applied it.
+
+        Raises OSError with the first error that the kernel reports.
+        """
         self._sequence += 1
         # Write the sequence number (byte 8 of a message) into the first message and the last command. The
         # four trailing bytes, which are not sent, hold the offset of that command.
@@ -351,7 +354,7 @@ class Nft(Netlink):
         problem: OSError | None = None
         while True:
             for kind, _, sequence, body in split(self.socket.recv(1 << 18)):
-                if kind != NLMSG_ERROR:
+                if kind != NLMSG_ERROR:  # an ACK has this type too, with the error code 0
                     continue
                 problem = problem or error_of(body)
                 # Only the last command requests an ACK. Errors of earlier commands have sequence 0.
@@ -433,9 +436,10 @@ def _table_of_rule(reply: bytes) -> str:
 
 
 def prepare(commands: Sequence[bytes]) -> bytes:
-    """Encode commands as one transaction for ``Nft.commit_prepared``. Only the last one requests an ACK.
+    """Encode commands as one transaction, which ``Nft.commit_prepared`` can send later.
 
-    Four extra bytes at the end hold the offset of that command, so that its sequence number can be set later.
+    Only the last command requests an acknowledgement (ACK). The sender must write a sequence number into that
+    command, to recognize the ACK. So the result ends with four extra bytes that hold the command's offset.
     """
     # Resource 10 is the nftables subsystem.
     begin = message(_BATCH_BEGIN, REQUEST, _nfgenmsg(0, 10))

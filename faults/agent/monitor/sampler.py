@@ -294,7 +294,11 @@ class RoundObserver:
         )
 
     def _send_queries(self, round_id: int) -> None:
-        """Send the queries that are due. The round also waits for unanswered every-round queries."""
+        """Send the queries that are due in this round, and make the round wait for their outcomes.
+
+        ``_pending_parts`` counts what the round still waits for; the sample is emitted when it reaches 0. A
+        query that is still in flight from an earlier round is counted too, unless it may skip rounds.
+        """
         config = self._config
         assert config is not None
         for target in self._targets:
@@ -310,7 +314,7 @@ class RoundObserver:
                 # The query is still in flight from an earlier round, so count its outcome towards this one.
                 self._pending_parts += 1
                 target.exchange.done = self._outcome_callback(round_id, target)
-        self._part_done(round_id)
+        self._part_done(round_id)  # sending the queries was itself one part of the round
 
     def _outcome_callback(self, round_id: int, target: _Target) -> Callable[[QueryResult], None]:
         """Return the callback that stores a query's outcome and counts it as a part of this round."""

@@ -83,7 +83,12 @@ class StartAudit:
             read_state(self._loop, node, partial(_rebase_restart_counter, node, node.pid))
 
     def stopping(self, node: Node) -> None:
-        """Begin to watch for a node's restart. Call this before its processes are signalled."""
+        """Begin to watch for failed starts of a node that a fault is about to stop.
+
+        Call this before the node's processes are signalled, while their ancestors can still be read. Do
+        nothing if the agent launched the node itself, if the runner checks its exits, or if it is already
+        watched.
+        """
         is_attached = node.location.is_discovered
         # ``spec.state`` is the host command that prints the supervisor's view of the node.
         # The runner itself checks the exits of externally supervised nodes, and of containers found by ID.
@@ -91,7 +96,8 @@ class StartAudit:
         if not is_attached or is_audited_by_runner or node.name in self._restarts:
             return
         # Without a supervisor's restart counter, failed starts are found through kernel process events.
-        if node.restart_offset is None and self._events is None:
+        has_restart_counter = node.restart_offset is not None
+        if not has_restart_counter and self._events is None:
             self._subscribe()
         # Remember how often the event queue has overflowed, to tell later whether events were lost.
         overflows = self._events.overflows if self._events else 0
@@ -107,7 +113,11 @@ class StartAudit:
             self._explained.update(pids)
 
     def _poll(self, restart: _Restart) -> None:
-        """Wait until the node runs again or is detached. If it runs, look for failed starts in between."""
+        """Check whether a stopped node runs again, and repeat the check on a timer until it does.
+
+        Then look for starts that failed in the meantime, and stop watching the node. If the node is detached
+        first, only stop watching.
+        """
         node = restart.node
         restart.was_down |= node.desired.status == DOWN
         is_attached = node.start_requested and self._nodes.get(node.name) is node
@@ -117,11 +127,10 @@ class StartAudit:
         if is_attached and not is_running_again:
             self._loop.after(_POLL_S, partial(self._poll, restart))
             return
-        # Use the supervisor's restart counter if it has been read (``restart_offset`` is then set), otherwise
-        # the kernel's process events.
-        if is_attached and node.restart_offset is not None:
+        has_restart_counter = node.restart_offset is not None
+        if is_attached and has_restart_counter:
             read_state(self._loop, node, partial(self._compare_counter, restart, node.pid))
-        elif is_attached:
+        elif is_attached:  # use the kernel's process events instead
             self._read_events(_EVENTS_AT_END)
             self._check_children(restart)
         del self._restarts[node.name]
@@ -136,7 +145,9 @@ class StartAudit:
     def _compare_counter(self, restart: _Restart, pid: int | None, state: SupervisorState) -> None:
         """Report a crash if the supervisor counted more restarts than the agent saw exits.
 
-        The crash is reported as uncertain if the counter is unreadable or was reset.
+        Each extra restart means that a start failed unseen. If the counter is unreadable or was reset, that
+        cannot be ruled out, so an uncertain crash is reported. ``pid`` was the node's main process when
+        ``state`` was queried.
         """
         node = restart.node
         is_counter_lost, node.is_counter_lost = node.is_counter_lost, False
@@ -161,6 +172,7 @@ class StartAudit:
             )
 
     def _unsubscribe(self) -> None:
+        """Stop receiving the kernel's process events, and forget which exits were already explained."""
         events, self._events = self._events, None
         self._explained.clear()
         if events:
@@ -177,35 +189,42 @@ class StartAudit:
                 self._record(restart, event)
 
     def _record(self, restart: _Restart, event: ProcessEvent) -> None:
-        """Update ``restart.children``, the possible starts of a node, from one kernel process event.
+        """Use one kernel process event to track the processes that may be attempts to start a node.
 
-        A fork by an ancestor of the node's stopped process adds a child, an exec records the child's command
-        line, and an exit removes the child unless it may be a failed start. ``event.value`` is the parent's
-        pid for a fork, and the exit code for an exit.
+        The node's supervisor is an ancestor of its stopped process. So each fork by such an ancestor adds a
+        candidate to ``restart.children``. An exec records the candidate's command line. An exit removes the
+        candidate, unless it may have been a failed start.
         """
         child = restart.children.get(event.pid)
         if event.kind == FORK:
             old_ancestors = restart.lineage[1:]  # of the main process that was stopped
-            if event.value in old_ancestors and event.value != os.getpid():
-                restart.children[event.pid] = _Child(event.value)
+            parent_pid = event.value
+            if parent_pid in old_ancestors and parent_pid != os.getpid():
+                restart.children[event.pid] = _Child(parent_pid)
         elif child and event.kind == EXEC:
             if command := command_line(event.pid):
                 child.commands.append(command)
         elif child:  # the child has exited
-            child.code = event.value
+            exit_code = event.value
+            child.code = exit_code
             # A failed start exited with an error or ran the node's command, and was not killed by a fault.
-            by_fault = event.value in _SIGNALLED and any(node.must_stop for node in self._nodes.values())
-            may_be_failed_start = event.value != 0 or restart.command in child.commands
+            by_fault = exit_code in _SIGNALLED and any(node.must_stop for node in self._nodes.values())
+            may_be_failed_start = exit_code != 0 or restart.command in child.commands
             if by_fault or not may_be_failed_start:
                 del restart.children[event.pid]
 
     def _check_children(self, restart: _Restart) -> None:
-        """Report a crash if a process that was forked during a node's restart looks like a failed start.
+        """Report a crash if a start of the node failed during its restart, judging by process events.
 
-        The crash is certain if a child of the supervisor ran the command of the node or of its launcher, and
-        exited with an error. A lineage is a process followed by its ancestors.
+        The candidates are the processes that were forked and exited during the restart. The crash is certain
+        if the supervisor's child ran a start command and exited with an error. A start command is the node's
+        own, or that of the launcher: the supervisor's child that finally started the node.
+
+        The crash is reported as uncertain if a candidate only might have been a start, or if a start may have
+        gone unobserved.
         """
-        node, new_lineage = restart.node, _lineage(restart.node.pid)
+        node = restart.node
+        new_lineage = _lineage(node.pid)  # the new main process and its ancestors
         is_supervised = not _was_restarted_by_agent(node, new_lineage)
         supervisor, launcher = _supervisor_and_launcher(restart, new_lineage)
         start_commands = {restart.command, *(launcher.commands if launcher else ())}
@@ -222,7 +241,8 @@ class StartAudit:
                 suspect_codes.append(child.code)
         # If the successful start went unseen or events were lost, a failed start may have been missed too.
         may_have_missed_start = launcher is None or not self._saw_all_events(restart)
-        if is_supervised and new_lineage and restart.lineage and may_have_missed_start:
+        knows_old_and_new_process = bool(new_lineage and restart.lineage)
+        if is_supervised and knows_old_and_new_process and may_have_missed_start:
             self._emit("problem", text=_UNOBSERVED.format(node.name), node=node.name)
             suspect_codes.append(None)  # an unknown exit code
         if suspect_codes:
@@ -279,9 +299,13 @@ def _supervisor_and_launcher(restart: _Restart, new_lineage: list[int]) -> tuple
 
 
 def _may_be_node(child: _Child) -> bool:
-    """Return whether a failed child may have been the node, although its command line is not the node's."""
+    """Return whether a supervisor's failed child may have been an attempt to start the node.
+
+    The child did not run the node's own command line, but it may have been a wrapper script. Routine
+    utilities, such as ``pgrep``, are ruled out.
+    """
     if not child.commands:
-        return True  # it ended before it could be read
+        return True  # it exited before its command line could be read
     if child.parent == _INIT:  # init starts many unrelated programs
         return False
     program = os.path.basename(child.commands[-1].split()[0])
@@ -294,10 +318,13 @@ def _is_container_id(node: Node) -> bool:
 
 
 def _rebase_restart_counter(node: Node, pid: int | None, state: SupervisorState) -> None:
-    """Record the difference between the supervisor's restart counter and the node's exit count.
+    """Set the baseline from which the supervisor's further restarts of a node are counted.
 
-    ``pid`` was the node's main process when ``state`` was queried. If that has changed, the counter may be
-    stale, so an existing offset is kept.
+    For example, if the supervisor counts 7 restarts and the agent has seen 2 exits, the offset is 5. If the
+    difference grows later, the agent has missed an exit.
+
+    ``pid`` was the node's main process when ``state`` was queried. If the node has restarted since, the
+    counter may be out of date, so an existing offset is kept.
     """
     if state.restarts is not None and (node.restart_offset is None or node.pid == pid):
         node.restart_offset = state.restarts - node.exit_count

@@ -38,13 +38,16 @@ def by_stream(keys: Iterable[tuple[int, int]]) -> dict[str, str]:
 
 
 def read(text: str) -> list[range]:
-    """Parse a list of ranges, preserving their order. Raises Refused."""
+    """Parse a text such as ``0-41,43`` into ranges, preserving their order. Raises Refused."""
     ranges = []
     parts = text.split(",") if text else []
     for part in parts:
-        # The groups are the first number and, unless it stands alone, the last.
         match = _RANGE.fullmatch(part)
-        if match is None or int(match[2] or match[1]) < int(match[1]):
+        if match is None:
             raise Refused(f"{part!r:.50} is not a range of numbers")
-        ranges.append(range(int(match[1]), int(match[2] or match[1]) + 1))
+        first = int(match[1])
+        last = int(match[2]) if match[2] else first
+        if last < first:
+            raise Refused(f"{part!r:.50} is not a range of numbers")
+        ranges.append(range(first, last + 1))
     return ranges

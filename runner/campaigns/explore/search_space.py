@@ -58,14 +58,17 @@ class GeneratedStep:
     """The tag of a long outage in progress, whose targets this step does not hit."""
 
     def may_share_target(self, other: GeneratedStep) -> bool:
-        """Return whether only the run can show if two steps hit the same node.
+        """Return whether the schedule leaves it open if two steps hit the same node.
 
-        That is the case if one of them targets a role, such as the leader, and their tags do not relate them.
+        For example, one step kills the leader and the other pauses a random node. Only the run shows whether
+        that node is the leader. Return False if neither step targets a role, or if the schedule already
+        settles the question.
         """
-        # A tag identifies a step. ``same_as`` names the step whose target is shared, and ``spares`` the step
-        # whose targets are avoided.
-        are_related = other.tag in (self.tag, self.same_as, self.spares) or self.tag == other.same_as
-        return bool(self.role or other.role) and not are_related
+        is_same_step = other.tag == self.tag
+        shares_target = other.tag == self.same_as or self.tag == other.same_as
+        avoids_target = other.tag == self.spares
+        is_settled = is_same_step or shares_target or avoids_target
+        return bool(self.role or other.role) and not is_settled
 
 
 Schedule = tuple[GeneratedStep, ...]
@@ -90,11 +93,14 @@ class SearchSpace:
     def generate(
         self, rng: random.Random, without: Collection[int] = (), first: int | None = None
     ) -> Schedule:
-        """Generate a random schedule, sorted by start time, from the templates not in ``without``.
+        """Generate a random schedule of fault steps, sorted by start time.
 
-        Templates are given by index. ``first`` fixes the template of the first step. If that is a long
-        outage, it runs alone, because any other step would restart the time in which the quorum must become
-        available. Otherwise, an outage is only ever generated as the first step.
+        ``without`` has the indexes of templates that must not be chosen. ``first`` is the index of the
+        template for the first step; by default, that is random too.
+
+        A long outage can only be the first step, and the other steps then hit the remaining nodes. An outage
+        that is requested with ``first`` runs alone: any other step would restart the time in which the quorum
+        must become available.
         """
         outages = sorted(self.outages.difference(without))
         usable = [n for n in range(len(self.templates)) if n not in without and n not in outages]
@@ -114,7 +120,8 @@ class SearchSpace:
         for tag in later_tags:
             is_last = len(steps) == size - 1
             if is_last and opening.template in outages and rng.random() < CATCH_UP_PROBABILITY:
-                # The last step follows the outage's heal, so the outage becomes its previous step.
+                # Start the last step just after the outage's heal, while its nodes catch up. Move the outage
+                # to the end of the list, so that ``_random_step`` treats it as the previous step.
                 steps = [*steps[1:], opening]
                 at_s = round(self._end_s(opening) + rng.choice(AFTER_HEAL_S), 3)
             else:
@@ -123,9 +130,13 @@ class SearchSpace:
         return from_start(steps)
 
     def _random_outage(self, outages: Sequence[int], tag: int, rng: random.Random) -> GeneratedStep:
-        """Generate a schedule's first step from one of the ``outages`` (template indexes)."""
+        """Generate a long outage as a schedule's first step.
+
+        ``outages`` has the indexes of the templates to choose from. ``tag`` is the new step's ID.
+        """
         template = rng.choice(outages)
         step = GeneratedStep(template, self._picks(self.templates[template], rng), at_s=0, tag=tag)
+        # A step that picks one node may be aimed at the leader or a follower.
         return self._aim(step, earlier=(), rng=rng, is_last=False, prefers_same_victim=False)
 
     def _random_step(
@@ -162,7 +173,11 @@ class SearchSpace:
         return leader_step if nodes_report_leader and self._picks_any_node(leader_step) else random_step
 
     def _picks(self, template: Mapping[str, Any], rng: random.Random) -> tuple[int, ...]:
-        """Pick an option of each choice. Durations are weighted so that each gets the same total time."""
+        """Choose a random option for each ``{any: [...]}`` in a template; return the options' indexes.
+
+        Short durations (``for``) are chosen more often, so that each duration takes up the same total time.
+        For example, 2s is five times as likely as 10s.
+        """
         picks = []
         for key, value in template.items():
             for options in choices_in(value):
@@ -172,9 +187,13 @@ class SearchSpace:
         return tuple(picks)
 
     def _start_after(self, previous: GeneratedStep, rng: random.Random) -> float:
-        """Return a time during the previous fault, or just after its heal or restart."""
+        """Choose a random start time for the step that follows ``previous``.
+
+        The new step either overlaps the previous one, or starts just after its end, while nodes still
+        recover. After a long outage it always overlaps. After a step without a duration it never does.
+        """
         duration_s = self._end_s(previous) - previous.at_s
-        # An overlapping step starts within the first 70% of the previous one. An outage is always overlapped.
+        # An overlapping step starts within the first 70% of the previous one.
         if previous.template in self.outages:
             return round(previous.at_s + rng.uniform(0.05, 0.7) * duration_s, 1)
         if not duration_s or rng.random() < AFTER_HEAL_PROBABILITY:
@@ -190,11 +209,15 @@ class SearchSpace:
         is_last: bool,
         prefers_same_victim: bool,
     ) -> GeneratedStep:
-        """Refine the target of a step that picks one arbitrary node; return any other step unchanged.
+        """Decide which node a step hits, if its template picks one random node. Return the updated step.
 
-        The step avoids the targets of a long outage in progress (``spares``), unless it shares the previous
-        step's victim (``same_as``) or gets a role, such as the leader. It shares the victim by chance, or if
-        ``prefers_same_victim``. ``earlier`` has the schedule's steps so far.
+        There are three possibilities:
+
+        - The previous step's victim (``same_as``). This is chosen by chance, or if ``prefers_same_victim``.
+        - The leader or a follower (``role``). This is chosen by chance, for the first or last step only.
+        - A random node, except the targets of a long outage in progress (``spares``).
+
+        ``earlier`` has the schedule's steps so far. Any other kind of step is returned unchanged.
         """
         if not self._picks_any_node(step):
             return step
@@ -204,7 +227,8 @@ class SearchSpace:
         # While a fault of the same kind is active, the target stays arbitrary.
         if any(self.kind(other) == self.kind(step) for other in active):
             return step
-        if earlier and (previous := earlier[-1]) is not outage:
+        previous = earlier[-1] if earlier else None
+        if previous is not None and previous is not outage:
             victim = self._victim_of(previous)
             if victim and (prefers_same_victim or rng.random() < SAME_VICTIM_PROBABILITY):
                 return replace(step, same_as=previous.tag, role=previous.role, spares=previous.spares)
@@ -225,19 +249,19 @@ class SearchSpace:
         return replace(step, role=role, spares=0) if role else step
 
     def aimed_at_leader(self, schedule: Schedule) -> Schedule:
-        """Aim the first step, and the steps with the same single victim, at the leader instead of that node.
+        """Return a failed trial's schedule with its first victim replaced by "the current leader".
 
-        ``victims`` are the nodes that a step hit in the failed trial, where the victim may have been the
-        leader. Return the schedule unchanged if the nodes report no leader (``election_s`` is None), or if
-        the first step already has a role or did not pick one node at random.
+        For example, the first step killed n3 at random, and n3 may have been the leader. In the result, that
+        step kills whichever node leads. Later steps that picked n3 at random hit that same node.
+
+        The schedule is unchanged if the nodes report no leader, if the first step already targets a role, or
+        if it did not pick exactly one node at random.
         """
         first = schedule[0]
-        if (
-            self.election_s is None
-            or first.role
-            or len(first.victims) != 1
-            or not self._selects_freely(first)
-        ):
+        nodes_report_leader = self.election_s is not None
+        if not nodes_report_leader or first.role:
+            return schedule
+        if len(first.victims) != 1 or not self._selects_freely(first):
             return schedule
 
         def aimed(step: GeneratedStep) -> GeneratedStep:
@@ -249,9 +273,12 @@ class SearchSpace:
         return tuple(aimed(step) for step in schedule)
 
     def _victim_of(self, step: GeneratedStep) -> dict[str, Any]:
-        """Return a selector for one node that a step harms; empty if the step does not choose at random."""
+        """Return a node selector with which a later step can hit one of this step's victims again.
+
+        An example is ``{"of": "kill-17"}``, in which a step's name stands for its targets. The result is
+        empty unless the step picks its targets at random, or is a partition with a known smallest side.
+        """
         if self._selects_freely(step):
-            # A step's name selects its targets. If it may have several, pick one of them.
             has_one_target = step.role or self._picks_any_node(step)
             return {"of": self.name(step)} if has_one_target else {"of": self.name(step), "pick": 1}
         # The victim of a partition is a node on its smallest side.
@@ -321,13 +348,20 @@ class SearchSpace:
     def _start_fields(self, step: GeneratedStep, steps: Schedule, *, is_later_round: bool) -> dict[str, Any]:
         """Return the timeline fields that say when a step starts. ``steps`` are those of its round.
 
-        The step's ``scale`` stretches its times for a slow network, and ``aged`` delays it by a warm-up.
+        A round is a set of steps that begins once the network has recovered from the previous round. ``at``
+        takes the first of these forms that applies:
+
+        - ``end of kill-17 + 0.3s``, if the step closely follows another step's heal.
+        - ``kill-17 + 2s``, if the round's first step waits an unknown time for a recovery or for a leader.
+        - A plain time, such as ``2s``. An ``aged`` step first lets the network warm up for ``AGE_S``.
+
+        The step's ``scale`` stretches its times for a slow network.
         """
         if after_heal := self._after_heal(step, steps):
             return {"at": after_heal}
         first = steps[0]
-        # If the first step waits, for a recovery or for a leader, the others are timed relative to it.
-        if step is not first and (is_later_round or first.role):
+        first_step_waits = is_later_round or bool(first.role)
+        if step is not first and first_step_waits:
             return {"at": f"{self.name(first)} + {(step.at_s - first.at_s) * step.scale:g}s"}
         warm_up_s = AGE_S if step.aged else 0
         at = f"{step.at_s * step.scale + warm_up_s:g}s"
@@ -350,12 +384,17 @@ class SearchSpace:
         return ""
 
     def _targeted(self, step: GeneratedStep, steps: Schedule) -> dict[str, Any]:
-        """Return a step's fields with its random ``pick`` narrowed by the first of these that applies.
+        """Return a step's timeline fields, with a node selector for the target that the search chose.
 
-        - ``same_as``: target the victim of the step with this tag.
+        A template only says how many random nodes to ``pick``. The first of these attributes of the step that
+        applies makes the selector more specific:
+
+        - ``same_as``: target the victim of the step with this tag, which is among the round's ``steps``.
         - ``role``: wait for a leader, then target it or a follower.
         - ``victims``: target the nodes that the step hit in a failed trial.
         - ``spares``: avoid the targets of the outage with this tag.
+
+        A template without ``pick``, or with its own ``where`` filter, keeps its selector.
         """
         fields, kind = self.written(step), self.kind(step)
         fault = fields.get(kind)
@@ -411,12 +450,8 @@ def upgrades(network: Network) -> list[dict[str, Any]]:
 def from_start(steps: Sequence[GeneratedStep]) -> Schedule:
     """Sort the steps and shift them so that the first starts at 0."""
     earliest_s = min((step.at_s for step in steps), default=0)
-    return tuple(
-        sorted(
-            (replace(step, at_s=round(step.at_s - earliest_s, 3)) for step in steps),
-            key=lambda step: step.at_s,
-        )
-    )
+    shifted = [replace(step, at_s=round(step.at_s - earliest_s, 3)) for step in steps]
+    return tuple(sorted(shifted, key=lambda step: step.at_s))
 
 
 def _step_with_tag(tag: int, steps: Schedule) -> GeneratedStep | None:

@@ -57,17 +57,19 @@ def decide(
     # The gate's allowance of inconclusive trials does not excuse a failed container or an unreadable journal.
     # These two rules are listed only if they found one.
     inexcusable = (rules.containers(results, interrupted), rules.journals([*results, *interrupted]))
-    checked_rules = (
-        *(rule for rule in inexcusable if rule.gaps),
-        rules.inconclusive(gate, results),
-        *(rules.never(name, tallies, [*results, *interrupted]) for name in gate.rules.never),
-        *(coverage.covers(defect, tallies, results) for defect in gate.rules.covers),
-        *([rules.undisturbed(gate, tallies)] if gate.undisturbed else []),
-        rules.held(gate, tallies, results),
-        *([] if gate.rules.slower is None else [rules.slower(gate.rules.slower, tallies, baseline)]),
-        rules.inputs(tallies, results),
-        rules.records(gate, results, problems),
-    )
+    checked_rules = [rule for rule in inexcusable if rule.gaps]
+    checked_rules.append(rules.inconclusive(gate, results))
+    for name in gate.rules.never:
+        checked_rules.append(rules.never(name, tallies, [*results, *interrupted]))
+    for defect in gate.rules.covers:
+        checked_rules.append(coverage.covers(defect, tallies, results))
+    if gate.undisturbed:
+        checked_rules.append(rules.undisturbed(gate, tallies))
+    checked_rules.append(rules.held(gate, tallies, results))
+    if gate.rules.slower is not None:
+        checked_rules.append(rules.slower(gate.rules.slower, tallies, baseline))
+    checked_rules.append(rules.inputs(tallies, results))
+    checked_rules.append(rules.records(gate, results, problems))
     answer, reasons = _conclude(gate, tallies, checked_rules)
     unique_reasons = tuple(dict.fromkeys(reasons))
     return Decision(
@@ -75,7 +77,7 @@ def decide(
         unique_reasons,
         tallies,
         is_settled=answer != "cannot tell",
-        rules=checked_rules,
+        rules=tuple(checked_rules),
         interrupted=tuple(interrupted),
     )
 

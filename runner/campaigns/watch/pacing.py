@@ -41,7 +41,11 @@ class Pace:
         return UNHEALTHY_NETWORK if past and past[-1].result.unhealthy else "pause"
 
     def _earliest(self, past: Sequence[HistoryEntry], now: datetime) -> datetime:
-        """Return when the pause between trials ends, or now if the clock was set back by more than that."""
+        """Return the earliest start of the next trial: the end of the pause after the last one, or else now.
+
+        If the last trial seems to end more than one pause in the future, the system clock was set back.
+        Waiting for that time could take very long, so return now.
+        """
         if not past:
             return now
         last_end, pause = past[-1].ended, self._pause(past[-1])
@@ -62,14 +66,14 @@ def estimated_duration_s(past: Sequence[HistoryEntry], series: str) -> float:
 
 
 def next_trial(series: Sequence[Series], past: Sequence[HistoryEntry]) -> GateTrial:
-    """Choose the next trial by round-robin, weighted by each series' ``times``.
+    """Choose the next trial, from the series that is furthest behind its share of the trials.
 
-    A trial that found the network unhealthy is repeated.
+    A series' ``times`` is its weight: one with ``times: 2`` runs twice as often as one with ``times: 1``. A
+    past trial that found the network unhealthy does not count, so it is repeated.
     """
+    counted_trials = [entry.result.trial for entry in past if not entry.result.unhealthy]
     trial_counts = {
-        candidate.name: sum(
-            entry.result.trial.series == candidate.name and not entry.result.unhealthy for entry in past
-        )
+        candidate.name: sum(trial.series == candidate.name for trial in counted_trials)
         for candidate in series
     }
     chosen = min(series, key=lambda candidate: trial_counts[candidate.name] / candidate.times)

@@ -205,7 +205,12 @@ class ActivityServer:
             self._dispatch(queued_message)
 
     def _check(self, message: Message) -> None:
-        """Validate an activity in a guarded process. A probe with fork-safe imports gets a fork server."""
+        """Validate an activity in a child process, and respond with the problem, if any.
+
+        Validation imports the activity's modules. If it is a probe and those imports have no side effects,
+        also start a fork server: a copy of this server that has the modules loaded, so that repeated calls
+        start fast.
+        """
         activity = message["activity"]
 
         def work() -> dict[str, Any]:

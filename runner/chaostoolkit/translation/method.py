@@ -51,13 +51,15 @@ class Method:
         label = f"activity '{given_name}'" if given_name else f"activity {number} of the method"
         raw = third_party.resolve_ref(raw, self.activities)
         if not isinstance(raw, Mapping):
-            # This call only records the omission.
+            # This is not an activity. ``supported_fields`` rejects it, and adds the reason to ``left_out``.
             third_party.supported_fields(raw, Activity, label, self.left_out)
             return
         before_s, after_s, unresolved_pauses = _pauses(raw.get("pauses"))
         if func := seatrial_activities.func_of(raw):
             self._seatrial_action(func, raw, label, before_s, after_s)
             return
+        # Any other activity is third-party. Its ``background`` and numeric pauses become the steps' timing.
+        # Other pauses, such as ``${pause}``, stay among the fields that are checked for support.
         without_timing = {k: v for k, v in raw.items() if k not in ("background", "pauses")}
         fields = third_party.supported_fields(
             {**without_timing, **unresolved_pauses}, Activity, label, self.left_out
@@ -89,10 +91,13 @@ class Method:
     def _seatrial_action(
         self, func: str, raw: Mapping[str, Any], label: str, before_s: float, after_s: float
     ) -> None:
-        """Convert a Seatrial action. It returns once active, so its start anchors the next step.
+        """Convert a Chaos Toolkit activity that calls Seatrial's function ``func``.
 
-        ``before_s`` and ``after_s`` are the action's pauses. A fault is appended to ``steps``, a ``wait``
-        delays the next step, and anything else is recorded in ``left_out`` under ``label``.
+        A fault becomes a timeline step. In Chaos Toolkit, such an action returns as soon as the fault is
+        active, so the next step is timed from this step's start and not from its end. A ``wait`` only delays
+        the next step. Anything else is recorded in ``left_out`` under ``label``.
+
+        ``before_s`` and ``after_s`` are the action's pauses.
         """
         kind = func.removeprefix("actions.")
         try:
@@ -120,10 +125,13 @@ class Method:
             self.anchor, self.pause_s = name, after_s
 
     def _wait(self, arguments: Mapping[str, Any], label: str, before_s: float, after_s: float) -> None:
-        """Apply a ``wait`` action's time or condition to the next step.
+        """Convert a ``wait`` action, which has no step of its own, by delaying the next step.
 
-        That step starts ``pause_s`` after ``anchor``, once the condition ``until`` holds. ``before_s`` and
-        ``after_s`` are the action's own pauses. ``label`` names the action in ``left_out``.
+        The argument ``at`` gives the next step's start time. ``when`` and ``within`` become its start
+        condition, which is kept in ``self.until``. The action's own pauses, ``before_s`` and ``after_s``, add
+        to the delay, except that ``at`` overrides ``before_s``.
+
+        An invalid ``at`` is recorded in ``left_out`` under ``label``.
         """
         if "at" in arguments:
             try:
@@ -141,10 +149,13 @@ class Method:
         self.pause_s += after_s
 
     def _wait_until(self, start: Moment, offset_s: float, label: str) -> None:
-        """Schedule the next step at ``start``, which is ``offset_s`` seconds after its own anchor.
+        """Make the next step start at the time ``start`` of a ``wait`` action.
 
-        A time whose anchor is ``steady`` is absolute: it counts from the start of the timeline, for which
-        ``self.anchor`` is empty. ``label`` names the ``wait`` action in ``left_out``.
+        A time is an anchor plus an offset. For example, ``end of split + 5s`` has the anchor ``end of
+        split``, and ``offset_s`` is 5. A plain time, such as ``30s``, is absolute: its anchor is the steady
+        state, at which the timeline starts.
+
+        ``label`` names the action in the list of omissions, ``left_out``.
         """
         is_absolute = start.anchor == "steady"
         # An absolute time cannot also wait for the previous activity to end.
@@ -152,9 +163,12 @@ class Method:
             reason = f"the next step starts at {start}, even if that is before the {self.anchor}"
             self.left_out.append(Omission(f"the wait for the step before {label}", reason))
         # An absolute time that earlier pauses have already passed causes no further wait.
-        earliest_s = self.pause_s if is_absolute and not self.anchor else offset_s
-        anchor = "" if is_absolute else str(replace(start, plus=Duration(0)))
-        self.anchor, self.pause_s = anchor, max(offset_s, earliest_s)
+        was_absolute = not self.anchor
+        if is_absolute and was_absolute:
+            offset_s = max(offset_s, self.pause_s)
+        start_without_offset = replace(start, plus=Duration(0))
+        self.anchor = "" if is_absolute else str(start_without_offset)
+        self.pause_s = offset_s
 
     def next_start(self, more_s: float = 0.0) -> str:
         """Return the ``at`` value for the next activity, delayed by ``more_s``."""

@@ -206,8 +206,8 @@ def _check_cgroups() -> Capability:
     """Check the CPU, memory and I/O cgroup controllers with a real process."""
     remedy = "resource limits need root or a delegated cgroup: systemd-run --user --scope -p Delegate=yes"
     labels = {CPU: "CPU", MEMORY: "memory", IO: "disk I/O"}
-    Owner.claim()
-    # ``works`` returns None if the controller can be used, and otherwise the reason why not.
+    Owner.claim()  # record this process as the owner of the cgroups that the check creates
+    # ``works`` tries a controller. It returns None on success, and otherwise the error message.
     errors = {controller: works(controller) for controller in labels}
     working = [labels[controller] for controller, error in errors.items() if error is None]
     problems = [f"{labels[controller]}: {error}" for controller, error in errors.items() if error is not None]
@@ -235,7 +235,7 @@ def _ptrace_remedy() -> str:
 
 
 def _vdso_remedy() -> str:
-
+    """Return the advice for a machine on which clock skew cannot patch the vDSO."""
     if platform.machine() not in ARCHITECTURES:
         return f"clock skew needs an {' or '.join(ARCHITECTURES)} CPU; all other faults work"
     return "clock skew needs ptrace to patch the vDSO: see the ptrace check above"

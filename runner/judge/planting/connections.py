@@ -15,7 +15,11 @@ from runner.observers.peer_lists import ID_FACT, PREFIX
 
 
 def lose(events: Events, node: str, at: float) -> Planted | NotPlanted:
-    """Remove all connections of a node from ``at`` on. Its chain is left unchanged."""
+    """Plant the defect "lost connections": a node has no peers from ``at`` on, but its chain is unchanged.
+
+    If that changes no event, return the reason: ``UNOBSERVED`` if the journal has no peer graph edges at all,
+    otherwise ``NO_EFFECT``.
+    """
     changed = disconnect(events, node, at, inf)
     began = samples.first_change(events, changed)
     if began is not None:
@@ -27,12 +31,16 @@ def lose(events: Events, node: str, at: float) -> Planted | NotPlanted:
 
 
 def disconnect(events: Events, node: str, start: float, end: float) -> list[Event]:
-    """Return the events without the node's edges, peer list entries and peer counts in ``[start, end)``."""
+    """Return a copy of the journal in which ``node`` appears to have no connections in ``[start, end)``.
+
+    Its edges are removed from the observed peer graphs. The nodes' own reports are changed to match: the node
+    lists no peers, and each of its peers reports one peer fewer.
+    """
     changed, neighbours = _without_edges(events, node, start, end)
     directory = _directory(events)
 
     def edit(t: float, state: RecordedNode) -> tuple[Mapping[str, Any], Entry]:
-        """Return one node's peer lists and peer count in a sample, without the disconnected node."""
+        """Return one node's changed peer facts in a sample, and its sample entry, which stays the same."""
         # Learn the nodes' peer IDs from every sample, so that peer lists can be resolved to node names.
         if peer_id := (state.entry.get("facts") or {}).get(ID_FACT):
             directory.add_id(state.name, peer_id)
@@ -40,7 +48,8 @@ def disconnect(events: Events, node: str, start: float, end: float) -> list[Even
             return {}, state.entry
         facts = _peer_lists_without(node, state, directory)
         listed_the_node = bool(facts)
-        if isinstance(count := state.facts.get("peers"), int | float) and count > 0:
+        count = state.facts.get("peers")
+        if isinstance(count, int | float) and count > 0:
             if state.name == node:
                 facts["peers"] = 0
             elif listed_the_node or state.name in neighbours.get(t, ()):
@@ -84,9 +93,13 @@ def _directory(events: Events) -> PeerDirectory:
 def _without_edges(
     events: Events, node: str, start: float, end: float
 ) -> tuple[list[Event], dict[float, set[str]]]:
-    """Return the events without a node's edges in the peer graphs sampled in ``[start, end)``.
+    """Remove a node's edges from the peer graphs that were sampled in ``[start, end)``, called the cut.
 
-    Also return, for each of those sample times, the nodes at both ends of its recorded overlay edges.
+    A sample lists only the graphs that changed. So graphs are rewritten at three points: where the cut
+    begins, where they change during the cut, and where the cut ends and the edges must return.
+
+    Return the new events, and a mapping from each sample time in the cut to the node's original neighbours in
+    the overlay graph. A nonempty set of neighbours includes the node itself.
     """
     result = list(events)
     neighbours: dict[float, set[str]] = {}

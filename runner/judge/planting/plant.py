@@ -20,14 +20,18 @@ def plant(
     load: str | None = None,
     layers: Sequence[Collection[str]] = (),
 ) -> Planted | NotPlanted:
-    """Return the journal with a defect at ``node`` from the run-clock time ``at`` on.
+    """Return a copy of a journal that looks as if ``node`` had a defect from the run-clock time ``at`` on.
 
-    ``events`` is not modified. A ``halt`` affects all nodes, whatever ``node`` is.
+    Judging the copy shows whether the scenario would have detected the defect. If the defect cannot be
+    planted, return the reason. A ``halt`` affects all nodes, whatever ``node`` is.
 
-    With ``is_permanent=False``, the node recovers at once from a ``crash`` or ``rollback``; the other defects
-    always last. ``counters`` names numeric facts that rise with the chain, besides ``height`` and all points.
-    ``load`` names the workload of a ``lost_write`` (default: the first that is read back at the node).
-    ``layers`` has the nodes of each layer, which halt at heights of their own.
+    The keyword arguments apply only to some defects:
+
+    - ``is_permanent``: if False, the node recovers at once from a ``crash`` or ``rollback``.
+    - ``counters``: further numeric facts that rise with the chain, and so must stop or fall with it. The
+      height and the facts that identify a block need not be listed.
+    - ``load``: the workload of a ``lost_write``. Default: the first that is read back at the node.
+    - ``layers``: the nodes of each layer. In a ``halt``, each layer stops at its own height.
     """
     match defect:
         case "crash":

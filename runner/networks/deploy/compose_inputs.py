@@ -62,9 +62,11 @@ def inputs_of(files: Sequence[str]) -> list[str]:
 
 
 def _named_input(key: str, text: str, base: str, project: str) -> str | None:
-    """Return the existing path that the Compose entry ``key: text`` names relative to ``base``, if any.
+    """Return the local file or folder to which the Compose entry ``key: text`` refers, or None.
 
-    An absolute path, or a folder that contains the folder ``project``, gives None.
+    For example, ``volumes: [./config:/etc/app]`` refers to ``config`` in the folder ``base``. Only relative
+    paths that exist count. A folder that contains the ``project`` folder does not count, because it also
+    holds unrelated files.
     """
     is_mount = key in _MOUNT_KEYS and text.startswith(".")
     is_path = is_mount or key in _PATH_KEYS
@@ -107,9 +109,10 @@ def _is_input(path: Path, project: str) -> bool:
 
 
 def variables_of(files: Sequence[str]) -> set[str]:
-    """Return the variables that these Compose files (absolute paths) may take from the shell.
+    """Return the shell variables on which the deployment of these Compose files (absolute paths) may depend.
 
-    Included files and environment files count too. The top-level ``secrets`` are not inputs.
+    These are the variables that a file interpolates, as in ``${TAG}``, or passes on without a value. Included
+    Compose files and environment files are searched too. The top-level ``secrets`` section is skipped.
     """
     project = os.path.dirname(files[0])
     names, env_files = set(_IMPLICIT), set()
@@ -123,7 +126,11 @@ def variables_of(files: Sequence[str]) -> set[str]:
             if keys[1:2] == ("secrets",):
                 continue
             names.update(_INTERPOLATION.findall(node.value), _inherited(keys, node))
-            if keys[-1] not in _PATH_KEYS or not os.path.isfile(path := os.path.join(base, node.value)):
+            # If the value names an environment file or another Compose file, search that file too.
+            if keys[-1] not in _PATH_KEYS:
+                continue
+            path = os.path.join(base, node.value)
+            if not os.path.isfile(path):
                 continue
             if "env_file" in keys:
                 env_files.add(path)
@@ -146,17 +153,19 @@ def _env_file_variables(path: str) -> list[str]:
 
 
 def _inherited(keys: tuple[str, ...], node: yaml.ScalarNode) -> list[str]:
-    """Return the variable that a Compose entry takes from the shell because it has no value, if any.
+    """Return the name of the variable that a Compose entry takes from the shell, as a list of 0 or 1 names.
 
-    This applies to ``environment`` and ``build.args``, as a list (``- NAME``) or a mapping (``NAME:``).
-    ``keys`` is the path to the YAML ``node``; merge keys (``<<``) in it are ignored.
+    In ``environment`` and ``build.args``, an entry without a value gets the shell's value. It is written as
+    ``- NAME`` in a list, or as ``NAME:`` in a mapping. ``keys`` is the path to the YAML scalar ``node``.
     """
-    keys = tuple(key for key in keys if key != "<<")
+    section_keys = tuple(key for key in keys if key != "<<")  # ignore YAML merge keys
     if node.tag.endswith(":null"):  # ``NAME:``, whose last key is the variable
-        keys, names = keys[:-1], [keys[-1]]
+        names = [section_keys[-1]]
+        section_keys = section_keys[:-1]
     else:
         names = _WITHOUT_VALUE.findall(node.value)
-    return names if any(keys[-len(section) :] == section for section in _INHERITING) else []
+    is_inheriting_section = any(section_keys[-len(section) :] == section for section in _INHERITING)
+    return names if is_inheriting_section else []
 
 
 def _scalars(file: str, skipped: Collection[str] = ()) -> Iterator[tuple[tuple[str, ...], yaml.ScalarNode]]:

@@ -7,15 +7,20 @@ from runner.records.events import evidence, nodes, observations, run, workloads
 
 
 def kinds(*declarations: Any) -> tuple[str, ...]:
-    """Return the ``event`` values of event classes, or of unions of them. Other types have none."""
-    classes = (
-        event_class
-        for declaration in declarations
-        for event_class in get_args(declaration) or [declaration]  # a union's members, or the class itself
-    )
-    fields = (getattr(event_class, "__annotations__", {}).get("event") for event_class in classes)
-    # The field is ``NotRequired[Literal["kind"]]``, so it is unwrapped twice.
-    return tuple(get_args(get_args(field)[0])[0] for field in fields if field)
+    """Return the kinds of event, such as ``"sample"``, that event classes or unions of them declare.
+
+    A class declares its kind in the annotation ``event: NotRequired[Literal["sample"]]``. Types without an
+    ``event`` field are skipped.
+    """
+    event_kinds = []
+    for declaration in declarations:
+        event_classes = get_args(declaration) or [declaration]  # a union's members, or the class itself
+        for event_class in event_classes:
+            annotation = getattr(event_class, "__annotations__", {}).get("event")
+            if annotation:
+                literal = get_args(annotation)[0]
+                event_kinds.append(get_args(literal)[0])
+    return tuple(event_kinds)
 
 
 EVENTS: Mapping[str, Any] = {

@@ -54,15 +54,19 @@ class Track:
         return self._now.get(node)
 
     def encoded(self, nodes: Sequence[str]) -> dict[str, Any]:
-        """Encode the track for ``page.js`` as distinct rows plus each node's row index.
+        """Encode the track compactly for the report's script, ``page.js``.
 
-        A row is a flat list of pairs: samples since the previous change, and the difference from the last
-        known value (null if unknown). Strings are indexes into ``texts``; fractional numbers are in
-        thousandths (``per``).
+        Nodes with identical changes share one of the ``rows``, and ``of`` has each node's row index. A row
+        has two numbers for each change: the samples since the previous change, and the difference from the
+        last known value (null if the value is unknown). For example, the value 10 at sample 3 and 12 at
+        sample 7 give ``[3, 10, 4, 2]``.
+
+        All values are integers. A text is stored as its index in ``texts``. A number is multiplied by
+        ``per``, which is 1000 if any number has a fraction.
         """
         texts: dict[str, int] = {}
         distinct_rows: dict[tuple[Any, ...], int] = {}
-        # Nodes with identical changes share a row. The changes alternate sample indexes and values.
+        # A node's changes alternate sample indexes and values. Number each distinct list of changes.
         row_indexes = [
             distinct_rows.setdefault(tuple(self._changes.get(node, ())), len(distinct_rows)) for node in nodes
         ]

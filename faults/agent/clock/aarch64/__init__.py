@@ -76,15 +76,23 @@ def _frames(stack: bytes) -> list[ThreadPosition]:
 
 
 def _may_return_to_blob(position: ThreadPosition, stack_top: bytes, blob_range: tuple[int, int]) -> bool:
-    """Return whether the link register or the stack may hold a return address into the injected code."""
+    """Return whether a thread may still return into the blob, the code that was injected to skew clocks.
+
+    A return address is either in the link register or saved on the stack. So any word in those places that
+    points into the blob's address range counts. If the link register is unknown, assume that it does.
+    """
     if position.link is None:
         return True
-    # ``& ~7`` rounds the length down to whole 8-byte words.
-    stack_words = (word for (word,) in struct.iter_unpack("<Q", stack_top[: len(stack_top) & ~7]))
+    whole_words_length = len(stack_top) // 8 * 8
+    stack_words = [word for (word,) in struct.iter_unpack("<Q", stack_top[:whole_words_length])]
     blob_start, blob_end = blob_range
-    # The mask removes the pointer authentication code from a signed return address.
-    offsets_in_blob = ((word - blob_start) & _ADDRESS_MASK for word in (position.link, *stack_words))
-    return any(offset < blob_end - blob_start for offset in offsets_in_blob)
+    for word in (position.link, *stack_words):
+        # The mask removes the pointer authentication code from a signed return address. It also turns the
+        # negative offset of an address below the blob into a large one.
+        offset_in_blob = (word - blob_start) & _ADDRESS_MASK
+        if offset_in_blob < blob_end - blob_start:
+            return True
+    return False
 
 
 def _restart_syscall(tid: int, registers: Registers) -> bool:

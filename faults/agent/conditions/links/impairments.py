@@ -114,16 +114,17 @@ Number = Callable[[Key], int]
 
 
 def lay_out_all(links: Links, addresses: Addresses, number: Number, *, by_source: bool) -> Layout:
-    """Compute the packet classification maps for the namespace that routes between all local nodes.
+    """Assign a traffic class to each shaped link, for the namespace that routes between all local nodes.
 
-    A packet is classified in two steps: its source address gives a group number (``groups``), and that group
-    and its destination address give a traffic class (``classes``).
+    A map entry for each pair of nodes would be too large, so a packet is classified in two steps. ``groups``
+    maps its source address to a group number. ``classes`` maps that group and its destination address to a
+    class number.
 
-    Normally, each block (set of nodes) of senders is one group. With ``by_source``, each source of a
-    rate-limited link gets its own group and class, so that links do not share bandwidth.
+    Normally, each block (set of nodes) of senders is one group. With ``by_source``, a block that has a
+    rate-limited link is split into one group for each sender, so that the senders do not share the bandwidth.
 
-    ``addresses`` returns a node's packed addresses. ``number`` returns the class number for an impairment and
-    the node that the class is reserved for, if any.
+    ``addresses(node)`` returns a node's packed addresses. ``number((impairment, node))`` returns the number
+    of the class that is reserved for the node, or of the shared class if the node is "".
     """
     groups: dict[bytes, int] = {}
     classes: dict[tuple[int | bytes, bytes], int] = {}
@@ -132,7 +133,7 @@ def lay_out_all(links: Links, addresses: Addresses, number: Number, *, by_source
     }
     group_numbers: dict[tuple[int, str], int] = {}  # (block, owner) → a number, in order of first use
     for from_block, to_block, impairment in links.shaped:
-        # The empty owner stands for all nodes of the block, which then share one group.
+        # A group's owner is its only sender, or "" if the group is the whole block.
         owners = links.blocks[from_block] if from_block in per_source_blocks else [""]
         for owner in owners:
             group = group_numbers.setdefault((from_block, owner), len(group_numbers))
@@ -150,11 +151,16 @@ def lay_out_all(links: Links, addresses: Addresses, number: Number, *, by_source
 def lay_out_of(
     links: Links, addresses: Addresses, number: Number, own: Collection[str], *, sending: bool
 ) -> Layout:
-    """Compute the classification maps for packets that the nodes ``own`` send (if ``sending``) or receive.
+    """Assign a traffic class to each shaped link of the nodes ``own``, for use in their own namespace.
 
-    The result maps each (source address, destination address) directly to a traffic class. When sending, each
-    destination of a rate-limited link gets its own class. ``addresses`` returns a node's packed addresses.
-    ``number`` returns the class number for an impairment and the node that the class is reserved for, if any.
+    With ``sending``, the links from those nodes are classified, otherwise the links to them. The result maps
+    (source address, destination address) to a class number.
+
+    Links with the same impairment normally share a class. When sending, a rate-limited link gets a class that
+    is reserved for its destination, so that destinations do not share the bandwidth.
+
+    ``addresses(node)`` returns a node's packed addresses. ``number((impairment, node))`` returns the number
+    of the class that is reserved for the node, or of the shared class if the node is "".
     """
     classes: dict[tuple[int | bytes, bytes], int] = {}
     for from_block, to_block, condition in links.shaped:
@@ -190,6 +196,7 @@ def reject_indistinguishable(namespaces: Mapping[str, int], addresses: Mapping[s
 
     Both mappings are keyed by node name. A namespace is given by its inode, or 0 if the node has none now.
     """
+    # Namespace inode or address → the first node that has it. ``setdefault`` returns that node.
     first_owner: dict[int | str, str] = {}
     for name, inode in namespaces.items():
         if inode and first_owner.setdefault(inode, name) != name:

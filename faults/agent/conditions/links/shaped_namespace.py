@@ -69,7 +69,11 @@ class ShapedNamespace:
             self._links_by_record[record_number] = unrecorded_links
 
     def add_classes(self, wanted: Mapping[int, Mapping[int, Impairment]]) -> Iterator[None]:
-        """Create missing classes (by interface and number), yielding between batches. Raises OSError."""
+        """Create the tc classes that do not exist yet. Raises OSError.
+
+        ``wanted`` maps interface index → class number → impairment. This generator yields between batches of
+        work, so that the caller can let other tasks run.
+        """
         if self.trees is None:  # without netem there are no qdiscs
             return
         # Interfaces whose qdiscs another program has changed are rebuilt from scratch.
@@ -79,7 +83,8 @@ class ShapedNamespace:
         try:
             yield from self.trees.add(wanted)
         except OSError as problem:
-            # If the kernel allows no other netem beside a duplicating one, delete the old classes first.
+            # Some kernels refuse (EINVAL) to put a netem that duplicates packets on one interface with any
+            # other netem. The conflict may be with classes that are no longer wanted: delete those and retry.
             obsolete = {
                 number for link in wanted for number in self.trees.classes(link) if number not in wanted[link]
             }

@@ -224,6 +224,7 @@ def _encode_name(host: str) -> bytes:
     except UnicodeError:
         labels = [b""]  # an empty label is rejected below
     # DNS allows 63 bytes per label, and 255 per name, including the length bytes and the final zero.
-    if not all(0 < len(label) < 64 for label in labels) or sum(map(len, labels)) + len(labels) > 254:
+    encoded_length = sum(1 + len(label) for label in labels) + 1
+    if not all(1 <= len(label) <= 63 for label in labels) or encoded_length > 255:
         raise Refused(f"resolve: {host!r} is not a host name")
     return b"".join(bytes([len(label)]) + label for label in labels) + b"\0"

@@ -55,12 +55,17 @@ class Service:
         return body
 
     def _reflect(self, **field: Any) -> list[bytes]:
-        """Return the file descriptors for a reflection request, from the cache or else from the node."""
+        """Return the protobuf file descriptors that a reflection request yields, using the cache ``files``.
+
+        The single keyword argument is the request, such as ``file_containing_symbol="pkg.Service"``. Raises
+        TypeMissing if the descriptors are not cached and the node must not be queried (``fetch`` is None).
+        """
         (key,) = field.items()  # the request's only field, as (name, value)
         if key not in self.files:
             if self.fetch is None:
                 raise TypeMissing
-            self.files[key] = _reflect(self.fetch, ServerReflectionRequest(**field).SerializeToString())
+            request = ServerReflectionRequest(**field).SerializeToString()
+            self.files[key] = _reflect(self.fetch, request)
         return self.files[key]
 
 

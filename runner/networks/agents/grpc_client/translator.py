@@ -62,11 +62,16 @@ class GrpcTranslator:
         self._amending = threading.Lock()
 
     def request(self, do: str, fields: Mapping[str, Any], within_s: float) -> Any:
-        """Send a request of type ``do`` to the agents, with its gRPC queries serialized. Raises LinkError.
+        """Send a request to the agents, with its gRPC queries serialized, and return their reply.
 
-        ``fetch`` runs queries once. ``amend`` changes polled queries, and ``heights`` sets the block heights
-        that they ask for; both address queries by key in ``fields["of"]``. Any other request replaces the
-        polled queries. Return the agents' reply.
+        ``do`` is the type of the request:
+
+        - ``fetch`` runs queries once.
+        - ``amend`` changes polled queries. ``fields["of"]`` maps query keys to the changes.
+        - ``heights`` sets the block heights to query next. ``fields["of"]`` maps query keys to the heights.
+        - Any other type, such as ``observe``, replaces the polled queries with those in ``fields["fetch"]``.
+
+        Raises LinkError.
         """
         if do == "fetch":
             return self._fetch(fields, within_s)
@@ -75,10 +80,12 @@ class GrpcTranslator:
                 changes = {key: self._apply_amendment(key, change) for key, change in fields["of"].items()}
                 return self._send(do, {"of": changes}, within_s)
         if do == "heights":
-            polled = {key: self._polled[key] for key in fields["of"] if key in self._polled}
-            calls = {key: self._request_fields(query, fields["of"][key]) for key, query in polled.items()}
+            heights = fields["of"]
+            grpc_queries = {key: self._polled[key] for key in heights if key in self._polled}
+            calls = {key: self._request_fields(query, heights[key]) for key, query in grpc_queries.items()}
             return self._send(do, {**fields, "calls": calls}, within_s)
-        return self._send(do, {**fields, "fetch": self._register(fields.get("fetch") or ())}, within_s)
+        agent_queries = self._register(fields.get("fetch") or ())
+        return self._send(do, {**fields, "fetch": agent_queries}, within_s)
 
     def _register(self, entries: Sequence[Mapping[str, Any]]) -> list[Mapping[str, Any]]:
         """Replace the polled gRPC queries; return the entries for the agent, with serialized requests."""
@@ -126,12 +133,15 @@ class GrpcTranslator:
         return {**change, **self._request_fields(self._polled[key])}
 
     def _request_fields(self, polled: _Polled, height: int | str | None = None) -> dict[str, Any]:
-        """Return the fields that give the agent a polled query's serialized gRPC request.
+        """Serialize a polled query's gRPC request, and return the query fields that carry it to the agent.
 
-        ``message`` is None, so that the agent only connects, while the protobuf types or a parameter (a fact
-        or the block height) are missing, or if the request cannot be serialized.
+        ``height`` is the block height to request, if the query has one. If no request can be built, return
+        ``{"message": None}``, on which the agent only connects to the node.
         """
-        if polled.service is None or polled.entry.get("pending") or (polled.is_template and height is None):
+        if polled.service is None:  # the protobuf types are not loaded yet
+            return {"message": None}
+        awaits_fact = polled.entry.get("pending")
+        if awaits_fact or (polled.is_template and height is None):  # a parameter is missing
             return {"message": None}
         params = polled.entry.get("post")
         try:
@@ -143,16 +153,20 @@ class GrpcTranslator:
     # -- samples
 
     def decode(self, sample: Mapping[str, Any]) -> dict[str, Any]:
-        """Return a sample with its gRPC responses as JSON. Never waits, so a link's reader may call it.
+        """Return a copy of an agent's sample in which the gRPC responses are JSON instead of protobuf.
 
         A sample has two mappings by query key. ``answers`` has True for a response, or else the reason for
         the failure. ``bodies`` has the responses that changed since the previous sample.
+
+        Decoding needs the node's protobuf types. They are marked as stale if the node may have restarted,
+        because it may then run another version. Types are loaded in the background, so this method never
+        blocks.
         """
         answers, bodies = dict(sample.get("answers", {})), dict(sample.get("bodies", {}))
         for key, polled in self._polled.items():
-            # A node with a new process (``born``) may have other protobuf types.
-            polled.is_stale |= polled.entry["node"] in sample.get("born", ())
-            # A new response stays in ``received`` until it is decoded; the raw messages are never passed on.
+            has_new_process = polled.entry["node"] in sample.get("born", ())
+            polled.is_stale |= has_new_process
+            # Move a new protobuf response out of the sample. ``_decode_response`` puts the JSON in its place.
             if key in bodies:
                 polled.received, polled.decoded_by = bodies[key], None
                 bodies[key] = ""
@@ -164,8 +178,8 @@ class GrpcTranslator:
                 answers[key] = self._decode_response(key, polled, bodies)
             elif outcome is not None:
                 answers[key] = redact(outcome)[:MAX_REASON_CHARS]
-                # A refused or reset connection may also mean a restart.
-                polled.is_stale |= outcome in ("refused", "reset")
+                may_have_restarted = outcome in ("refused", "reset")
+                polled.is_stale |= may_have_restarted
         return {**sample, "answers": answers, "bodies": bodies}
 
     def _decode_response(self, key: str, polled: _Polled, bodies: dict[str, str]) -> bool | str:
@@ -206,9 +220,11 @@ class GrpcTranslator:
             polled.is_loading = False
 
     def _load_types(self, key: str, polled: _Polled, received: str) -> None:
-        """Load the protobuf types of a polled query and of the ``received`` response.
+        """Load the protobuf types that a polled query needs. This blocks, so it runs in a background thread.
 
-        On success, send the agent the serialized request. On failure, store the reason in ``polled.error``.
+        ``received`` is the query's latest serialized response, or empty. On success, the query gets a new
+        JSON/protobuf converter (``polled.service``), and the agent gets the serialized request. On failure,
+        the reason is stored in ``polled.error``, and a later sample tries again.
         """
         # Reuse the descriptor files that are already loaded, unless the node may have restarted.
         files = polled.service.files if polled.service and not polled.is_stale else {}
@@ -220,8 +236,8 @@ class GrpcTranslator:
                 if received:
                     service.body(received)
                 service.request(substitute_height(polled.entry.get("post"), 0))  # any height will do
-            # Without ``fetch``, later conversions never wait for the node.
-            service.fetch, polled.service = None, service
+            service.fetch = None  # turn off reflection, so that later conversions never wait for the node
+            polled.service = service
             # Unless the query was replaced meanwhile, an empty amendment sends its serialized request.
             if self._polled.get(key) is polled:
                 self.request("amend", {"of": {key: {}}}, LINK_GRACE_S)
@@ -272,17 +288,9 @@ class GrpcTranslator:
     def _call(self, entry: Mapping[str, Any], timeout_s: float) -> dict[str, Any]:
         """Make the gRPC call that the query ``entry`` describes, and return the response with a JSON body.
 
-        A LinkError is raised; any other failure is returned as an error response. The call reuses the
-        protobuf descriptors of a polled query with the same node, port and method, unless they may be stale.
+        A LinkError is raised; any other failure is returned as an error response.
         """
-        matching_queries = (
-            query
-            for query in self._polled.values()
-            if all(query.entry.get(field) == entry.get(field) for field in _TARGET)
-        )
-        descriptor_files = next(
-            (query.service.files for query in matching_queries if query.service and not query.is_stale), {}
-        )
+        descriptor_files = self._loaded_descriptors(entry)
         deadline = time.monotonic() + timeout_s
         try:
             service = self._service(entry, descriptor_files, time_left=lambda: deadline - time.monotonic())
@@ -296,6 +304,18 @@ class GrpcTranslator:
             raise
         except Exception as error:
             return {"at": time.monotonic(), **_error_response(error)}
+
+    def _loaded_descriptors(self, entry: Mapping[str, Any]) -> Files:
+        """Return the protobuf descriptors that the query ``entry`` can reuse, to save reflection requests.
+
+        They come from a polled query with the same node, port and method. The result is empty if no such
+        query has up-to-date descriptors.
+        """
+        for query in self._polled.values():
+            has_same_target = all(query.entry.get(field) == entry.get(field) for field in _TARGET)
+            if has_same_target and query.service and not query.is_stale:
+                return query.service.files
+        return {}
 
 
 def _query_key(entry: Mapping[str, Any]) -> str:

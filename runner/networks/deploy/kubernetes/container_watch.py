@@ -67,10 +67,11 @@ class ContainerWatch:
             raise
 
     def settle(self, backend: Backend, *, is_deployed: bool) -> None:
-        """Record the containers that have not started, or whose task still runs, at the end of the run.
+        """At the end of a run, record in the ledger the containers that never started or never finished.
 
-        First wait for them, up to their time limits. If the deployment is incomplete (not ``is_deployed``),
-        only process the pending changes of pods and Jobs.
+        First wait for pods to start and for tasks (containers that are meant to exit) to finish, up to their
+        time limits. If the deployment did not complete (not ``is_deployed``), only process the pending
+        changes of pods and Jobs.
         """
         settle_start = time.monotonic()
         self._catch_up()
@@ -116,11 +117,13 @@ class ContainerWatch:
     def _await_containers(
         self, backend: Backend, settle_start: float
     ) -> tuple[list[tuple[Container, str]], list[Container]]:
-        """Wait for pods to start and tasks to finish, up to their time limits.
+        """Wait until all pods have started and all required tasks have finished, or until a timeout.
 
-        A task is a container that is meant to exit. The limits count from the monotonic time
-        ``settle_start``. Return the containers that have not started, each with the cause, and the tasks that
-        still run.
+        A task is a container that is meant to exit. It is required unless the deployment allows it to fail.
+        The timeouts count from the monotonic time ``settle_start``.
+
+        Return two lists: the containers that have not started, each with the cause, and the tasks that still
+        run.
         """
         deploy = backend.deploy
         has_reported_wait = False
@@ -133,7 +136,8 @@ class ContainerWatch:
             # With nothing to wait for, both limits are 0 and the loop ends at once.
             start_limit_s = START_WITHIN_S if unstarted else 0.0
             task_limit_s = deploy.within.seconds() if awaited else 0.0
-            if time.monotonic() - settle_start >= max(start_limit_s, task_limit_s) or backend.is_abandoned():
+            waited_s = time.monotonic() - settle_start
+            if waited_s >= max(start_limit_s, task_limit_s) or backend.is_abandoned():
                 return unstarted, running
             if awaited and not has_reported_wait:
                 backend.report(f"waiting for {', '.join(sorted({task.owner for task in awaited}))} to finish")

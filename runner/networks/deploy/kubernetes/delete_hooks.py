@@ -34,7 +34,9 @@ class DeleteHooks:
         for uid, hook in reversed(self._objects.items()):
             if _is_delete_hook(hook) and not _has_succeeded(hook):
                 # A Job has a pod template; a Pod has its spec directly.
-                pod_spec, owner = hook["spec"].get("template", hook)["spec"], hook["metadata"]["name"]
+                pod = hook["spec"].get("template", hook)
+                pod_spec, owner = pod["spec"], hook["metadata"]["name"]
+                # If no container exited with an error, blame the first one, without an exit code.
                 name, code = self._failed_container(uid) or (pod_spec["containers"][0]["name"], None)
                 return Container(name, kind="job", instance=uid, owner=owner), code
         return UNINSTALL, None
