@@ -160,11 +160,17 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
         return self
 
     def choose(self, pool: Pool) -> Chosen:
-        """Select the sides, whose members are the targets. Partitions may overlap."""
+        """Divide the nodes into the sides of the partition. The members of the sides are the targets.
+
+        The nodes of one participant, its *clients*, normally stay on the same side. So the sides are chosen
+        with one representative node per participant, and the other clients are added at the end.
+        """
         participants = pool.participants
-        # Sides are drawn over one node per participant. Its other nodes (clients) are added at the end.
-        candidates = participants.representatives(select(self, pool, avoid_busy=self.pick is not None))
-        # A layer is one kind of client. Layers that ``of`` does not cover are not added to the sides.
+        # Another partition may be active on the same nodes, so busy nodes are avoided only with ``pick``.
+        selected = select(self, pool, avoid_busy=self.pick is not None)
+        candidates = participants.representatives(selected)
+        # A layer is one kind of client, such as the execution clients. The field ``of`` can limit the
+        # partition to some layers. The clients in the other layers are then not added to the sides.
         layers = selected_layers(self, pool) or frozenset(participants.layers)
         in_other_layers = {n for n in pool.members if participants.layer(n) not in {"", *layers}}
 
@@ -358,8 +364,10 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
         return model
 
     def harmed(self, chosen: Chosen) -> tuple[str, ...]:
-        """Return the nodes that count towards the blast radius: the targets outside the largest side, or all
-        targets of a ring.
+        """Return the nodes that count towards the blast radius.
+
+        The largest side counts as the surviving network, so only the other sides are harmed. A ring has no
+        such side, so all of its targets are harmed.
         """
         if RING in chosen.sides:
             return chosen.targets
@@ -403,10 +411,13 @@ def _complete_sides(
     selected_clients: Callable[[Iterable[str]], list[str]],
     pool: Pool,
 ) -> dict[str, tuple[str, ...]]:
-    """Return the sides with each participant's other nodes added, unless those are placed elsewhere.
+    """Return the final sides of a partition, in which every node of the network has a place.
 
-    ``selected_clients`` expands nodes to all nodes of their participants. The ``bridge`` nodes, and all nodes
-    that remain on no side, form the extra side ``bridge``, which reaches every side.
+    ``sides`` may name only one node of a participant, such as a validator without its sentry.
+    ``selected_clients`` finds the other nodes, which join the same side unless they already have a place.
+
+    The ``bridge`` nodes, and all nodes that are still left over, form the extra side ``bridge``, which
+    reaches every side.
     """
     placed = set(chain(bridge, *sides.values()))
     final_sides = {}
@@ -414,8 +425,10 @@ def _complete_sides(
         unplaced_clients = [n for n in selected_clients(members) if n not in placed]
         final_sides[name] = in_order([*members, *unplaced_clients], pool)
         placed.update(final_sides[name])
-    if unplaced := in_order([*bridge, *(n for n in pool.names if n not in placed)], pool):
-        final_sides[BRIDGE] = unplaced
+    left_over = [n for n in pool.names if n not in placed]
+    bridge_side = in_order([*bridge, *left_over], pool)
+    if bridge_side:
+        final_sides[BRIDGE] = bridge_side
     return final_sides
 
 
@@ -433,18 +446,24 @@ def _sides_by_zone(candidates: Sequence[str], pool: Pool) -> dict[str, list[str]
 
 
 def _cut_ring(model: NetworkModel, ring: Sequence[Sequence[str]], hit: Hit) -> NetworkModel:
-    """Cut each active node from the participants that are not among its neighbours on the ring.
+    """Add the cuts of a ring, in which each participant reaches a different majority of the network.
 
-    ``ring`` has the clients of each participant, in ring order.
+    A participant stays connected only to its nearest neighbours. For example, in a ring of 5, each reaches
+    one neighbour on either side, which makes 3 of 5 with itself.
+
+    ``ring`` has the nodes of each participant, in ring order. Only the nodes that ``hit`` includes are
+    active, which matters during a gradual onset or heal.
     """
     size = len(ring)
     reach = (size // 2 + 1) // 2  # neighbours on each side: 2 * reach + 1 is the least odd majority
     for i, clients in enumerate(ring):
-        if active := [n for n in clients if hit.includes(n)]:
-            distant_nodes = [
-                n for distance in range(reach + 1, size - reach) for n in ring[(i + distance) % size]
-            ]
-            model = model.with_cut(active, distant_nodes)
-            if hit.units is not None:  # only some nodes are active, so cut the reverse direction too
-                model = model.with_cut(distant_nodes, active)
+        active = [n for n in clients if hit.includes(n)]
+        if not active:
+            continue
+        distant_nodes: list[str] = []
+        for distance in range(reach + 1, size - reach):
+            distant_nodes.extend(ring[(i + distance) % size])
+        model = model.with_cut(active, distant_nodes)
+        if hit.units is not None:  # only some nodes are active, so cut the reverse direction too
+            model = model.with_cut(distant_nodes, active)
     return model

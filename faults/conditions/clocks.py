@@ -53,12 +53,15 @@ class ClockCondition(OnNodes, key="clocks"):
         return error - (t - until)
 
     def differs(self, other: ClockCondition, start: float, end: float) -> bool:
-        """Return whether this clock differs from ``other`` in the interval [``start``, ``end``)."""
-        # A strobe makes the clock jump by its amplitude and back, once every half period.
+        """Return whether this clock and ``other`` show different times in [``start``, ``end``).
+
+        A few instants are enough to compare. An offset, a drift or a freeze shows at the start or the end of
+        the interval. A strobe jumps by its amplitude and back, so it may show at neither, and is checked at
+        its first jump.
+        """
         strobes = (*self.strobes, *other.strobes)
         first_jumps = [since + half_period for since, amplitude, half_period in strobes if amplitude]
-        # Compare the clocks at both ends and at each strobe's first jump. ``end`` may be infinite, so look
-        # no further than an hour after the last of those jumps.
+        # ``end`` may be infinite, so look no further than an hour after the start and those jumps.
         horizon = max([start, *first_jumps]) + 3600
         last_time = min(end, horizon) - EPSILON_S  # ``end`` itself is outside the interval
         times = [t for t in (start, last_time, *first_jumps) if start <= t <= last_time]

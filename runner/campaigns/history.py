@@ -54,8 +54,11 @@ class History:
     def results(self) -> list[Result]:
         """The results of all trials that were not interrupted, in start order.
 
-        If a trial finds an existing network unhealthy, the previous trial on that network is blamed, unless
-        it was aborted. Without a predecessor it is an ordinary inconclusive trial.
+        Trials on an existing network can harm each other. For example, trial 3 holds, but trial 4 then finds
+        the network unhealthy. Trial 3 is blamed for that, and is marked ``left_unhealthy``.
+
+        An aborted trial is never blamed. If the very first trial finds the network unhealthy, it is an
+        ordinary inconclusive trial.
         """
         by_sequence: dict[int, Result] = {}
         last_on_network: dict[str, int] = {}  # existing network → the sequence number of its latest trial
@@ -80,10 +83,13 @@ class History:
 
 
 def read_history(campaign: Path, *, never: Sequence[str] = (), listed: Sequence[Result] = ()) -> History:
-    """Read the trials in a gate's or sweep's folder.
+    """Read all trials in a gate's or sweep's folder, and describe any damage to that folder.
 
-    ``listed`` are the results in ``gate.json`` or ``sweep.json``. They replace the trial records in folders
-    of earlier versions, which have none. ``never`` names the predicates that no trial may violate.
+    Each trial has a record, which the campaign wrote, and a run folder. A missing record counts as damage.
+
+    ``listed`` are the results in ``gate.json`` or ``sweep.json``. Earlier versions of Seatrial kept no
+    records, so for their folders the records are rebuilt from ``listed``. ``never`` names the predicates that
+    no trial may violate.
     """
     has_records = (campaign / trial_records.FOLDER).is_dir()
     records, damage = trial_records.read(campaign)
@@ -128,14 +134,17 @@ def unrecorded(campaign: Path, listed: Sequence[Result]) -> list[str]:
 
 
 def read_entry(campaign: Path, attempt: Attempt, never: Sequence[str]) -> Entry:
-    """Read the run folder of a started trial, and check it against the trial's record.
+    """Read the result of a started trial from its run folder, and check it against the trial's record.
 
-    ``never`` names the predicates that no trial may violate. The result lists the violated ones in
-    ``broken``, and those that were not checked to the end in ``unchecked``.
+    ``attempt`` is that record, which the campaign wrote. A trial whose folder is missing is inconclusive. If
+    the folder contradicts the record, the entry's ``problem`` says how.
+
+    ``never`` names the predicates that no trial may violate.
     """
-    ending = attempt.ending
+    ending = attempt.ending  # how the trial exited; None if that was not recorded
     folder = campaign / TRIALS / attempt.run
     message = (ending.message if ending else "") or LOST
+    # The folder name comes from a file, so do not let it lead outside the campaign.
     is_inside_campaign = (
         attempt.run not in ("", ".", "..") and "/" not in attempt.run and not folder.is_symlink()
     )
@@ -145,20 +154,22 @@ def read_entry(campaign: Path, attempt: Attempt, never: Sequence[str]) -> Entry:
     else:
         result = Result(attempt.trial, "", "inconclusive", ABORTED, (message,), unchecked=tuple(never))
     problem = ""
-    if ending:  # what the campaign recorded when the trial exited
+    if ending:
         problem = _mismatch(attempt, ending, result)
         result = _with_recorded_exit(result, ending)
     return Entry(attempt, _reclassify_failed_start(attempt, result), problem)
 
 
 def _with_recorded_exit(result: Result, ending: TrialExit) -> Result:
-    """Add what the campaign recorded at a trial's exit to the result that was read from its folder.
+    """Combine the ``result`` in a trial's run folder with what the campaign recorded when the trial exited.
 
-    A recorded violation stands, even if the folder no longer shows it.
+    The folder may have been damaged since. So a recorded violation stands, even if the folder no longer shows
+    it.
     """
-    # A trial that exited with a verdict had a complete journal. If no end of the run is recorded now
-    # (``ended``), the lost events may have shown a violation.
-    journal_is_lost = ending.exit_code == INCONCLUSIVE and not result.ended
+    # A trial that exited as inconclusive had written its journal to the end. If the journal has no end now,
+    # events were lost, and they may have shown a violation or a crash.
+    journal_has_end = bool(result.ended)
+    journal_is_lost = ending.exit_code == INCONCLUSIVE and not journal_has_end
     return replace(
         result,
         outcome="violated" if ending.outcome == "violated" else result.outcome,
@@ -182,12 +193,13 @@ def _mismatch(attempt: Attempt, ending: TrialExit, result: Result) -> str:
 
 
 def _reclassify_failed_start(attempt: Attempt, result: Result) -> Result:
-    """Reclassify a trial that never reached the steady state, according to the network it ran on.
+    """Decide what it means if a trial's network never reached the steady state (``failed_start``).
 
-    Directly after a reset, a failed start is a violation. Otherwise it marks an existing network as
-    unhealthy.
+    Directly after a reset, the network should have started, so the trial is a violation. Otherwise, if the
+    trial used an existing network, the result is marked ``unhealthy``: an earlier trial may have broken that
+    network.
     """
-    # Earlier versions stored both flags, ``unhealthy`` and ``left_unhealthy``, with the result.
+    # A trial that was imported from an earlier version of Seatrial has this decision stored with it.
     if attempt.imported:
         unhealthy, left_unhealthy = attempt.imported
         return replace(result, unhealthy=unhealthy, left_unhealthy=left_unhealthy)

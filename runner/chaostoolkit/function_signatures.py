@@ -69,9 +69,10 @@ def function(
 def _signature(
     schemas: Mapping[str, Any], required: Collection[str], last: Collection[str]
 ) -> inspect.Signature:
-    """Build a signature from the fields' JSON schemas: the required fields, the others, ``configuration``.
+    """Build a function signature with one parameter for each field in ``schemas``, plus ``configuration``.
 
-    Fields in ``last`` follow even that, so that a new field does not shift released positional arguments.
+    The order is: the ``required`` fields, the optional fields, ``configuration``, and the fields in ``last``.
+    A new field goes in ``last``, so that it does not shift the positional arguments of existing callers.
     """
     required_first = sorted(schemas, key=lambda key: key not in required)
     parameters = [

@@ -93,7 +93,12 @@ class Peering:
         return {distance: position for position, distance in enumerate(order)}
 
     def preference(self, name: str) -> tuple[int, int]:
-        """Return a peer's sort key; lower is better. Both nodes compute the same first element."""
+        """Return the sort key that ranks a node as a peer; lower is better.
+
+        The nodes form a ring in index order, and the rank depends on the distance between two nodes on that
+        ring. The distance is the same from both ends, so two nodes tend to choose each other. The peer's
+        index breaks ties.
+        """
         names = self.config.names
         count, peer_index = len(names), names.index(name)
         index_gap = abs(peer_index - self.config.number)
@@ -210,10 +215,11 @@ class Peering:
         return True
 
     def _keeps_old_link(self, old: PeerLink, new: PeerLink, now: Now) -> bool:
-        """Return whether to keep the old of two links to the same peer.
+        """Choose between two links to the same peer. Return True to keep the ``old`` one.
 
-        If both are recent, the nodes dialed simultaneously, and the link dialed by the lower-indexed node
-        wins. Otherwise the peer has lost the old link, and the new one wins.
+        Both nodes must make the same choice. If the old link is recent, they dialed each other at the same
+        time, and the link that the lower-indexed node dialed wins. Otherwise the peer must have lost the old
+        link, so the new one wins.
         """
         # An inbound link beats this node's own dial that has not connected yet.
         if not old.connected and not new.outbound:
@@ -221,8 +227,9 @@ class Peering:
         if now.mono - old.opened > DIAL_S:
             return False
         peer_name = new.name or old.name
-        outbound_wins = peer_name is not None and self.config.number < self.config.names.index(peer_name)
-        return old.outbound == outbound_wins
+        has_lower_index = peer_name is not None and self.config.number < self.config.names.index(peer_name)
+        # An outbound link is one that this node dialed.
+        return old.outbound if has_lower_index else not old.outbound
 
     def room_for(self, name: str, now: Now) -> bool:
         """Return whether a peer can be admitted, evicting a less preferred peer if necessary."""
@@ -343,7 +350,11 @@ class Peering:
         return now.mono - link.last_received_at > DEAD_S or (not link.up and now.mono - link.opened > DEAD_S)
 
     def missing(self, now: Now) -> list[str]:
-        """Return the nodes to dial: preferred peers, and substitutes for those that stay down."""
+        """Return the nodes to dial: the preferred peers that have no link, and any substitutes.
+
+        If preferred peers stay down for two dial timeouts, the next best nodes are dialed in their place, one
+        for each peer that is down.
+        """
         linked = self.linked()  # peer → its link, which may not be up yet
         by_preference = self.wanted()
         preferred = by_preference[: self.config.max_peers]
@@ -354,10 +365,10 @@ class Peering:
             return missing
         if self._peers_down_since is None:
             self._peers_down_since = now.mono
-        # After two dial timeouts, dial one substitute for each preferred peer that is down and has none yet.
         if now.mono - self._peers_down_since > 2 * DIAL_S:
             substitutes = by_preference[self.config.max_peers :]
-            needed_count = down_count - sum(1 for name in substitutes if name in linked)
+            linked_substitute_count = sum(1 for name in substitutes if name in linked)
+            needed_count = down_count - linked_substitute_count
             dialable = [
                 name for name in substitutes if name not in linked and self.retry.get(name, 0.0) <= now.mono
             ]

@@ -43,9 +43,11 @@ class Exporter(Protocol):
     def send(self, events: Sequence[Event]) -> float | None:
         """Send a batch of events in order.
 
-        Raise PermanentError for a permanent failure. Raise RetryableError or OSError to be retried with the
-        same batch object. Optionally return the seconds after which to be called with an empty batch if no
-        event arrives.
+        Normally, return None. An exporter that needs a timer returns a number of seconds instead. If no event
+        arrives within that time, ``send`` is called with an empty batch.
+
+        Raise PermanentError for a permanent failure. Raise RetryableError or OSError to be called again with
+        the same batch object.
         """
 
     def close(self) -> None:

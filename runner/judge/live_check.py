@@ -35,26 +35,32 @@ class CheckStatus:
 
 
 def check_status(scenario: Scenario, journal: Iterable[Event]) -> CheckStatus:
-    """Judge the scenario's only expectation. It does not hold while any fault is unverified.
+    """Judge the scenario's only expectation on the journal so far, for a client that is waiting for it.
 
-    ``remaining_s`` counts down to the time by which the window's last observations have arrived, and is
-    negative afterwards.
+    The status has the present result, and tells the client whether to keep waiting. ``remaining_s`` is the
+    time until the window's last observations are due, and is negative afterwards.
+
+    A result that would hold is reported as unknown while any fault is unverified.
     """
-    index, _ = index_of(journal)  # first, so that the verdict has seen at least as much of the journal
+    # The journal is still growing. Index it first, so that the verdict covers all that the index does.
+    index, _ = index_of(journal)
     (result,) = judge(scenario, journal).expectations
     expectation = as_checked(scenario.expect[0], index)
     (window,) = frames_of(expectation, index, prove(index), scenario.network.units)
+
     called_at = index.checks[expectation.name]  # when the client requested the check
     sampling_interval_s = index.every()
     observations_due_at = max(window.closes, called_at) + sampling_interval_s + SETTLE_S
     remaining_s = observations_due_at - index.last_t
+
     if result.verdict == "held" and (gaps := evidence_gaps(index)):
         result = replace(result, verdict="unknown", reason="; ".join(gaps.values()), remedy=UNVERIFIED)
     # An unknown result stays provisional for longer, because late evidence may still decide it.
     allowance_s = _late_evidence_allowance_s(index)
     extra_wait_s = allowance_s if result.verdict == "unknown" else 0.0
     is_final = remaining_s <= -extra_wait_s
-    # A recovery counts only once the samples show it to persist for ``hold_s`` after the call.
+
+    # A recovery must persist for ``hold_s``. Report it only once samples cover that long after the request.
     last_sample_at = index.samples[-1] if index.samples else called_at
     has_watched_hold = last_sample_at >= called_at + window.hold_s
     has_recovered = has_watched_hold and (result.phase, result.verdict) == ("after", "held")
@@ -62,10 +68,13 @@ def check_status(scenario: Scenario, journal: Iterable[Event]) -> CheckStatus:
 
 
 def _late_evidence_allowance_s(index: JournalIndex) -> float:
-    """Return for how long after a window's last observations late evidence may still decide its result."""
-    # A hold is the time for which a recovery must persist to count. A run may lengthen it for slow blocks.
-    default_hold_s = float(index.learnt.get("hold_s") or HOLD_S)
-    return max(LATE_EVIDENCE_S, EXTRA_HOLDS * default_hold_s)
+    """Return how many more seconds to wait before an unknown result is accepted as final.
+
+    Evidence can arrive after the window has closed. For example, a recovery is confirmed only by further
+    blocks. On a chain with slow blocks that takes longer, so the wait grows with the stall time.
+    """
+    stall_s = float(index.learnt.get("hold_s") or HOLD_S)  # as measured by the run, or else the default
+    return max(LATE_EVIDENCE_S, EXTRA_HOLDS * stall_s)
 
 
 def evidence_gaps(index: JournalIndex) -> dict[str, str]:

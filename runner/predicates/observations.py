@@ -40,16 +40,22 @@ def no_response(node: NodeView) -> NodeEvidence:
 
 
 def outdated(view: Instant, facts: Sequence[str]) -> dict[str, NodeEvidence]:
-    """Return the nodes whose last poll is too old or preceded the evaluation window."""
+    """Return the nodes whose polled values of ``facts`` are too old to judge, each with the reason.
+
+    A node has a gap if its next poll is overdue. It is only pending if its last poll is on schedule but
+    preceded the window, because that value may be from before the fault.
+    """
     visibility = view.memory.visibility
     by_node: dict[str, NodeEvidence] = {}
     for fact in (source_of(view, name) for name in facts):
         for node, polls in visibility.polls.get(fact, {}).items():
             last_requested_at, _ = polls[-1]
             text = f"was last polled for {fact} at {view.at(last_requested_at)}"
-            if view.now.t > visibility.due(node, fact) + view.sample_s:
+            is_poll_overdue = view.now.t > visibility.due(node, fact) + view.sample_s
+            if is_poll_overdue:
                 by_node[node] = Observed.GAP, text
-            elif last_requested_at < view.span_start and view.phase != "before":  # no fault precedes 'before'
+            elif last_requested_at < view.span_start and view.phase != "before":
+                # The steady state ("before") is exempt: no fault can have changed the value since the poll.
                 by_node[node] = Observed.PENDING, f"{text}, before the window opened"
     return by_node
 
@@ -57,12 +63,12 @@ def outdated(view: Instant, facts: Sequence[str]) -> dict[str, NodeEvidence]:
 def last_polled(view: Instant, facts: Sequence[str], nodes: Iterable[str]) -> float | None:
     """Return the time of the most recent poll of ``facts`` at any of the nodes.
 
-    Only facts that are queried less often than the samples have polls. Return None if some node has no poll,
-    because its values are then as recent as the sample.
+    Polls are recorded only for facts that are queried less often than the samples. For example, with a poll
+    every 10 s, the values in the sample at 27 s may date from 20 s. Return None if some node has no recorded
+    poll, because its values are then as recent as the sample.
     """
-    polls_by_fact = [
-        polls for fact in facts if (polls := view.memory.visibility.polls.get(source_of(view, fact)))
-    ]
+    recorded_polls = view.memory.visibility.polls  # fact → node → its polls, oldest first
+    polls_by_fact = [polls for fact in facts if (polls := recorded_polls.get(source_of(view, fact)))]
     if not polls_by_fact:
         return None
     request_times = []
@@ -75,9 +81,10 @@ def last_polled(view: Instant, facts: Sequence[str], nodes: Iterable[str]) -> fl
 
 
 def history_gaps(view: Instant, node: str, fact: str) -> list[Span]:
-    """Return the periods of the window in which a running node's fact was unobserved.
+    """Return the periods of the window in which a node should have reported a fact, but did not.
 
-    The node's downtimes and start-up times are subtracted, and periods within the resolution are omitted.
+    The time in which the node was down or starting does not count. Neither does a period that is no longer
+    than the resolution.
     """
     spans = view.memory.visibility.interruptions(node, fact)
     if not spans:
@@ -85,28 +92,28 @@ def history_gaps(view: Instant, node: str, fact: str) -> list[Span]:
     _, last_resumed = spans[-1]
     if last_resumed <= view.since:
         return []
-    return [
-        (start, end)
-        for interrupted, resumed in spans
-        for start, end in subtract(
-            (max(interrupted, view.since), min(resumed, view.now.t)), _excused(view, node, interrupted)
-        )
-        if exceeds_resolution(end - start, view.sample_s)
-    ]
+    gaps: list[Span] = []
+    for interrupted, resumed in spans:
+        part_in_window = max(interrupted, view.since), min(resumed, view.now.t)
+        for start, end in subtract(part_in_window, _excused(view, node, interrupted)):
+            if exceeds_resolution(end - start, view.sample_s):
+                gaps.append((start, end))
+    return gaps
 
 
 def _excused(view: Instant, node: str, interrupted: float) -> Iterator[Span]:
-    """Yield the periods in which a node need not be observed: its downtimes and start-ups, in order.
+    """Yield the periods in which it is no gap that a node was not observed, in order.
 
-    ``interrupted`` is when observation of the node ceased. A downtime that ended before then is left out,
-    because the node has responded since.
+    Each period is a downtime, plus the time that the node may take to start afterwards. ``interrupted`` is
+    when observation of the node ceased. A downtime that ended before then excuses nothing, because the node
+    has responded since.
     """
     for start, end in view.memory.down.get(node, ()):
         if end is None:  # the node is still down
             yield start, inf
         elif interrupted < end:
-            # The period extends past the downtime by the grace after a restart, or by a slow start: the
-            # longer time to respond that the node's ``ready.within`` allows.
+            # Every restart gets ``STARTUP_GRACE_S``. A node with a longer ``ready.within`` can take more
+            # time, which is recorded as a slow start.
             slow_start_ends = (
                 until for began, until in view.memory.slow_starts.get(node, ()) if began <= end
             )

@@ -95,13 +95,16 @@ class Predicate(Values):
         return logic.conjunction([soundness.decide(part, view, self.needs()) for part in parts])
 
     def needs(self) -> Needs:
-        """Return the observations that the evidence depends on: by default, the fields ``fact`` and ``per``.
+        """Declare what must be observed at a node before this predicate's result for it can be trusted.
 
-        Both fields name a fact, if the predicate has them. A cumulative predicate needs the whole history of
-        these facts, and any other only their current values. ``when_idle`` is the result that nodes produce
-        by doing nothing, which a lost host could therefore cause.
+        By default, that is the facts named in the predicate's fields ``fact`` and ``per``, if it has them. A
+        cumulative predicate needs them throughout the window. Any other needs only their current values.
+
+        ``when_idle`` says whether the predicate holds or fails if the nodes do nothing. After the loss of a
+        host, that result is not trusted.
         """
-        facts = tuple(fact for name in ("fact", "per") if (fact := vars(self).get(name)))
+        fields = vars(self)
+        facts = tuple(fields[name] for name in ("fact", "per") if fields.get(name))
         if facts and self.cumulative:
             return Needs(facts, kind="history", when_idle="neither")
         idle_results = type(self).idle

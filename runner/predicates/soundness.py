@@ -33,15 +33,17 @@ _REMEDIES = {
 
 
 def decide(evidence: Evidence, view: View, needs: Needs) -> Finding:
-    """Derive the result: violated with a counterexample, held with enough coverage, otherwise unknown.
+    """Turn a predicate's evidence into its result: held, violated or unknown.
 
-    ``needs`` has the observations that the predicate requires. After a lost host or a failed command
-    (``view.now.lost``), a result that the loss could explain becomes unknown.
+    A counterexample is enough for a violation. To hold, the predicate also needs enough observations, which
+    ``needs`` describes. After a lost host or a failed command (``view.now.lost``), a result that the loss
+    could explain becomes unknown.
     """
     finding = Finding(Answer.HELD, evidence.summary)
     if evidence.nodes is not None:
         finding = _over_nodes(evidence, admissible(evidence.nodes, view, needs), view, needs)
-    # An error in custom code makes the result unknown, unless other nodes already refute the expression.
+    # If custom code failed, the result is unknown, unless the node outcomes already refute the expression.
+    # Under ``not``, it is a predicate that holds that refutes the expression.
     refuting_answer = Answer.HELD if view.negated else Answer.VIOLATED
     is_refuted = evidence.nodes and finding.answer is refuting_answer
     if evidence.error and not is_refuted:
@@ -49,10 +51,12 @@ def decide(evidence: Evidence, view: View, needs: Needs) -> Finding:
     elif evidence.counterexample:
         finding = Finding(Answer.VIOLATED, evidence.counterexample, nodes=finding.nodes)
     elif finding.answer is Answer.HELD:
-        if gap := evidence.pending:
+        # No violation was found, but that is a pass only if enough was observed.
+        if gap := evidence.pending:  # it is too early in the window to tell
             finding = Finding(Answer.UNKNOWN, gap.text, neutral=True, early=True, remedy=gap.remedy)
         elif gap := coverage_gap(evidence):
             finding = Finding(Answer.UNKNOWN, gap.text, remedy=gap.remedy)
+    # Copy the details that are reported whatever the result is.
     finding = finding._replace(
         distance=evidence.distance,
         unit=evidence.unit,
@@ -82,15 +86,15 @@ def coverage_gap(evidence: Evidence) -> Gap | None:
 
 
 def admissible(nodes: Mapping[str, NodeEvidence], view: View, needs: Needs) -> Mapping[str, NodeEvidence]:
-    """Replace node results for which the predicate's required observations are missing.
+    """Return each node's outcome, replaced by a gap if the node was not observed well enough.
 
-    Such a node gets a gap as its result, unless its outcome is conclusive anyway. That depends on
-    ``needs.kind``, which says what the predicate must observe:
+    For example, a node that has stopped responding must not pass on the value that it last reported. Some
+    outcomes stand despite missing observations. That depends on ``needs.kind``:
 
-    - ``current``, the facts as of now: no outcome is conclusive.
-    - ``history``, the facts throughout the window: a mismatch is conclusive.
-    - ``witness``, the facts as of now until they match: a match is conclusive.
-    - ``response``, any response from the node: a mismatch is conclusive.
+    - ``current``: the predicate is about the present values. No outcome of an unobserved node stands.
+    - ``history``: it is about the whole window. A mismatch stands, because one bad value is enough.
+    - ``witness``: it waits for something to happen. A match stands, because that has then happened.
+    - ``response``: it only needs the node to respond. A mismatch stands.
     """
     if not needs.facts and needs.kind != "response":
         return nodes
@@ -112,16 +116,21 @@ def admissible(nodes: Mapping[str, NodeEvidence], view: View, needs: Needs) -> M
 
 
 def _allowing_for_grace(nodes: Mapping[str, NodeEvidence], view: View) -> Mapping[str, NodeEvidence]:
-    """Excuse the facts that a node cannot report yet during its start-up grace. Reported values count.
+    """Return the node outcomes, without the gaps of nodes that are still starting up.
 
-    A node that responds without the fact is left out of the result. If it was never seen to become ready
-    (``unconfirmed``), it is a gap instead. Windows with a deadline of their own have no grace.
+    A restarted node may respond before it can report every fact. During its start-up grace, such a node is
+    left out, so that it does not make the result unknown. Any value that it does report is still judged.
+
+    A node that never became ready (``unconfirmed``) is not excused: its silence or missing fact is a gap. A
+    window with a deadline of its own gives no grace.
     """
     # ``memory.down`` is empty if no node has been stopped, paused or starting so far.
     if view.has_deadline or not view.memory.down or not view.now.in_grace:
         return nodes
     by_node = dict(nodes)
-    for node in (node for node in view.now.in_grace if node.name in nodes):
+    for node in view.now.in_grace:
+        if node.name not in nodes:
+            continue
         outcome, text = nodes[node.name]
         if node.grace == "unconfirmed" and outcome in (Observed.SILENT, Observed.GAP):
             by_node[node.name] = Observed.GAP, f"{text}, and did not become ready before the run ended"
@@ -131,11 +140,13 @@ def _allowing_for_grace(nodes: Mapping[str, NodeEvidence], view: View) -> Mappin
 
 
 def _uncovered(view: View, node: str, needs: Needs, unobserved: NodeEvidence | None) -> NodeEvidence | None:
-    """Return the gap that keeps a node from passing a check of its whole history, or None.
+    """Return the gap that keeps a node from passing a check of the whole window, or None if it has none.
 
-    ``unobserved`` is the node's gap at this instant, if any. It counts for a running node in ``after``, or if
-    the node's first poll in the window is pending. Otherwise, only a gap in the window's history or a failed
-    final audit counts.
+    Normally, that is a period of the window in which a fact was not observed, or a failed final audit.
+
+    ``unobserved`` is set if the node has no current value at this instant. For a running node, that alone is
+    a gap in two cases: the expectation is about the time ``after`` a fault, or the node has not been polled
+    in this window yet (``PENDING``).
     """
     if unobserved and view.is_running(node):
         outcome, _ = unobserved
@@ -159,29 +170,35 @@ def is_overdue(view: View, silent_since: float) -> bool:
 
 
 def _over_nodes(evidence: Evidence, nodes: Mapping[str, NodeEvidence], view: View, needs: Needs) -> Finding:
-    """Derive the result from the outcomes of single nodes.
+    """Combine the outcomes of single nodes into one result for the predicate.
 
-    ``nodes`` maps each node to (outcome, description). The predicate's ``share`` says how many nodes must
-    match. The result is held or violated only if it is the same whether the unobserved nodes match or not.
+    ``nodes`` maps each node to (outcome, description), and ``evidence.share`` says how many must match. The
+    result is unknown if the unobserved nodes could change it. For example, "at least 3" holds with 3 matches
+    and 1 unobserved node, but is unknown with 2 matches and 1 unobserved node.
     """
     if not nodes:
         return NO_TARGETS
-    silent_since = view.memory.visibility.silent
+    # Node → when it stopped responding.
     silent = {
-        node: t for node, t in silent_since.items() if node in nodes and nodes[node][0] is Observed.SILENT
+        node: since
+        for node, since in view.memory.visibility.silent.items()
+        if node in nodes and nodes[node][0] is Observed.SILENT
     }
-    overdue = (
-        {node: t for node, t in silent.items() if is_overdue(view, t)} if needs.kind == "response" else {}
-    )
-    # Where any response would do, a node that stays silent for too long fails.
+    # If the predicate only requires a response, a long silence is a mismatch and not just missing data.
+    overdue: dict[str, float] = {}
+    if needs.kind == "response":
+        overdue = {node: since for node, since in silent.items() if is_overdue(view, since)}
     if overdue:
         nodes = {**nodes, **{node: (Observed.MISMATCH, nodes[node][1]) for node in overdue}}
+
     share, total = parse_share(evidence.share), len(nodes)
+    # A share with an upper limit, such as "exactly 1", can fail merely because a node's value is outdated.
     if share.is_capped and needs.kind == "current" and needs.facts:
         nodes = _discount_outdated(nodes, share, view, fact=needs.facts[0], silent=silent)
     counts = Counter(outcome for outcome, _ in nodes.values())
     matching = counts[Observed.MATCH]
     examined = matching + counts[Observed.MISMATCH]
+
     possible_answers = possible_results(share, matching, unknown=total - examined, total=total)
     depends_on_unobserved = len(possible_answers) == 2  # both held and violated are possible
     if depends_on_unobserved or not examined:
@@ -203,10 +220,11 @@ def _over_nodes(evidence: Evidence, nodes: Mapping[str, NodeEvidence], view: Vie
 def _discount_outdated(
     nodes: Mapping[str, NodeEvidence], share: Share, view: View, *, fact: str, silent: Mapping[str, float]
 ) -> Mapping[str, NodeEvidence]:
-    """Return the node outcomes, discounting outdated responses if a share such as 'exactly 1' is not met.
+    """Return the node outcomes, with a gap for each outdated response that may cause a false violation.
 
-    A response may be outdated if it predates a change of ``fact`` at another node: a former leader that was
-    polled before an election must not count as a second leader. ``silent`` nodes keep their outcome.
+    For example, "exactly 1 leader" seems violated if the old leader was last polled before an election and
+    the new leader after it. So if ``share`` is not met, a response becomes a gap if ``fact`` has since
+    changed at another node. The ``silent`` nodes keep their outcome.
     """
     matching = sum(outcome is Observed.MATCH for outcome, _ in nodes.values())
     if share.accepts(matching, len(nodes)):
@@ -217,10 +235,13 @@ def _discount_outdated(
 def _last_deciding_poll(
     answer: Answer, nodes: Mapping[str, NodeEvidence], share: Share, view: View, needs: Needs
 ) -> float | None:
-    """Return how recent a result is: the time of the last poll of the nodes on which its ``answer`` rests.
+    """Return when the values behind the result ``answer`` were last polled.
 
-    It rests on the nodes whose own outcome gives that answer, or on all nodes if the share has an upper
-    limit. A check of the window's whole history has no such time.
+    A slowly polled fact can be much older than the sample, so the judge dates the result by this time. Only
+    the deciding nodes count. For example, a violation is decided by the nodes that mismatch. With an upper
+    limit, such as "exactly 1", all nodes decide.
+
+    Return None if the values are as recent as the sample, or if the predicate checks the whole window.
     """
     if needs.kind == "history":
         return None
@@ -250,39 +271,44 @@ def _decided(
 
 
 def _undecided(evidence: Evidence, nodes: Mapping[str, NodeEvidence], counts: Counter[Observed]) -> Finding:
-    """Return an unknown result, explained by silent nodes first, then by gaps, then by pending nodes.
+    """Return an unknown result, with a reason that names the nodes that could not be judged.
 
-    Pending nodes still await an observation. If they are the only cause, the result is not a coverage gap
-    (``neutral``): it is merely too ``early`` in the window.
+    Only the most serious cause is reported: silent nodes, else nodes with a gap, else pending nodes. A
+    pending node only needs more time, for example until its next poll. If that is the only cause, it is
+    merely too early for a result, which does not count as a coverage gap.
     """
     cause = next(kind for kind in (Observed.SILENT, Observed.GAP, Observed.PENDING) if counts[kind])
     reason = grouped({node: text for node, (outcome, text) in nodes.items() if outcome is cause})
     remedy = evidence.remedy if evidence.remedy and cause is Observed.GAP else _REMEDIES[cause]
-    early = cause is Observed.PENDING
-    return Finding(Answer.UNKNOWN, reason, neutral=early, early=early, remedy=remedy)
+    is_too_early = cause is Observed.PENDING
+    return Finding(Answer.UNKNOWN, reason, neutral=is_too_early, early=is_too_early, remedy=remedy)
 
 
 def _blocking_silence(
     share: Share, counts: Counter[Observed], silent: Mapping[str, float], *, negated: bool
 ) -> float | None:
-    """Return since when so many nodes have been silent that the expression cannot hold; None if too few are.
+    """Return since when silent nodes have kept the expression from holding; None if too few are silent.
+
+    For example, "at least 3 of 4 nodes" can hold with one silent node, but not with two. If n1 fell silent at
+    10 s and n2 at 14 s, and the other two match, the result is 14.
 
     ``silent`` maps each silent node to the start of its silence, and ``counts`` has the number of nodes by
     outcome. ``share`` says how many nodes must match, and ``negated`` inverts that requirement.
     """
     total, matching = counts.total(), counts[Observed.MATCH]
     unknown = total - matching - counts[Observed.MISMATCH]
-    # While k nodes are silent, anywhere from 0 to k of them may match. The expression can then hold only if
-    # it holds for k + 1 consecutive numbers of matching nodes. So the length of the longest such streak is
-    # the smallest number of silent nodes that blocks the expression.
+    # Find the longest streak of match counts for which the expression holds: in the example, 3 and 4.
+    # With k silent nodes, k + 1 consecutive counts are possible, and the expression must hold for them all.
+    # So it is blocked as soon as the number of silent nodes reaches the length of that streak.
     longest_streak = streak = 0
     for passing in range(unknown + 1):
         expression_holds = share.accepts(matching + passing, total) is not negated
         streak = streak + 1 if expression_holds else 0
         longest_streak = max(longest_streak, streak)
-    # The expression has been blocked since that many nodes were silent.
     silence_starts = sorted(silent.values())
-    return silence_starts[longest_streak - 1] if 0 < longest_streak <= len(silence_starts) else None
+    if 0 < longest_streak <= len(silence_starts):
+        return silence_starts[longest_streak - 1]  # when the number of silent nodes reached that length
+    return None
 
 
 def _slow_polls(view: View, facts: Sequence[str]) -> tuple[str, ...]:
@@ -299,12 +325,15 @@ def _slow_polls(view: View, facts: Sequence[str]) -> tuple[str, ...]:
 
 
 def _allowing_for_lost_host(finding: Finding, view: View, needs: Needs) -> Finding:
-    """Make a result unknown if a lost host or failed command would produce it even on a correct network.
+    """Turn a result into unknown if a lost host or a failed command could be its real cause.
 
-    That applies to the result that idle nodes produce, and to any result that rests on silent nodes.
+    For example, the nodes on a lost host produce no blocks, so "the chain advances" fails even on a correct
+    network. ``needs.when_idle`` says which result nodes produce by doing nothing, and that result is not
+    trusted. Neither is a result that depends on nodes that stopped responding.
     """
     idle_answer = {"fails": Answer.VIOLATED, "holds": Answer.HELD}.get(needs.when_idle)
-    if finding.answer is not idle_answer and finding.silent_since is None:
+    depends_on_silent_nodes = finding.silent_since is not None
+    if finding.answer is not idle_answer and not depends_on_silent_nodes:
         return finding
     return finding._replace(
         answer=Answer.UNKNOWN,

@@ -368,11 +368,15 @@ def _fault(data: Mapping[str, Any]) -> FaultVerdict:
 
 
 def _workload(data: Mapping[str, Any]) -> WorkloadVerdict:
-    """Build a workload's verdict from plain data, accepting both names of each renamed key."""
+    """Build a workload's verdict from plain data.
+
+    Some keys have two names in ``verdict.json``, such as ``anomalies`` and the older ``astray``. Both are
+    accepted. The dataclass uses the older names.
+    """
     fields = _known_fields(WorkloadVerdict, data)
-    fields |= {
-        old_key: data[key] for key, old_key in WORKLOAD_KEYS.items() if key in data and old_key not in data
-    }
+    for new_key, old_key in WORKLOAD_KEYS.items():
+        if new_key in data and old_key not in data:
+            fields[old_key] = data[new_key]
     for key in ("outage", "node_outage"):
         if fields.get(key):
             fields[key] = ClientOutage(**_known_fields(ClientOutage, fields[key]))
@@ -380,7 +384,7 @@ def _workload(data: Mapping[str, Any]) -> WorkloadVerdict:
         k: Latency(**_known_fields(Latency, v)) for k, v in fields.get("latency", {}).items()
     }
     fields["unserved"] = tuple(fields.get("unserved", ()))
-    # ``astray`` has the lost or duplicated writes, and ``at`` the affected nodes.
+    # An anomaly is a lost or duplicated write. Its list of affected nodes (``at``) becomes a tuple.
     anomalies = [_known_fields(Anomaly, a) for a in fields.get("astray", ())]
     fields["astray"] = tuple(Anomaly(**{**a, "at": tuple(a["at"])}) for a in anomalies)
     return WorkloadVerdict(**fields)

@@ -89,12 +89,15 @@ class Row:
         ]
 
     def censored_label(self) -> str:
-        """Return the label of the plot strip for censored trials, such as ``> 30``.
+        """Return the label of the strip above the y scale, which shows the trials that have no value.
 
-        It is ``never`` if they share no deadline, or if a plotted value exceeds it.
+        For example, trials that did not recover within a deadline of 30 s get the label ``> 30``. The label
+        is ``never`` if the trials share no deadline, or if the plot also shows a value above the deadline.
         """
-        limit = self.limit_s
-        return "never" if limit is None or limit < max(self.uncensored(), default=0.0) else f"> {limit:g}"
+        deadline_s = self.limit_s
+        if deadline_s is None or deadline_s < max(self.uncensored(), default=0.0):
+            return "never"
+        return f"> {deadline_s:g}"
 
 
 @dataclass
@@ -249,25 +252,25 @@ def _connect_medians(
 def _draw_trials(
     drawing: Drawing, cell: Cell, x: float, scale: Scale, colour: str, censored_y: float
 ) -> None:
-    """Draw a ring for each observed value, and one open triangle with a count for the others.
+    """Draw the individual trials of one cell, next to the cell's median at ``x``.
 
-    A single observed value is skipped, because it equals the median.
-
-    Trials without a value are censored, and their triangle is drawn at the y coordinate ``censored_y``.
+    A trial with a value gets a ring. A trial without one, such as a recovery that never happened, is
+    *censored*. All censored trials share one triangle at the height ``censored_y``, labelled with their
+    count.
     """
-    # ``each`` has one value per trial (None if censored), and ``middle`` is their median.
-    is_single = len(cell.each) == 1
-    if is_single and cell.middle is not None:
-        return
+    trial_values, median = cell.each, cell.middle
+    is_single = len(trial_values) == 1
+    if is_single and median is not None:
+        return  # the median's marker already shows the only value
     # Draw the trials to the right of the median, staggered in three columns so that equal values show.
     x += 0 if is_single else 7
     # Each shape is an unclosed SVG element, to which the common style is appended below.
     shapes = [
         f'<circle cx="{x + (number % 3) * 1.6:.1f}" cy="{scale.at(value):.1f}" r="1.9"'
-        for number, value in enumerate(cell.each)
+        for number, value in enumerate(trial_values)
         if value is not None
     ]
-    censored_count = len(cell.each) - len(shapes)
+    censored_count = len(trial_values) - len(shapes)
     if censored_count:
         triangle = f'<path d="M{x:.1f} {censored_y - 3:.1f}l3 5.4h-6z"'
         shapes.append(triangle)

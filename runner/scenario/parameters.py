@@ -113,14 +113,16 @@ class Substitution:
         return value
 
     def _substitute_text(self, text: str, loc: Loc, per_node: bool, in_command: bool) -> Any:
-        """Substitute the parameters in a string. A lone ``$name`` keeps its type, except in a command.
+        """Substitute the parameters in a string, and report any misuse of ``$``.
 
-        In a ``per_node`` section, node variables are left for the driver. The driver expands a command once
-        more, so a dollar sign stays escaped there.
+        The result is normally a string: "$size nodes" becomes "4 nodes". But a string that is only "$size"
+        becomes the number 4, unless it is in a command.
+
+        In a ``per_node`` section, node variables such as ``$address`` are left for the driver to expand.
+        Because the driver expands commands again, ``$$`` stays escaped in a command.
         """
         full_match = _REFERENCE.fullmatch(text)
-        parameter = full_match[3] if full_match else None  # the name, without any ".part" after it
-        # The whole string is a single parameter, so the result need not be a string.
+        parameter = full_match[3] if full_match else None  # group 3 is the name after the "$"
         if parameter is not None and parameter in self.values and text == f"${parameter}":
             return self._expand_lone_parameter(parameter, loc, in_command)
 
@@ -159,10 +161,12 @@ class Substitution:
         return self._source_text(parameter).replace("$", "$$") if in_command else value
 
     def _substitute_arithmetic(self, expression: str, loc: Loc, per_node: bool, in_command: bool) -> str:
-        """Return ``$(expression)`` with its parameters substituted. It is computed later, for each node.
+        """Substitute the parameters in ``$(expression)``. The result is computed later, for each node.
 
-        Arithmetic is valid only in a command of a ``per_node`` section. Elsewhere, or if it does not parse,
-        it is reported and returned unchanged.
+        For example, if the parameter ``step`` is 4, ``$(step*index)`` becomes ``$(4*index)``.
+
+        Arithmetic is valid only in a command of a ``per_node`` section. Anywhere else, or if the expression
+        does not parse, report an error and return the text unchanged.
         """
 
         def expand_name(match: re.Match[str]) -> str:
@@ -170,8 +174,9 @@ class Substitution:
             if identifier not in self.values:
                 return identifier
             self.used.add(identifier)
-            # Beyond the size limit, which has been reported, "1" keeps the expression valid.
-            return self._source_text(identifier) if self._within_expansion_limit(identifier, loc) else "1"
+            if not self._within_expansion_limit(identifier, loc):
+                return "1"  # the limit has been reported; any number avoids a second error about the syntax
+            return self._source_text(identifier)
 
         text = re.sub(r"\$?\b([a-z][a-z0-9_]*)", expand_name, expression)  # a name's "$" is optional here
         tree = arithmetic.parse(text) if per_node and in_command else None
@@ -180,7 +185,8 @@ class Substitution:
             hint = ", or integer arithmetic such as $(4*(index-1))" if per_node and in_command else ""
             self.report.add(loc, message + hint, settle=True)
             return f"$({expression})"
-        for name in arithmetic.variables(tree):  # only to report unknown names
+        # The remaining names must be node variables. Expanding them reports any that are not.
+        for name in arithmetic.variables(tree):
             self._expand_reference(f"${name}", name, loc, per_node, in_command)
         return f"$({text})"
 
@@ -198,13 +204,14 @@ class Substitution:
         return False
 
     def _source_text(self, name: str) -> str:
-        """Return a parameter's value as the user wrote it.
+        """Return a parameter's value as the user wrote it, for use in a string.
 
-        If it is a number that would print differently, such as ``1.10``, record its text in ``spellings``.
+        A number can lose its spelling when it is parsed: the version ``1.10`` would print as ``1.1``. Such a
+        spelling is also saved in ``spellings``, so that the stored run keeps it.
         """
         value = self.values[name]
         text = value if isinstance(value, str) else self.texts.get(name) or format_scalar(value)
-        # Stored runs record a float of more than six digits as text too, so compare with six digits (``:g``).
+        # ``:g`` prints six significant digits, so the spelling of any longer float is saved too.
         short_text = f"{value:g}" if type(value) is float else format_scalar(value)
         if type(value) in (int, float) and text != short_text:
             self.spellings[name] = text
@@ -242,7 +249,11 @@ class Substitution:
         return name
 
     def _check_node_variable(self, name: str, suffix: str, loc: Loc) -> None:
-        """Report a name that is not a node variable at ``loc``. ``suffix`` is the ".part" after the name."""
+        """Report ``$name`` as unknown, unless it is a variable that is filled in later for each node.
+
+        The caller has already found that ``name`` is not a parameter. ``loc`` is the path of the string in
+        the scenario. ``suffix`` is any dotted part after the name, such as ``.role`` in ``$fact.role``.
+        """
         node_variables = {*self.command_names, *(REQUEST_VARIABLES if loc[0] == "workload" else ())}
         if name in node_variables or name.startswith("port_"):
             return
@@ -327,20 +338,25 @@ _VERBATIM_WORKLOAD_KEYS = frozenset({"command", "program", "env", "body"})
 
 
 def with_verbatim_scalars(data: Any, loc: Loc, words: Mapping[Loc, str], inside: bool = False) -> Any:
-    """Return a scenario section with command arguments as strings, exactly as written.
+    """Return a scenario section in which the values that must be text are exactly as the user wrote them.
 
-    YAML would otherwise turn an argument such as ``1.10`` into a number. ``loc`` is the path of ``data`` in
-    the scenario, and ``words`` maps each scalar's path to its source text. ``inside`` is true below a key
-    that holds such arguments.
+    For example, YAML reads the command ``run: [node, --version, 1.10]`` with the number 1.1 in it. This
+    function restores the string "1.10".
+
+    ``data`` is the section, or a part of it during the recursion, and ``loc`` is its path in the scenario.
+    ``words`` maps each scalar's path to its source text. ``inside`` is true below a key whose values must be
+    text, such as ``run`` or ``env``.
     """
-    keys = _VERBATIM_WORKLOAD_KEYS if loc[0] == "workload" else _VERBATIM_KEYS
-    if loc[1:2] == ("operations",):  # only the keys directly inside ("network", "operations", name) count
-        keys = frozenset({"command", "env"} if len(loc) == 3 else ())
+    text_keys = _VERBATIM_WORKLOAD_KEYS if loc[0] == "workload" else _VERBATIM_KEYS
+    if loc[1:2] == ("operations",):
+        # In an admin operation, only its own ``command`` and ``env`` are text, and no key further down.
+        is_operation = len(loc) == 3  # ("network", "operations", name)
+        text_keys = frozenset({"command", "env"} if is_operation else ())
     if is_payload(loc):  # numbers in a JSON payload keep their type
         return data
     if isinstance(data, dict):
         return {
-            key: with_verbatim_scalars(child, (*loc, key), words, inside or key in keys)
+            key: with_verbatim_scalars(child, (*loc, key), words, inside or key in text_keys)
             for key, child in data.items()
         }
     if isinstance(data, list):

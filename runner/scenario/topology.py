@@ -112,20 +112,21 @@ def _node_name_labels(graph: GraphFile, names: Sequence[str]) -> Mapping[str, st
 
 
 def _vertex_labels(graph: GraphFile, names: Sequence[str]) -> Mapping[str, str]:
-    """Return the label that identifies each vertex: a node name if it has one, else a number or its ID."""
+    """Choose the label by which each vertex of a topology file is matched to a node.
+
+    A vertex has an ID and may have attributes. The labels are the first of these that exists: an attribute
+    with node names, IDs that are node names, an attribute that numbers the vertices, or else the IDs.
+    """
     ids = {vertex: vertex for vertex in graph.edges}
     name_labels = _node_name_labels(graph, names)
     if name_labels is not None:
         return name_labels
     if _has_node_names(ids, names):
         return ids
-    # Without node names, prefer an attribute that numbers the vertices.
-    sortable = (
-        by_vertex
-        for by_vertex in graph.labels.values()
-        if _is_unique_per_vertex(by_vertex, graph) and _in_numeric_order(by_vertex.values())
-    )
-    return next(sortable, ids)
+    for label_by_vertex in graph.labels.values():  # one mapping for each attribute
+        if _is_unique_per_vertex(label_by_vertex, graph) and _in_numeric_order(label_by_vertex.values()):
+            return label_by_vertex
+    return ids
 
 
 def _is_unique_per_vertex(labels: Mapping[str, str], graph: GraphFile) -> bool:
@@ -143,11 +144,17 @@ def _generated_ids(count: int) -> list[str]:
 
 
 def _in_numeric_order(labels: Collection[str]) -> list[str] | None:
-    """Return numbers or generated IDs in ascending order; None for other labels."""
-    if set(labels) == set(generated := _generated_ids(len(labels))):
+    """Sort vertex labels by their numbers; return None if the labels are not numbered.
+
+    The labels must either all be numbers, such as "2" and "10", or be exactly the IDs n0, n1, n2, … that
+    graph tools generate.
+    """
+    generated = _generated_ids(len(labels))
+    if set(labels) == set(generated):
         return generated
-    is_numeric = all(map(NUMBER.fullmatch, labels))
-    return sorted(labels, key=lambda label: Decimal(label.replace(",", "."))) if is_numeric else None
+    if not all(NUMBER.fullmatch(label) for label in labels):
+        return None
+    return sorted(labels, key=lambda label: Decimal(label.replace(",", ".")))  # allows a decimal comma
 
 
 def _assign_nodes(graph: GraphFile, names: Sequence[str]) -> dict[str, str]:

@@ -53,29 +53,38 @@ def _classify_missing(load: WorkloadHistory) -> MissingWrites:
 def _classify_stream(
     load: WorkloadHistory, read_back: NodeReadBack, stream: Stream, *, is_complete: bool
 ) -> tuple[Bitset, Bitset, Bitset]:
-    """Return a stream's acknowledged writes that one node lacks, as (lost, pending, with a wrong value).
+    """Classify the acknowledged writes of one stream that a node did not return in its read-back.
 
-    The last set is part of the first. ``is_complete`` says whether the node's read-back was complete.
+    Return three sets of request numbers: the lost writes, the pending writes that a block may still include,
+    and the writes that came back with a wrong value. A write with a wrong value also counts as lost.
+
+    ``is_complete`` says whether the node's read-back finished.
     """
     empty = Bitset()
     absent = stream.acknowledged - read_back.found.get(stream.number, empty)
     wrong_value = absent & read_back.wrong.get(stream.number, empty)
     pending = empty
     if not is_complete:
-        # Only the keys that the node explicitly reported missing count.
+        # Some keys were never looked up, so count only those that the node explicitly reported missing.
         absent &= read_back.absent.get(stream.number, empty)
     elif load.scans_blocks and absent:
         # After a block scan, a missing write may still be waiting for inclusion.
         pending = _pending_writes(load, read_back, stream, absent - wrong_value)
-    return absent - pending, pending, absent & wrong_value
+    lost = absent - pending
+    return lost, pending, absent & wrong_value
 
 
 def _pending_writes(
     load: WorkloadHistory, read_back: NodeReadBack, stream: Stream, missing: Bitset
 ) -> Bitset:
-    """Return the missing writes that a node's chain has not had enough blocks or time to include."""
-    # Writes acknowledged during the last few blocks may still be waiting for inclusion.
-    last_blocks_began = read_back.passed(_inclusion_blocks(load))
+    """Return those of a node's ``missing`` writes that may still appear in its chain, and so are not lost.
+
+    A write is pending if it was acknowledged too recently to expect it in a block, or if its block is not yet
+    deep enough to count as confirmed.
+    """
+    # A write may take a few blocks to be included. Those acknowledged during the last few are pending.
+    allowed_blocks = _inclusion_blocks(load)
+    last_blocks_began = read_back.passed(allowed_blocks)
     pending = _acknowledged_since(missing, stream, last_blocks_began, load.timeout)
     # Old journals have no final re-read of the chain (the audit).
     if not load.has_final_audit:
@@ -83,7 +92,6 @@ def _pending_writes(
     # A write that was in this node's chain before the audit has disappeared, so it is not pending.
     pending -= read_back.before_audit.get(stream.number, Bitset())
     pending = _without_overdue(pending, load, read_back, stream)
-    # Writes in blocks that have not reached the confirmation depth are pending too.
     unconfirmed = missing & read_back.unconfirmed.get(stream.number, Bitset())
     return pending | unconfirmed
 
@@ -91,12 +99,13 @@ def _pending_writes(
 def _without_overdue(
     pending: Bitset, load: WorkloadHistory, read_back: NodeReadBack, stream: Stream
 ) -> Bitset:
-    """Return a node's pending writes, except those whose blocks it should have received from other nodes.
+    """Remove from ``pending`` the writes that a node has had enough time to receive from other nodes.
 
-    A write is overdue if, when the final read-back began, another node had it in a block and was already
-    above the height that this node (``read_back``) ended at. That block had all of ``find.within`` to arrive.
+    A missing write is pending while the node may just be waiting for its block. For example, this node
+    (``read_back``) ends at height 90. But when the final audit began, another node was already at height 100,
+    and the write was in a block. That block had the whole audit to arrive, so the write is overdue.
     """
-    audit_start = load.until - load.within
+    audit_start = load.until - load.within  # the audit's deadline minus its length
     # When each write's block was first seen, in ms after the workload's start; 0 if never.
     found_ms = load.block_seen_ms.get(stream.number, ())
     audit_start_ms = 1000 * (audit_start - load.started_at)
@@ -129,14 +138,17 @@ def _median_delay_blocks(load: WorkloadHistory) -> int:
 
 
 def _acknowledged_since(absent: Bitset, stream: Stream, since: float, timeout: float) -> Bitset:
-    """Return the missing writes (``absent``) that were acknowledged at or after the time ``since``.
+    """Return those of the ``absent`` writes that were acknowledged at or after the time ``since``.
 
-    No acknowledgement takes longer than ``timeout``.
+    Requests are numbered in the order in which they are due, so most can be decided by number alone. A write
+    that was due from ``since`` on was certainly acknowledged later. A write that was due more than
+    ``timeout`` before ``since`` was certainly acknowledged earlier. Only the writes in between are checked
+    one by one.
     """
-    # A write that was due after ``since`` qualifies for certain. One due up to ``timeout`` earlier may.
     # ``stream.from_`` gives the number of the first request that is due at a time or later.
     first_uncertain = stream.from_(max(since - timeout, stream.first))
     first_due_after = stream.from_(max(since, stream.first))
+    # A ``Bitset`` is built from inclusive (first, last) ranges.
     borderline = absent & Bitset([(first_uncertain, first_due_after)])
     acknowledged_since = Bitset((n, n) for n in borderline if stream.acknowledged_at(n) >= since)
     due_after = absent & Bitset([(first_due_after, max(first_due_after, stream.sent))])
@@ -163,11 +175,16 @@ class AffectedWrite:
 
 
 def affected_writes(load: WorkloadHistory, of: Mapping[str, WritesByStream]) -> Iterator[AffectedWrite]:
-    """Yield each write in ``of`` (reader → stream → numbers) with its readers, by acknowledgement time."""
+    """Yield the details of each lost or duplicated write, in the order of acknowledgement.
+
+    ``of`` has the writes that each reading node lacks or has twice, as reader → stream → request numbers. A
+    write that affects several readers is yielded once, with all of their names.
+    """
     affected = union(of)
     streams = [s for s in load.streams.values() if s.number in affected]
-    merged = merge(*(_with_acknowledgement_times(stream, affected[stream.number]) for stream in streams))
-    for at, stream, number in merged:
+    # Each stream gives (acknowledgement time, stream number, request number).
+    timed_by_stream = [_with_acknowledgement_times(stream, affected[stream.number]) for stream in streams]
+    for at, stream, number in merge(*timed_by_stream):
         readers = (reader for reader, writes in of.items() if number in writes.get(stream, ()))
         yield AffectedWrite(load.key(stream, number), load.nodes[stream], at, tuple(readers))
 

@@ -56,12 +56,13 @@ class RegisterHistory:
     """(Node, whether the writes succeeded) → their sorted end times, on the run clock."""
 
     def record(self, node: str, stream: int, rows: Sequence[Sequence[Any]], clock: Mapping[str, Any]) -> None:
-        """Add a node's operations from a ``load`` event. Raises KeyError or ValueError if one is invalid.
+        """Add a node's requests from a ``load`` event to the history. Raises KeyError or ValueError.
 
-        ``rows`` has one row per request. Requests are numbered within their ``stream``, and a written value
-        is derived from those two numbers.
+        ``rows`` has one row per request. A row does not contain the value that it wrote: that is derived from
+        the number of the ``stream`` and the request's number within it.
 
-        ``clock`` names the recording host, with its clock's offset to the run clock and that offset's error.
+        The rows' times are on the clock of the recording host. ``clock`` has that host's name, the offset
+        from its clock to the run clock, and the error of that offset.
         """
         recorded = self._recorded.setdefault(stream, set())
         operations = []
@@ -81,7 +82,8 @@ class RegisterHistory:
             operations.append(
                 Operation(start, end, _KINDS[kind], key, value, expected, _OUTCOMES[outcome], node)
             )
-            # Index the end times of served and of failed writes. A rejected compare-and-set is neither.
+            # For ``write_outage``, keep the end times of each node's successful writes and of its failed
+            # ones. A compare-and-set that was rejected with a conflict is neither.
             if kind != READ and outcome != CONFLICT:
                 ends = self._write_ends.setdefault((node, outcome == OK), [])
                 insort(ends, end + float(clock["offset_s"]))
@@ -90,27 +92,35 @@ class RegisterHistory:
         )
 
     def _record_self_test(self, outcome: str) -> None:
-        """Record the outcome of a compare-and-set that expected a value that is never written.
+        """Record the outcome of a self-test: a compare-and-set that expects a value that is never written.
 
-        Such requests test the workload itself: each one that is answered must be rejected with a conflict.
+        A working compare-and-set must reject such a request with a conflict. If even one succeeds,
+        ``rejects_unwritten`` becomes False and stays so. Any other outcome, such as a timeout, proves
+        nothing.
         """
-        if outcome in (OK, CONFLICT):
-            has_failed_before = self.rejects_unwritten is False  # None until the first result
-            self.rejects_unwritten = outcome == CONFLICT and not has_failed_before
+        if outcome == OK:
+            self.rejects_unwritten = False
+        elif outcome == CONFLICT and self.rejects_unwritten is None:  # None until the first result
+            self.rejects_unwritten = True
 
     def write_outage(self, nodes: Collection[str], start: float, end: float) -> tuple[float, int]:
-        """Return the last time in a range at which a node served a write, and the failed writes since then.
+        """Measure an ongoing write outage of ``nodes``, looking only at the time from ``start`` to ``end``.
 
-        The time is ``start`` if no write was served.
+        Return (when any of the nodes last served a write, how many writes have failed since then). The time
+        is ``start`` if no write was served.
         """
         # ``_write_ends`` maps (node, whether the writes succeeded) to their sorted end times.
         served_at = start
         for node in nodes:
-            ends = self._write_ends.get((node, True), [])
-            if count := bisect_right(ends, end):
-                served_at = max(served_at, ends[count - 1])
-        failed = [self._write_ends.get((node, False), []) for node in nodes]
-        return served_at, sum(bisect_right(ends, end) - bisect_right(ends, served_at) for ends in failed)
+            success_times = self._write_ends.get((node, True), [])
+            successes_by_end = bisect_right(success_times, end)
+            if successes_by_end:
+                served_at = max(served_at, success_times[successes_by_end - 1])
+        failed_count = 0
+        for node in nodes:
+            failure_times = self._write_ends.get((node, False), [])
+            failed_count += bisect_right(failure_times, end) - bisect_right(failure_times, served_at)
+        return served_at, failed_count
 
     def recorded(self, stream: int) -> int:
         """Count the recorded operations of a stream."""
@@ -127,9 +137,13 @@ class RegisterHistory:
 
     @cached_property
     def operations(self) -> list[Operation]:
-        """All operations on the run clock, by start. Each interval contains the true one.
+        """All operations, converted from their hosts' clocks to the run clock, and sorted by start.
 
-        A single host's clock orders its operations exactly, so later offset measurements are ignored.
+        With several hosts, each clock offset has an error. Each operation's interval is widened by that
+        error, so that it certainly contains the true interval.
+
+        With one host, its clock already orders the operations exactly. They are then all shifted by the first
+        measured offset, because using different offsets could reorder them.
         """
         result = []
         for batch in self._batches:
@@ -155,10 +169,11 @@ class RegisterHistory:
 
     @cached_property
     def cas_problem(self) -> str:
-        """Why compare-and-set outcomes cannot be trusted; empty if they can, or if the workload has none.
+        """Why the outcomes of compare-and-set requests cannot be trusted; empty if they can, or none is used.
 
-        They are trusted if at least one succeeded, and those that expected a value that was never written
-        (``rejects_unwritten``) were rejected.
+        The workload must have seen compare-and-set both reject and succeed. To test rejection, it sends some
+        requests that expect a value that is never written. ``rejects_unwritten`` is whether all of those were
+        rejected, or None if none was answered.
         """
         if not self.has_cas:
             return ""
@@ -171,12 +186,16 @@ class RegisterHistory:
 
     @cached_property
     def anomalies(self) -> list[Anomaly]:
-        """An anomaly of each register that is not linearizable, as far as the requests can be trusted."""
-        # Nothing can be proved if a value was written twice, or if no read ever returned a written value.
+        """The violations of linearizability, one for each register that has any.
+
+        The list is empty if the history cannot prove a violation. The check needs each value to be written
+        only once, and needs reads that are known to work.
+        """
+        # ``has_repeats``: a request was sent twice. ``reads_written``: some read returned a written value.
         if self.has_repeats or not self.reads_written:
             return []
         operations = self.operations
-        # Compare-and-set failed its self-test, so treat each as a write that may or may not have applied.
+        # If compare-and-set outcomes cannot be trusted, treat each as a write with an unknown outcome.
         if self.cas_problem:
             operations = [
                 operation._replace(kind=WRITE, expected=None, outcome=UNKNOWN)

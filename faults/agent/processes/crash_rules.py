@@ -42,12 +42,10 @@ class Exit(NamedTuple):
 
     @property
     def only_program(self) -> bool:
-        """Whether no other process could be the node's program.
-
-        That is so if it started about as early as any running program, no unrelated program is running, no
-        process of the node has listened on a socket, and it is not a shell utility.
-        """
-        return self.early and self.alone and not (self.node_listens or self.utility)
+        """Whether this process is the only candidate for the node's main program."""
+        # Another process is a candidate if it started much earlier, still runs beside this one, or listens.
+        has_other_candidate = not self.early or not self.alone or self.node_listens
+        return not has_other_candidate and not self.utility  # a shell utility is never the main program
 
     @property
     def needs_successor(self) -> bool:

@@ -70,15 +70,17 @@ def error_reason(text: str) -> str:
 
 
 def signature(why: str) -> str:
-    """Normalise the error text ``why`` by masking its keys and heights, so that equal causes compare equal.
+    """Reduce the error text ``why`` to its cause, so that errors with the same cause compare equal.
 
-    Return an empty string if it is too vague to identify a cause.
+    Words that contain a digit, such as keys and heights, are masked. For example, "error 5: nonce 17 is too
+    low" becomes "error 5: nonce # is too low". Return "" if the text does not begin with "error", or is as
+    vague as "error: internal".
     """
     code, _, message = why.partition(": ")
     if not code.startswith("error") or _VAGUE.fullmatch(why):
         return ""
     without_excerpt_marks = message.replace(CUT, "").replace(END, "")
-    masked = _VARIABLE.sub("#", without_excerpt_marks)  # every word that contains a digit
+    masked = _VARIABLE.sub("#", without_excerpt_marks)
     return f"{code}: {masked[:_MAX_MESSAGE_LENGTH]}"
 
 
@@ -135,9 +137,10 @@ class ResponseCondition:
         """Whether the condition checks the response's top-level error field."""
 
     def mismatch(self, answer: Any, fill: Fill) -> str:
-        """Return "" if the condition holds for the parsed response ``answer``, else describe the value.
+        """Check the condition against the parsed response ``answer``. Return "" if it holds.
 
-        ``fill`` substitutes the request's variables in the expected value.
+        Otherwise return the actual value as a reason, such as "header.revision is 0". ``fill`` substitutes
+        the request's variables in the expected value.
         """
         actual = value_at(answer, self._json_path)
         value, expected = _as_number(actual), self._value
@@ -147,10 +150,9 @@ class ResponseCondition:
             holds = _OPS[self._op](value, expected)
         else:
             # Only two numbers or two strings can be ordered.
-            operand_types = {
-                float if isinstance(operand, (int, float)) else type(operand) for operand in (value, expected)
-            }
-            holds = operand_types in ({float}, {str}) and _OPS[self._op](value, expected)
+            are_numbers = isinstance(value, (int, float)) and isinstance(expected, (int, float))
+            are_strings = type(value) is str and type(expected) is str
+            holds = (are_numbers or are_strings) and _OPS[self._op](value, expected)
         path_text = _dotted(self._json_path) or "the response"
         return "" if holds else f"{path_text} is {excerpt(json.dumps(actual), _MAX_MESSAGE_LENGTH)}"
 
@@ -174,6 +176,9 @@ class ResponseClassifier:
     def judge(self, status: int, body: bytes, fill: Fill = str) -> Outcome:
         """Classify an HTTP response as a success, a definite failure or an unknown outcome.
 
+        The first of these checks that fails decides: common error markers in the body, the HTTP status, the
+        user's error fields, the user's success condition, and the expected value.
+
         ``fill`` substitutes the request's variables in expected values. The default leaves them unchanged.
         """
         succeeded = 200 <= status < 300
@@ -195,8 +200,10 @@ class ResponseClassifier:
             return self._classify_failed_status(status)
         # The configured error fields report a failure unless they are absent, empty or zero.
         for json_path in self._errors:
-            if error := _as_number(value_at(document, json_path)):
+            error = _as_number(value_at(document, json_path))
+            if error:
                 reason = f"{_dotted(json_path)} is {excerpt(json.dumps(error), _MAX_MESSAGE_LENGTH)}"
+                # An error refuses a write. For a lookup, it does not prove that the key is missing.
                 return (UNKNOWN, f"error: {reason}") if self._is_lookup else (REFUSED, reason)
         if self._success_condition is not None:
             mismatch = self._success_condition.mismatch(document, fill)

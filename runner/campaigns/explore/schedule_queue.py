@@ -85,18 +85,19 @@ class ScheduleQueue:
         """Templates that the current trial does not use."""
 
     def trials(self, per_network: int, jobs: int) -> Iterator[Schedule]:
-        """Yield one combined schedule per trial, until the budget or the search space is exhausted.
+        """Yield the fault schedule of each trial, until the budget or the search space is exhausted.
 
-        A trial runs up to ``per_network`` schedules, its *rounds*, in sequence on one network. ``jobs`` is
-        the number of parallel trials, among which the budget is divided.
+        To save start-up time, a trial joins up to ``per_network`` random schedules and runs them one after
+        another on the same network. These are its *rounds*. ``jobs`` is the number of parallel trials, among
+        which the budget is divided.
         """
         max_rounds = min(per_network, (self._budget.schedules or math.inf) / jobs)
         if any("at" in template for template in self._space.templates):
             max_rounds = 1  # a fixed start time counts from the start of the trial
         while True:
-            # Each trial uses its own subset of the default faults. Most trials also "age" their volumes:
-            # their power losses wait until the nodes' start-up files have reached the disk.
+            # A search with the default faults varies its trials: each leaves out some kinds of fault.
             self._left_out = self._random_subset() if self._space.defaults else set()
+            # In most trials, power losses wait until the nodes' start-up files have reached the disk.
             self._ages_volumes = bool(self._space.defaults) and self._rng.random() < AGED_PROBABILITY
             # Trials start short, because a short one is quicker to shrink, and grow with the schedules used.
             growing_size = FIRST_TRIAL + self._used
@@ -104,7 +105,8 @@ class ScheduleQueue:
             rounds = self._fill_trial(min(max_rounds, growing_size, affordable))
             if not rounds:
                 return
-            # A schedule with a lasting effect runs last. Before it come those that wait for an aged network.
+            # Order the rounds: ordinary ones, then those whose power loss waits, then one with a lasting
+            # effect, after which the network cannot be reused.
             rounds.sort(key=lambda steps: (steps in self._final, steps[0].aged))
             yield in_rounds([self._scaled(steps) for steps in rounds])
 
@@ -124,7 +126,11 @@ class ScheduleQueue:
         return rounds
 
     def _scaled(self, steps: Schedule) -> Schedule:
-        """Stretch a schedule, unless that exceeds the scenario's limits. This draws no random number."""
+        """Return the schedule with its faults lengthened to suit a network that recovers slowly.
+
+        Return the original if the longer schedule cannot be planned, for example because it exceeds the
+        scenario's limits. No random number is drawn, so later schedules are not affected.
+        """
         scaled = self._pace.scaled(steps, self._space)
         if scaled == steps:
             return scaled
@@ -138,11 +144,13 @@ class ScheduleQueue:
         return plan_timeline(self._scenario, timeline, self._seed)
 
     def _random_subset(self) -> set[int]:
-        """Return the indexes of the step templates that the next trial leaves out.
+        """Choose at random the step templates that the next trial leaves out, and return their indexes.
 
-        Leaving out some kinds of fault lets the others repeat and combine. A trial uses each kind with
-        ``KIND_PROBABILITY``, and the ``rare`` templates, which would probably repeat a finding, with
-        ``REPEAT_PROBABILITY``.
+        With fewer kinds of fault in a trial, the remaining ones repeat and combine more often. Each kind is
+        kept with the probability ``KIND_PROBABILITY``.
+
+        The ``rare`` templates would probably only repeat a known finding. They are kept, as a group, with the
+        probability ``REPEAT_PROBABILITY``.
         """
         kinds = list(map(kind_of, self._space.templates))
         unused_kinds = {kind for kind in dict.fromkeys(kinds) if self._rng.random() > KIND_PROBABILITY}
@@ -170,9 +178,11 @@ class ScheduleQueue:
         return self._generate(unavailable)
 
     def _generate(self, unavailable: set[int]) -> Schedule | None:
-        """Generate and register a new random schedule without the step templates ``unavailable``.
+        """Generate a random schedule that can be planned and has not been generated before.
 
-        Return None if no attempt gives a usable one. Raises SearchError if nothing was ever plannable.
+        Each step is made from a template, and ``unavailable`` has the indexes of the templates to avoid.
+        Return None if every attempt is rejected. Raises SearchError instead if the search has never had a
+        usable schedule.
         """
         rejection = "no fault is available"
         template_count = len(self._space.templates)
@@ -180,16 +190,17 @@ class ScheduleQueue:
         for attempt in range(attempts):
             # Prefer to start with a template that has not started a schedule yet.
             untried = sorted(self._untried - unavailable)
-            first_template = (
-                self._rng.choice(untried) if untried and self._rng.random() < UNTRIED_PROBABILITY else None
-            )
-            # Avoid the templates that this trial leaves out (``_left_out``) only in the first quarter of the
+            first_template = None
+            if untried and self._rng.random() < UNTRIED_PROBABILITY:
+                first_template = self._rng.choice(untried)
+            # Each trial leaves out some more templates, for variety. Give that up after a quarter of the
             # attempts, because the remaining templates may be unable to give a new schedule.
-            uses_subset = (
-                attempt < MAX_GENERATION_ATTEMPTS // 4 and len(unavailable | self._left_out) < template_count
-            )
-            left_out = self._left_out - {first_template} if uses_subset else set()
-            schedule = self._aged(self._space.generate(self._rng, unavailable | left_out, first_template))
+            left_out: set[int] = set()
+            is_early_attempt = attempt < MAX_GENERATION_ATTEMPTS // 4
+            if is_early_attempt and len(unavailable | self._left_out) < template_count:
+                left_out = self._left_out - {first_template}
+            generated = self._space.generate(self._rng, unavailable | left_out, first_template)
+            schedule = self._aged(generated)
             rejection = self._admit(schedule)
             if not rejection:
                 self._untried -= {first_template}
@@ -201,14 +212,16 @@ class ScheduleQueue:
         return None
 
     def _aged(self, schedule: Schedule) -> Schedule:
-        """Return the schedule, with all steps marked ``aged`` if it has a power loss that should wait.
+        """Return the schedule, with its steps delayed if it has a power loss that would come too early.
 
-        Aged steps wait until the nodes' start-up files have reached the disk, so that a power loss tests log
-        recovery. This applies only in trials with ``_ages_volumes``, and only to power losses that the user
-        did not request (``defaults``).
+        A power loss tests log recovery only once the nodes' start-up files have reached the disk. Steps
+        marked ``aged`` wait for that.
+
+        Only some trials wait (``_ages_volumes``). They wait only for the search's default power losses, and
+        not for those that the user wrote.
         """
-        defaults = (step for step in schedule if step.template in self._space.defaults)
-        if self._ages_volumes and any(map(cuts_power, map(self._space.written, defaults))):
+        default_steps = (step for step in schedule if step.template in self._space.defaults)
+        if self._ages_volumes and any(cuts_power(self._space.written(step)) for step in default_steps):
             return tuple(replace(step, aged=True) for step in schedule)
         return schedule
 

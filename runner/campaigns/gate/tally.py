@@ -45,18 +45,20 @@ class Tally:
 
 
 def tally(gate: Gate, series: Series, own: Sequence[Result], baseline: Baseline | None) -> Tally:
-    """Count the outcomes of a series, whose results are ``own``, and compare them with the baseline.
+    """Summarize the trials of one series: count their outcomes, and decide whether the series passes.
 
-    An ``undisturbed`` trial is a control trial without faults, and an ``unhealthy`` one found the network
-    unhealthy. A result ``counts`` if it is conclusive.
+    ``own`` has the results of the series. Control trials, which have no faults, are counted separately.
+    Recovery times are compared with the ``baseline``, if there is a comparable one.
     """
     faulted = [result for result in own if not result.trial.undisturbed]
     controls = [result for result in own if result.trial.undisturbed]
+    conclusive = [result for result in faulted if result.counts]
     held, violated = _count_held_and_violated(faulted)
     recoveries, identity = recoveries_of(faulted), identity_of(own)
     # Recovery times are only as exact as the longest sampling interval.
-    resolution_s = max((result.sampled_s for result in faulted if result.counts), default=0.0)
+    resolution_s = max((result.sampled_s for result in conclusive), default=0.0)
     comparisons: dict[str, Comparison] = {}
+    # ``incomparable`` returns the reason why no comparison is possible, or an empty string.
     if baseline and not incomparable(baseline, series.name, identity):
         comparisons = _compare_recoveries(gate, recoveries, baseline.recoveries[series.name], resolution_s)
     return Tally(
@@ -67,7 +69,7 @@ def tally(gate: Gate, series: Series, own: Sequence[Result], baseline: Baseline 
         unhealthy=sum(result.unhealthy for result in own),
         wanted=series.times,
         passes=_passes(gate, required_trials=series.times, held=held, violated=violated),
-        share=wilson_interval(held, held + violated),
+        share=wilson_interval(held, held + violated),  # the confidence interval of the pass rate
         undisturbed=_count_held_and_violated(controls),
         recoveries=recoveries,
         comparisons=comparisons,
@@ -122,17 +124,20 @@ def recoveries_of(results: Sequence[Result]) -> dict[str, list[float]]:
 
 
 def identity_of(results: Sequence[Result]) -> Identity:
-    """Return the most completely recorded inputs (scenario, files, programs) of a conclusive trial."""
+    """Return the identity of a series: the scenario, files and programs that its trials used.
+
+    It shows whether the series can be compared with a baseline. Some trials record less than others, so it is
+    taken from the conclusive trial with the most complete record.
+    """
     identities = [result.identity for result in results if result.counts and not result.failed_start]
     most_complete = max(
         identities,
         key=lambda identity: (bool(identity.programs), identity.files is not None),
         default=Identity(),
     )
-    # Files that any conclusive or started trial wrote are marked as outputs.
-    return with_outputs(
-        most_complete, [result.identity for result in results if result.counts or result.began]
-    )
+    # A file that a trial wrote is an output, and not an input. Any trial that ran can reveal that.
+    trials_that_ran = [result.identity for result in results if result.counts or result.began]
+    return with_outputs(most_complete, trials_that_ran)
 
 
 def incomparable(baseline: Baseline, series: str, identity: Identity) -> str:

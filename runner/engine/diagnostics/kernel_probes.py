@@ -131,10 +131,11 @@ class _Target:
 
 
 def _in_child(work: Callable[[], None]) -> None:
-    """Run ``work`` in a forked process, because the clock tracer is a separate process too.
+    """Run ``work`` in a forked child process, and raise its failure in this process.
 
-    An OSError with an errno is raised again here. One without, a ValueError or death by a signal is taken for
-    a failed vDSO patch, and raises ValueError.
+    The clock tracer is a separate process too, so this tests the permissions that it would have. A failed
+    system call raises OSError with the child's errno. Any other failure is blamed on the vDSO patch, and
+    raises ValueError.
     """
     pid = os.fork()
     if pid == 0:
@@ -149,12 +150,10 @@ def _in_child(work: Callable[[], None]) -> None:
         os._exit(code)
     _, wait_status = os.waitpid(pid, 0)
     code = os.waitstatus_to_exitcode(wait_status)
-    if code:
-        raise (
-            OSError(code, os.strerror(code))
-            if 0 < code < 255
-            else ValueError("the vDSO could not be patched")
-        )
+    if 0 < code < 255:
+        raise OSError(code, os.strerror(code))
+    if code:  # 255, or negative if a signal killed the child
+        raise ValueError("the vDSO could not be patched")
 
 
 def _seize(pid: int) -> None:

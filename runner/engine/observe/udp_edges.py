@@ -124,23 +124,27 @@ class UdpEdges:
         }
 
     def _uses_tcp(self, t: float, tcp_edges: Iterable[Sequence[Any]]) -> bool:
-        """Return whether to ignore UDP, because the nodes are connected by TCP and UDP is not declared.
+        """Return whether the nodes peer over TCP, so that their UDP traffic is left out of the peer graph.
 
-        Connections to helper nodes do not count. The decision becomes permanent once TCP connections have
-        lasted for ``TCP_NETWORK_S``. Until then, UDP is ignored only if it has not formed an edge yet.
+        That is never so if the scenario declares UDP peering. Otherwise, once nodes have been connected by
+        TCP for ``TCP_NETWORK_S`` without a break, the answer is True for the rest of the run. Before then, it
+        is True while TCP connections exist and UDP has never formed an edge.
         """
         if self._declared or self._is_tcp_network:
             return self._is_tcp_network
-        # An edge begins with the names of its two nodes.
+        # Connections to helper nodes do not count. An edge begins with the names of its two nodes.
         connected = any(self._helpers.isdisjoint(edge[:2]) for edge in tcp_edges)
         self._tcp_since = min(self._tcp_since, t) if connected else inf
         self._is_tcp_network = t - self._tcp_since >= TCP_NETWORK_S
         return self._is_tcp_network or (connected and not self._had_edge)
 
     def _find_edges(self, t: float) -> list[str]:
-        """Add each pair with sustained, recent UDP traffic in both directions to ``edges``.
+        """Add to ``edges`` each pair of nodes that is connected over UDP at the time ``t``.
 
-        Return a message about one pair whose connection is uncertain, or an empty list if there is none.
+        UDP has no connections, so a pair counts as connected if traffic has flowed both ways for
+        ``SUSTAINED_S`` and has not fallen silent since.
+
+        Return a list with one message if some pair's state is uncertain, and otherwise an empty list.
         """
         silent = []
         for (a, b), forward in self._traffic.items():
@@ -151,10 +155,11 @@ class UdpEdges:
             exchanged_s = min(forward.last - forward.first, backward.last - backward.first)
             silent_s = t - min(forward.last, backward.last)
             if exchanged_s < SUSTAINED_S:
-                # Too short for an edge. But if the readings resumed only just now after a gap, traffic that
-                # was present at once may have begun during that gap.
-                both_began_at = max(forward.first, backward.first)
-                if both_began_at <= self._resumed_at and self._resumed_at > t - SUSTAINED_S:
+                # Too short for an edge. But if the counters could not be read until just now, the traffic
+                # may have been flowing unseen for longer.
+                was_present_after_gap = max(forward.first, backward.first) <= self._resumed_at
+                gap_ended_recently = self._resumed_at > t - SUSTAINED_S
+                if was_present_after_gap and gap_ended_recently:
                     return [f"the UDP traffic between {a} and {b} began while it was not observed"]
             elif silent_s <= self._idle_s:
                 self.edges.add((a, b))

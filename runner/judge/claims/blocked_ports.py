@@ -85,20 +85,24 @@ class PortHeartbeats(Heartbeats):
 
 
 def port_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -> ClaimResult:
-    """Verify the blocked ports in one interval of a fault occurrence.
+    """Verify that a fault really blocked its ports during one interval, and that they opened afterwards.
 
-    Any probe or data that crosses a blocked port disproves the fault. It is confirmed only if probes were
-    dropped on every blocked port while other traffic passed, with no monitoring gap or bypass.
+    Any probe or data that crosses a blocked port disproves the fault. To confirm it, probes must have been
+    dropped on every blocked port while other traffic between the same nodes passed. A gap in the monitoring,
+    or a path around the block, leaves the fault unverified.
     """
     start = interval.start
     end = index.closed if interval.end is None else interval.end
     fault_midpoint = active_midpoint(index, occurrence, interval, end)
-    probed = cut_by(list(_probes(index, occurrence, fault_midpoint)), start, end)
-    # A probe is usable if it passes while its port is open, and leaks if it also passes during the fault.
+    on_blocked_ports = list(_probes(index, occurrence, fault_midpoint))
+    probed = cut_by(on_blocked_ports, start, end)  # prefers the probes that no other fault drops
+
+    # A probe is usable if it passes while its port is open.
     usable = [probe for probe in probed if probe.works(start, end)]
-    leaks = [item for probe in usable for item in probe.passed(occurrence.name, start, end)]
+    # Evidence against the fault: probes, and the nodes' own data, that crossed a blocked port.
+    leaks = [leak for probe in usable for leak in probe.passed(occurrence.name, start, end)]
     traffic, _ = traffic_across(index, occurrence, start, end)
-    # The probes that were dropped while other traffic passed, and when each was first dropped.
+    # Evidence for the fault: probes that were dropped while other traffic passed, and when that began.
     blocked = [probe for probe in usable if probe.is_closed_alone(start, end)]
     first_drops = (probe.first(through=False, start=start, end=end) for probe in blocked)
     blocked_times = [t for t in first_drops if t is not None]
@@ -180,17 +184,21 @@ def _drops(index: JournalIndex, pair: Pair, port: Port, t: float) -> bool:
 def _excluded_probes(
     probed: Sequence[PortHeartbeats], usable: Sequence[PortHeartbeats], start: float, end: float
 ) -> list[Evidence]:
-    """Return evidence entries that list the uninformative probes and the reasons."""
+    """Return evidence entries that list the probes that cannot show whether their port was blocked.
+
+    There are two reasons. A probe that is not ``usable`` never passed, even without the fault. Or no traffic
+    at all passed between its two nodes from ``start`` to ``end``, so its drops prove nothing about the port.
+    """
     never_open = [probe.name for probe in probed if probe not in usable]
     hidden = [probe.name for probe in usable if probe.is_hidden(start, end)]
-    return [
-        Evidence("excluded ports", expected, f"{reason}: {names(excluded, 5)}", start)
-        for excluded, expected, reason in (
-            (never_open, "open without the fault", "never open"),
-            (hidden, "other traffic passes", "no traffic passes between the nodes"),
-        )
-        if excluded
-    ]
+    evidence: list[Evidence] = []
+    if never_open:
+        seen = f"never open: {names(never_open, 5)}"
+        evidence.append(Evidence("excluded ports", "open without the fault", seen, start))
+    if hidden:
+        seen = f"no traffic passes between the nodes: {names(hidden, 5)}"
+        evidence.append(Evidence("excluded ports", "other traffic passes", seen, start))
+    return evidence
 
 
 def _drop_evidence(
@@ -223,10 +231,13 @@ def _unverified_port(
     probed: Sequence[PortHeartbeats],
     blocked_probes: Sequence[PortHeartbeats],
 ) -> str:
-    """Describe a blocked port that has no evidence, or return an empty string.
+    """Describe a port that the fault should block but that no probe confirmed; "" if there is none.
 
-    A block is a group of nodes. Each port that is blocked between two blocks at the time ``t`` needs a
-    dropped probe (``blocked_probes``) on every side, destination or source, on which it was ``probed``.
+    The model at the time ``t`` lists the ports to block between *blocks*, which are groups of nodes. Each of
+    these ports needs a dropped probe. ``probed`` has all probes, and ``blocked_probes`` the dropped ones.
+
+    A port can be probed on two sides: as the destination port and as the source port. If both sides were
+    probed, each needs a dropped probe.
     """
     state = index.model_timeline.state(t).get(PortCut.key) or {"blocks": [], PortCut.pairs: []}
     blocks = [frozenset(members) for members in state["blocks"]]
@@ -293,9 +304,11 @@ class PortMeasurement(StreamMeasurement):
     of = PortCut.key
 
     def probes(self, plan: Plan, models: Sequence[NetworkModel]) -> list[Probe]:
-        """Choose the node pairs and ports to probe, by seed, for each pair of node groups.
+        """Choose the (source, destination, port) probes that will verify the plan's blocked ports.
 
-        If that gives more than ``MAX_PROBES``, choose fewer pairs, and finally a random sample of the probes.
+        Each port that is blocked between two groups of nodes is probed on ``PAIRS_PER_LINK`` node pairs. If
+        that needs more than ``MAX_PROBES``, one pair is used instead. If that is still too many, a random
+        sample is kept. The choice depends only on the plan and the run's seed.
         """
         if not any("port_cut" in occurrence.fault.claims() for occurrence in plan.occurrences):
             return []

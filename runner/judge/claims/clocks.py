@@ -38,25 +38,26 @@ class _Reading(NamedTuple):
 
 
 def clock_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -> ClaimResult:
-    """Verify the clock skew in one interval of a fault occurrence.
+    """Verify that a fault really skewed its targets' clocks during one interval, and then restored them.
 
-    A process that is not skewed, or whose offset differs from the model, disproves the fault. The result is
-    inconclusive if a target was not measured, or if the fault changed no clock.
-
-    The result also says whether the clocks were restored after the interval.
+    The measured clock offsets are compared with the configured ones. A single process with another offset
+    disproves the fault. The fault is unverified if a target was not measured, or if the fault did not change
+    any clock.
     """
     end = index.closed if interval.end is None else interval.end
     # ``interval.units`` limits the interval to some of the targets.
     nodes = [node for node in occurrence.targets if interval.units is None or node in interval.units]
+    # So far, ``evidence`` has only the disagreements. ``confirmed_at`` has the nodes whose offset agreed.
     evidence, confirmed_at = _compare_offsets(index, nodes, interval.start, end)
     unmeasured = [node for node in nodes if node not in confirmed_at]
     if confirmed_at:
-        # A node that another fault keeps down has no clock. It is exempt, given that some node was measured.
+        # Once some node confirms the fault, excuse the nodes that were down and so had no clock to measure.
         unmeasured = [node for node in unmeasured if not _is_down(index, node, interval.start, end)]
     if confirmed_at and not evidence:
         evidence.append(_confirmation(nodes, confirmed_at))
     disproved = any(item.agrees is False for item in evidence)
     healed, healed_at, heal_problem = _verify_restoration(index, nodes, end)
+
     # Offsets that agree with the model prove nothing if the model has the same offsets without this fault.
     changed_no_clock = (
         bool(nodes)
@@ -128,7 +129,11 @@ def _compare_offsets(
 
 
 def _fault_changes_clock(index: JournalIndex, node: str, start: float, end: float) -> bool:
-    """Check whether the fault changes a node's modeled clock at any time from ``start`` to ``end``."""
+    """Return whether the fault that begins at ``start`` should make any difference to a node's clock.
+
+    Compare the node's configured skew with and without the fault, from ``start`` to ``end``. For example,
+    freezing a clock that another fault has already frozen makes no difference.
+    """
     change = index.model_timeline.near(start)
     if change is None:
         return True  # The fault never started, which is reported separately.
@@ -192,10 +197,13 @@ def _measured_offsets(index: JournalIndex, event: ClockCheckEvent, t: float) -> 
 
 
 def _expected(index: JournalIndex, node: str, t: float) -> tuple[list[float], float]:
-    """Return the clock offsets that the fault model allows at ``t``, and a tolerance for drift, in ns.
+    """Return the clock offsets that a node may show at ``t``, and an extra tolerance. Both are in ns.
 
-    The first offset is the nominal one. The tolerance is the offset's change in ``AGE_S``, which is how old a
-    measurement may be when it is reported.
+    The first offset is the configured one. A strobe makes the clock jump back and forth, so it adds more
+    possible offsets.
+
+    The tolerance is for a clock that drifts or is frozen. A measurement can be ``AGE_S`` old when it is
+    reported, and the offset keeps changing in that time.
     """
     clock_fields = index.model_timeline.state(t).get("clocks", {}).get(node)
     if not clock_fields:
@@ -203,7 +211,7 @@ def _expected(index: JournalIndex, node: str, t: float) -> tuple[list[float], fl
     condition = ClockCondition.read(clock_fields)
     offsets = [condition.error_at(t) * 1e9]
     for _, amplitude_s, _ in condition.strobes:
-        # A strobe switches the offset between two levels. Near a switch, either may have been measured.
+        # Near a jump, the measurement may show the level before or after it, which is higher or lower.
         amplitude_ns = amplitude_s * 1e9
         offsets += [offset + jump for offset in offsets for jump in (amplitude_ns, -amplitude_ns)]
     if condition.frozen_since is not None:
@@ -289,15 +297,21 @@ def _remaining_skew(index: JournalIndex, nodes: list[str], since: float) -> dict
 
 
 def _may_be_skewed(index: JournalIndex, node: str, t: float) -> bool:
-    """Check whether a node has a clock fault at ``t``, or one whose removal may still be in progress."""
-    started_changes = index.model_timeline.changes[: index.model_timeline.index(t) + 1]
-    # A change of the faults is applied between ``at`` and ``done``, and sets the clocks last. So the skew of
-    # an earlier state can persist for as long as the latest change took to apply.
+    """Return whether a clock fault could still explain a skew that was measured at a node at ``t``.
+
+    That is so if the node has a clock fault at ``t``, or had one so recently that the agent may not have
+    removed it yet. For example, if a heal begins at 10 s and takes 2 s to apply, a skew at 11 s is no
+    failure.
+    """
+    latest_index = index.model_timeline.index(t)
+    started_changes = index.model_timeline.changes[: latest_index + 1]
+    # Decide how far to look back for a clock fault. A change of the faults is applied from ``at`` to
+    # ``done``, and sets the clocks last. So look back for at least as long as the latest change took.
     lookbacks_s = []
     if started_changes:
         latest = started_changes[-1]
         lookbacks_s.append(latest.done - latest.at)
-    # Later changes can overtake a slow one, so also look back to the start of each change still in progress.
+    # An earlier, slow change may still be in progress at ``t``. Look back to its start too.
     lookbacks_s += [t - change.at for change in started_changes if change.done >= t]
     lookback_s = max(lookbacks_s, default=0.0)
     since = t - TOLERANCE_S - lookback_s

@@ -85,14 +85,17 @@ class StreamMeasurement(Measurement):
                 self._plan(cut, phase, end_s)
 
     def _plan_outstanding_nat_checks(self, phase: Phase, active_keys: Collection[tuple[str, str]]) -> None:
-        """Schedule late samples of the cuts that ended before their check for paths through NAT was done.
+        """Schedule late samples for the cuts that ended before their NAT check was done.
 
-        ``active_keys`` identifies the cuts that are still active in this phase.
+        The NAT check looks for paths that bypass a cut through NAT. Such paths also exist without the cut, so
+        the check can be made after the heal. ``active_keys`` identifies the cuts that are still active in
+        this phase.
         """
         for key, cut in self._cuts.items():
             has_just_ended = key not in active_keys and not cut.has_late_samples
-            # The end of a run (``healed``) drops all scheduled samples, so they are scheduled again.
-            if cut.needs_nat_check and (phase.healed or has_just_ended):
+            # The end of a run drops all scheduled samples, so they must be scheduled again.
+            is_end_of_run = phase.healed
+            if cut.needs_nat_check and (is_end_of_run or has_just_ended):
                 cut.has_late_samples = True
                 self._plan_late(cut, NatTraffic(cut.state, self._run.fleet.unlisted), last=False)
 
@@ -108,20 +111,24 @@ class StreamMeasurement(Measurement):
         return cut
 
     def _plan(self, cut: _Cut, phase: Phase, end_s: float) -> None:
-        """Schedule a series of connection samples, from the start of the phase until ``end_s``."""
+        """Schedule a series of samples of the connections across a cut, with the last sample at ``end_s``.
+
+        All samples of the series add to the same traffic records, which the last one journals.
+        """
         # Begin once the cut has settled and earlier packets have arrived, but leave room for two samples.
         settled_s = max(phase.now_s + SETTLE_S, cut.drained_s)
         times = sample_times(first=min(settled_s, end_s - SETTLE_S), last=end_s)
         # Convert the end of the phase from timeline seconds to journal time.
         phase_end = inf if phase.next_s is None else phase.next_s + self._run.now() - self._run.timeline()
         nat = NatTraffic(cut.state, self._run.fleet.unlisted)
-        sample = partial(self._sample, cut, PartitionTraffic(), nat, phase_end)
+        traffic = PartitionTraffic()
         for i, at_s in enumerate(times):
             # On a slow link, datagrams are still in flight at the first sample. Ignore them there, unless
             # that would leave only one sample with datagrams.
             udp = i > 0 or len(times) == 2
             is_last = at_s == times[-1]
-            self._run.look(at_s, partial(sample, udp=udp, last=is_last))  # schedules the call for ``at_s``
+            take_sample = partial(self._sample, cut, traffic, nat, phase_end, udp=udp, last=is_last)
+            self._run.look(at_s, take_sample)  # schedules the call for ``at_s``
 
     def _sample(
         self,
@@ -133,18 +140,23 @@ class StreamMeasurement(Measurement):
         udp: bool,
         last: bool,
     ) -> None:
-        """Sample the connections across a partition. Journal the traffic after the last sample.
+        """Take one sample of the connections across a cut, to find out whether data still crosses it.
 
-        ``traffic`` and ``nat`` accumulate the samples. ``phase_end`` is the journal time at which the active
-        faults change. ``udp`` is whether datagrams count as traffic.
+        The sample is added to ``traffic``, and to ``nat``, which looks for paths that bypass the cut through
+        NAT. If this is the ``last`` sample of its series, the result is journaled.
+
+        ``phase_end`` is the journal time at which the active faults next change. ``udp`` is whether datagrams
+        count as traffic.
         """
         if self._is_forgotten(cut):
             return
         response, is_complete = self._request(cut)
         at = self._run.journalled(response["at"])
-        # A reading that outlasts the phase may include traffic from after the heal.
-        is_active = at + max(response.get("took_s", [0.0])) < phase_end
-        if is_active or traffic.is_empty:  # so keep a late reading only if it is the first
+        finished_at = at + max(response.get("took_s", [0.0]))
+        # A sample that finished after the phase may include traffic from after the heal. It is used only if
+        # there is no earlier sample.
+        finished_in_phase = finished_at < phase_end
+        if finished_in_phase or traffic.is_empty:
             streams = [
                 *response["streams"],
                 *response.get("relayed", ()),
@@ -152,7 +164,7 @@ class StreamMeasurement(Measurement):
             ]
             # Node pairs that share a Unix socket or a network namespace (``together``) can bypass the cut.
             traffic.record(at, streams, unix=response.get("unix", ()), together=response.get("together", ()))
-        nat.record(response, is_active=is_active, is_complete=is_complete)
+        nat.record(response, is_active=finished_in_phase, is_complete=is_complete)
         if last:
             self._journal(cut, traffic, nat)
 
@@ -161,19 +173,22 @@ class StreamMeasurement(Measurement):
         self._run.ahead(self._run.timeline() + LATE_SAMPLE_S, partial(self._sample_late, cut, nat, last=last))
 
     def _sample_late(self, cut: _Cut, nat: NatTraffic, *, last: bool) -> None:
-        """Sample only the flows with unknown addresses: the other connections may carry data again.
+        """Take a sample for the NAT check of a cut that has already ended.
 
-        The cut has already ended. Its check for paths through NAT needs two samples: the first schedules the
-        second, and the second (``last``) journals the result.
+        The check looks for paths that bypass the cut through NAT, which are still visible after the heal.
+        Ordinary connections are ignored, because they may carry data again by now.
+
+        The check needs two samples. The first call schedules the second, and the second (``last``) journals
+        the result.
         """
         if not cut.needs_nat_check or self._is_forgotten(cut):
             return
-        # Clear the flag until another sample is scheduled. If the request fails, the next phase starts over.
+        # No further sample is scheduled now. If the request below fails, this lets the next phase try again.
         cut.has_late_samples = False
         response, is_complete = self._request(cut)
         nat.record(response, is_active=False, is_complete=is_complete)
         if last:
-            # The event needs the time of the sample, but no connection from after the cut.
+            # The journal event takes its time from a traffic record, so make one without connections.
             traffic = PartitionTraffic()
             traffic.record(self._run.journalled(response["at"]), streams=())
             self._journal(cut, traffic, nat)
@@ -208,11 +223,13 @@ def _drained_s(phase: Phase) -> float:
 
 
 def _sampling_ends(phase: Phase, *, needs_nat_check: bool) -> list[float]:
-    """Return the timeline time at which each series of connection samples in a phase ends.
+    """Decide how many series of connection samples a phase gets, and return when each series ends.
 
-    Normally one series runs until just before the next fault change (``phase.next_s``). If no change is
-    planned, it ends early. A long phase gets both series if the check for paths through NAT is outstanding,
-    because clients of a live network wait for that check.
+    A phase lasts until the faults next change (``phase.next_s``). Normally, one series runs until just before
+    then. If no change is planned, one short series runs instead.
+
+    A long phase gets both series if the check for paths through NAT is still to be done. Clients of a live
+    network wait for that check, and the short series completes it sooner.
     """
     early_end_s = phase.now_s + OPEN_PHASE_SAMPLE_S
     if phase.next_s is None:

@@ -30,16 +30,19 @@ class FailedCommand:
 def failed_commands(
     problems: Iterable[ProblemEvent], life: Sequence[LifeEvent], line: ModelTimeline, processes: ProcessIndex
 ) -> Iterator[FailedCommand]:
-    """Yield the stop and start commands that failed or were overdue, from the ``problem`` events.
+    """Yield the failed or overdue stop and start commands, each with the period in which it is to blame.
 
-    Each may explain liveness failures from the time at which its node should have run again: for the rest of
-    the run or, if the command was only slow, until the node has started and had its start-up grace. It
-    explains nothing if the node also crashed by itself from then on.
+    For example, n1 should restart at 20 s, but its start command fails. If the network makes no progress
+    after 20 s, the command may be the cause, and not the network.
+
+    The period begins when the node should have run again. After a failed command, it lasts for the rest of
+    the run. After a command that was only slow, it ends once the node has started and had its start-up grace.
 
     ``life`` holds the nodes' lifecycle events, and ``line`` the commanded network states.
     """
     for event in problems:
-        if not (command := event.get("command")) or "node" not in event:
+        command = event.get("command")
+        if not command or "node" not in event:
             continue
         node, t = event["node"], float(event["t"])
         is_pending = bool(event.get("pending"))
@@ -58,8 +61,9 @@ def failed_commands(
         until = inf
         if is_pending:  # the command was overdue, but had not failed
             until = min((at for kind, at in node_events if kind == "started" and at >= t), default=inf)
+        # If the node also crashed by itself, the command is not to blame.
         if any(crash.node == node and crash.t >= since for crash in processes.crashes):
-            since = inf  # an empty period, so the command explains no failure
+            since = inf  # an empty period
         yield FailedCommand(event["text"], since, until + STARTUP_GRACE_S, is_pending)
 
 

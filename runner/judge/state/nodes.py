@@ -57,10 +57,12 @@ class ParsedEntry(NamedTuple):
 
     @classmethod
     def of(cls, before: Mapping[str, Any], entry: NodeEntry, *, key: bool) -> ParsedEntry:
-        """Apply a node's entry of a sample to its previous facts, ``before``.
+        """Parse one node's entry in a sample, and merge it with the node's previous facts, ``before``.
 
-        An entry has only the changed facts, with None for a fact that disappeared. ``key`` marks a keyframe,
-        which has all facts.
+        An entry normally has only the facts that changed, with None for a fact that disappeared. If ``key``
+        is true, the sample is a keyframe, and the entry has all facts.
+
+        The result also has flags that let ``apply_sample`` skip work for an ordinary entry.
         """
         # This runs for every distinct entry of every sample, so its steps are not separate functions.
         changed = entry.get("facts")
@@ -89,7 +91,9 @@ class ParsedEntry(NamedTuple):
             if "head" in requested:
                 requested = {**requested, "height": requested["head"]}
 
-        # ``apply_sample`` takes its fast path at nodes whose usual clock offset is at most ``routine_up_to``.
+        # ``apply_sample`` has a fast path for an entry that only updates values and is not stale. An entry is
+        # stale if its clock offset is over ``STALE_S`` below the node's usual one. Several nodes can share
+        # this result, so ``routine_up_to`` is the highest usual offset at which the fast path applies.
         clock_error = facts.get("clock_error")
         clock_error = clock_error if isinstance(clock_error, NUMBERS) else None
         is_new = bool(changed or points)
@@ -207,10 +211,11 @@ class NodeTracker:
             self._unready[event["node"]] = "its readiness check has not passed since it exited"
 
     def changed(self, change: AppliedState) -> None:
-        """Record the nodes that a model change wipes or restarts."""
+        """Record the nodes whose disk is wiped, or that are restarted, by a change of the active faults."""
         self._wiped |= dict.fromkeys(change.wiped(), change.at)
-        # The interval excludes its start, so it contains only the instant of this change.
-        restarted = self._model_timeline.restarted(nextafter(change.at, -inf), change.at)
+        # Look only at the instant of this change. The range excludes its start, so begin one float earlier.
+        just_before = nextafter(change.at, -inf)
+        restarted = self._model_timeline.restarted(just_before, change.at)
         self._awaiting_exit |= restarted
         self._starting |= dict.fromkeys(restarted, change.at)
 
@@ -226,7 +231,11 @@ class NodeTracker:
             self._memory.restarts.setdefault(node, []).append(float(event["t"]))
 
     def replace(self, event: ReplaceEvent) -> None:
-        """Suspend a node's startup grace period while Seatrial replaces its container."""
+        """Record that Seatrial has begun or finished replacing a node's container.
+
+        The node counts as starting for as long as the replacement takes. Its start-up grace, the time in
+        which it need not respond, begins again when the replacement is done.
+        """
         self._starting[event["node"]] = float(event["t"])
         if event["done"]:
             self._replacing.discard(event["node"])
@@ -263,9 +272,13 @@ class NodeTracker:
     def apply_sample(
         self, event: SampleEvent, names: Iterable[str], before: Mapping[str, NodeView]
     ) -> dict[str, NodeView]:
-        """Apply a sample, which contains only changes, and return the view of every node.
+        """Update the nodes from a sample, and return the new view of every node.
 
-        ``before`` has the views of the previous sample. New values are also added to the facts' history.
+        A sample contains only changes, which are applied to the previous views (``before``). New values are
+        also added to the facts' history.
+
+        The loop runs for every node in every sample, so it has an inline fast path for the usual case: a
+        running node responds again with new values.
         """
         t = float(event["t"])
         entries = event.get("nodes") or {}
@@ -289,14 +302,13 @@ class NodeTracker:
                 parsed = cache.get(cache_key)
                 if parsed is None:
                     parsed = cache[cache_key] = ParsedEntry.of(view.facts, entry, key=is_key_frame)
-                # Nearly every entry only updates the values of a responding node, and is not stale. The
-                # comparison with ``routine_up_to`` checks for such an entry.
+                # The comparison is true if the entry only updates values, and its clock reading is not stale.
                 if (
                     allows_fast_path
                     and view.answers
                     and self._usual_offsets.get(name, inf) <= parsed.routine_up_to
                 ):
-                    # This is '_apply_entry' without its calls.
+                    # The fast path: the same result as ``_apply_entry`` gives for such an entry.
                     changes.append((name, parsed.changed, parsed.points))
                     # Skip NodeView's slower constructor. The last fields are ``response`` and ``grace``.
                     view = tuple.__new__(
@@ -305,7 +317,7 @@ class NodeTracker:
                     )
                 else:
                     view = self._apply_entry(t, view, parsed, clocks, changes)
-            # Recompute the status unless it is sure to stay "running". A settled node has had that status.
+            # Recompute the status, unless the node is already running and nothing can have changed that.
             if (
                 has_transitions
                 or name not in self._settled
@@ -324,7 +336,11 @@ class NodeTracker:
         return views
 
     def _recent_clock_faults(self, t: float) -> Clocks:
-        """Return the clock faults by node for each model state around ``t``; empty if there are none."""
+        """Return the clock faults that may show in the sample at ``t``.
+
+        The faults can change around ``t``, so the list has one mapping (node → clock fault) for each state of
+        the faults near that time. The list is empty if no clock is skewed in any of them.
+        """
         states = self._model_timeline.states(t - STALE_S / 2, self._horizon(t))
         clocks = [state.get("clocks") or {} for state in states]
         return clocks if any(clocks) else []
@@ -341,7 +357,14 @@ class NodeTracker:
         )
 
     def _record_unchained_heights(self, event: SampleEvent) -> None:
-        """Record the heights at which lists of recent blocks differed, although they shared a later block."""
+        """Record the sample's evidence that a fact's block hashes do not commit to their ancestors.
+
+        With chained hashes, two nodes that share block 10 also share block 9. The sample's ``unchained``
+        lists the heights that break this rule, as state roots can. Fork checks must then compare the older
+        blocks too.
+
+        Each height comes with the length of the list of recent blocks in which it was seen.
+        """
         for fact, heights in (event.get("unchained") or {}).items():
             for memory in self._memory.with_layers():
                 if fact in memory.ledgers:
@@ -367,16 +390,19 @@ class NodeTracker:
     def _apply_entry(
         self, t: float, old: NodeView, parsed: ParsedEntry, clocks: Clocks, changes: list[Change]
     ) -> NodeView:
-        """Return a node's view with its entry applied, and append new values to ``changes``.
+        """Apply a node's entry in the sample at ``t`` to its ``old`` view, and return the new view.
 
-        Also record the node's responsiveness, errors and observation gaps. A stale response counts as
-        unobserved. ``clocks`` has the clock faults of the recent model states.
+        The entry's new values are appended to ``changes``. The node's responsiveness, errors and observation
+        gaps are recorded too.
+
+        A response whose clock reading is too old counts as no observation. ``clocks`` has the recent clock
+        faults, so that injected skew is not mistaken for age.
         """
         name, last_answers = old.name, self._responsive.get(old.name)
         # An entry states whether the node responds only when that changes; ``...`` means unchanged.
         answers = last_answers if parsed.answers is ... else parsed.answers
-        # There is nothing to record if the node keeps responding and no node is starting.
-        if last_answers is not True or not answers or self._starting:
+        keeps_responding = last_answers is True and answers
+        if not keeps_responding or self._starting:  # a response can also end a node's start-up
             self._record_responsiveness(t, name, answers)
 
         # After a disk wipe, the node's earlier values no longer apply, so its history starts again.
@@ -428,10 +454,13 @@ class NodeTracker:
         return any(self._wiped.get(node, inf) <= at <= t for at in self._memory.restarts.get(node, ()))
 
     def _record_logged_values(self, t: float, event: SampleEvent) -> None:
-        """Record the fact values that the nodes logged before the sample at ``t``, and any dropped lines."""
+        """Record the fact values that the sample at ``t`` took from the nodes' logs.
+
+        Also record the facts for which some log lines were dropped, because their history is then incomplete.
+        """
         lines = event.get("logged") or {}
         # Skip a node from its restart after a wipe until its first response: the lines of its old process
-        # cannot be told from those of the new one.
+        # cannot be told from those of the new one. With ``t=inf``, a restart at any time counts.
         usable = {
             node: node_lines
             for node, node_lines in lines.items()
@@ -464,12 +493,14 @@ class NodeTracker:
             visibility.resume(t, node=node, fact=fact)
 
     def _record_node_visibility(self, t: float, node: str, answers: bool | None) -> None:
-        """Record that a node has begun or ceased to respond.
+        """Record that a node has begun or ceased to respond, so that predicates know the gaps in its data.
 
-        ``answers`` is False if the node failed to respond, and None if it was not observed. Both interrupt
-        its observation as of the previous sample, but only False marks the node itself as silent.
+        ``answers`` is True if the node responded at ``t``, False if it failed to, and None if Seatrial could
+        not observe it. Without a response, a gap begins at the previous sample. Only False is the node's own
+        failure, so only then is the node also marked as silent.
         """
-        visibility, previous_sample_at = self._memory.visibility, self._memory.last_two_sample_times[0]
+        visibility = self._memory.visibility
+        previous_sample_at = self._memory.last_two_sample_times[0]
         if answers:
             visibility.resume(t, node=node)
         else:
@@ -492,17 +523,19 @@ class NodeTracker:
                 self._grace.begin_judging(node, began=self._starting.pop(node))
 
     def _response_age_s(self, t: float, node: str, offset: float, clocks: Clocks) -> float:
-        """Return the age of a response in seconds, estimated from the clock offset that it shows.
+        """Estimate how many seconds old a node's response is, from the clock reading in it.
 
-        ``offset`` is the time in the response minus the true time, so an old response makes it smaller. The
-        age is how far it lags behind the node's usual offset plus any injected skew. ``clocks`` has the clock
-        faults of the recent model states; the lowest skew of the last second is assumed.
+        ``offset`` is that reading minus the true time. For example, a node's offset is usually +1 s, and a
+        fault adds 10 s of skew, so +11 s is expected. A response with an offset of +6 s is then 5 s old.
+
+        ``clocks`` has the clock faults, by node, of each recent model state.
         """
         node_clocks = [state.get(node) for state in clocks] if clocks else ()
         if not node_clocks or not any(node_clocks):
             # The first offset that the node shows without a clock fault becomes its usual offset.
             usual_offset = self._usual_offsets.setdefault(node, offset)
             return usual_offset - offset
+        # The skew may be changing. Assume its lowest value in the last second, which gives the lowest age.
         times = (t - 1.0, t - 0.5, t)
         injected_skew_s = min(
             ClockCondition.read(clock).error_at(at) if clock else 0.0 for clock in node_clocks for at in times
@@ -534,16 +567,19 @@ class NodeTracker:
         return commanded
 
     def _status(self, node: str, t: float, commanded: str, view: NodeView | None) -> str:
-        """Return a node's status at ``t`` (running, starting, paused or down), and update its start-up grace.
+        """Return a node's status at ``t``: running, starting, paused or down.
 
-        The grace is the time after a start in which the node need not respond; ``_starting`` has its
-        beginning. ``commanded`` is the status that the faults give the node. ``view`` is None if there is no
-        sample at ``t``.
+        ``commanded`` is the status that the faults give the node. A node that should run is still "starting"
+        until it responds or its start-up grace runs out. This method also begins and ends that grace;
+        ``_starting`` holds the time at which it began.
+
+        ``view`` is None if there is no sample at ``t``.
         """
         if commanded != "running":
             self._note_stop(node, t, commanded)
             return commanded
-        # A fault has just released the node, so its grace begins, less any part that it has already used.
+        # The fault that stopped the node has just ended, so its grace begins. Backdate that beginning by any
+        # grace that the node used before it was paused.
         if node in self._stopped_by_fault:
             self._stopped_by_fault.discard(node)
             self._starting[node] = t - self._grace_used_s.setdefault(node, 0.0)
@@ -575,27 +611,29 @@ class NodeTracker:
         self._awaiting_exit.discard(node)
 
     def _note_stop(self, node: str, t: float, status: str) -> None:
-        """Record that a fault keeps a node down or paused at ``t``, and update its used start-up grace.
+        """Record that a fault keeps a node down or paused at ``t``, and how much start-up grace it has used.
 
-        A node that is down gets a full grace again. A paused process that has not responded since its last
-        stop gets only the remainder.
+        A node that is down gets a full grace at its next start. A pause does not renew the grace, or repeated
+        pauses would excuse a node that never responds. For example, a node that stays silent for 2 s between
+        two pauses has about 2 s less grace after the second.
         """
         if status != "paused":
             self._grace_used_s.pop(node, None)
         elif node not in self._stopped_by_fault and node in self._grace_used_s:
-            # This pause has just begun, and the node has not responded since its last stop. It has used the
-            # time since its grace began, plus the margins around the pause, in which it counts as paused
-            # although its process runs. If its grace is already over, none remains.
+            # The pause has just begun, and the node has not responded since its last stop. If its grace is
+            # already over, the used time becomes infinite. ``BEFORE_S`` and ``AFTERWARDS_S`` are the margins
+            # around a pause, in which the process runs although it counts as paused.
             grace_began = self._starting.get(node, -inf)
             self._grace_used_s[node] = t + BEFORE_S + AFTERWARDS_S - grace_began
         self._stopped_by_fault.add(node)
 
     def _is_back(self, node: str, t: float) -> bool:
-        """Check whether a response at ``t`` shows that a node is back from its restart.
+        """Return whether a response at ``t`` shows that a node is back from its restart.
 
-        It does not if the old process has not exited yet, or if the sample was taken before the restart. If
-        the journal gives no limit for the node's start-up time, the node must also be ready.
+        The response must come from the new process. So the old process must have exited, and the sample must
+        not precede the restart.
         """
+        # Older journals record no limit for a node's start-up time. There, it must pass its readiness check.
         awaits_readiness = node in self._unready and node not in self._grace.limits
         if awaits_readiness or node in self._awaiting_exit:
             return False

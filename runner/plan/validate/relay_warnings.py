@@ -13,26 +13,29 @@ Activate = Callable[[Plan, str, float], Plan]
 
 
 def relaying_helpers(plan: Plan, activate: Activate | None) -> Iterator[str]:
-    """Warn about each partition whose sides stay connected through helper nodes.
+    """Yield a warning for each partition step whose sides stay connected through helper nodes.
 
-    The predicted network state leaves helpers out, so it would not show this.
+    For example, a boot node that reaches both sides can relay blocks between them. The plan's predicted
+    network state leaves helpers out, so the user would not see this there.
+
+    ``activate``, if given, lets steps without a fixed start time be checked too.
     """
     if not any(node.helper for node in plan.nodes):
         return
     warned = set()
     for containing_plan, occurrence in _occurrences(plan, activate):
-        if (
-            occurrence.step not in warned
-            and "cut" in occurrence.fault.claims()
-            and (relays := _relays(containing_plan, occurrence))
-        ):
-            warned.add(occurrence.step)
-            listed = ", ".join(relays[:3]) + (f" and {len(relays) - 3} more" if len(relays) > 3 else "")
-            yield (
-                f"{occurrence.step}: the partition leaves its sides connected through the helper"
-                f"{'s' if len(relays) > 1 else ''} {listed}, which can relay data across it; if that is not"
-                " intended, put each helper on a side, or isolate it"
-            )
+        if occurrence.step in warned or "cut" not in occurrence.fault.claims():
+            continue
+        relays = _relays(containing_plan, occurrence)
+        if not relays:
+            continue
+        warned.add(occurrence.step)
+        listed = ", ".join(relays[:3]) + (f" and {len(relays) - 3} more" if len(relays) > 3 else "")
+        yield (
+            f"{occurrence.step}: the partition leaves its sides connected through the helper"
+            f"{'s' if len(relays) > 1 else ''} {listed}, which can relay data across it; if that is not"
+            " intended, put each helper on a side, or isolate it"
+        )
 
 
 def _occurrences(plan: Plan, activate: Activate | None) -> Iterator[tuple[Plan, PlannedOccurrence]]:

@@ -38,10 +38,14 @@ def check_spans(step: Step, total: int) -> None:
 
 
 def _flaps(step: Step, units: Mapping[str, float]) -> int:
-    """Return how many times a step flaps; 1 if it does not flap or its times are invalid."""
+    """Return how many times a flapping step turns its fault on: its duration divided by its period.
+
+    For example, a step that lasts 10 s and flaps every 3 s gives 4. Return 1 if the step does not flap, has
+    no fixed duration, or has invalid times.
+    """
     if step.flap is not None and step.lasting is not None and step.lasting != "rest":
         with suppress(times.TimeError, Undecided, ZeroDivisionError):  # the planner reports invalid times
             cycles = times.seconds(step.lasting, units) / times.seconds(step.flap.every, units)
-            # The cap keeps an infinite ratio finite, and rounding keeps float error from adding a cycle.
-            return math.ceil(round(min(1e18, cycles), 6))
+            finite_cycles = min(1e18, cycles)  # ``ceil`` rejects infinity
+            return math.ceil(round(finite_cycles, 6))  # so that 3.0000000001 gives 3 and not 4
     return 1

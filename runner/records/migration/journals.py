@@ -85,11 +85,11 @@ def end_cause(end: _Record) -> str:
 
 
 def _entry(entry: _Record) -> _Record:
-    """Upgrade a sample's entry for a node that gave no usable response.
+    """Upgrade an old sample's entry for a node whose poll failed.
 
-    ``why`` is the recorded reason. If one of Seatrial's own limits caused the failure, it becomes unknown
-    whether the node responds (``answers``). Otherwise, the reason determines the kind of ``response``: error
-    or invalid.
+    Old entries describe the failure only in the text ``why``. If that text names one of Seatrial's own
+    limits, the node is not to blame, so it becomes unknown whether the node responds (``answers``). Otherwise
+    the text may show that the node did send a ``response``, which was an error or invalid.
     """
     if entry["why"] in OWN_LIMITS:
         return {**entry, "answers": None}
@@ -134,19 +134,23 @@ class ScanTimes:
         self._known: list[tuple[float, Any]] = []
 
     def record(self, event: _Record) -> float:
-        """Return when the reachability in a ``sweep`` or ``sample`` event was observed, on the run's clock.
+        """Return when the reachability in an old ``sweep`` or ``sample`` event was really observed.
 
-        Times within ``SAME_S`` belong to the same scan. A result from heartbeats is dated ``BEATS_S``, its
-        maximum age, before the event.
+        Old journals date every reachability result by the last scan, even a newer result that came from
+        heartbeats. A scan has only one result. So if an event has the time of a known scan but a different
+        result, that result came from heartbeats. It is then dated ``BEATS_S``, its maximum age, before the
+        event.
+
+        Each result is remembered for the comparison with later events.
         """
         t = float(event["t"])
         scan_time = float(event["at"] if event["event"] == "sweep" else event.get("swept", t))
         if reach := event.get("reach"):
-            # A different result with the time of a known scan came from heartbeats, so it is newer.
-            if any(
+            came_from_heartbeats = any(
                 abs(scan_time - known_time) < SAME_S and reach != known_reach
                 for known_time, known_reach in self._known
-            ):
+            )
+            if came_from_heartbeats:
                 scan_time = t - BEATS_S
             self._known = [*self._known[-7:], (scan_time, reach)]  # remember the last eight results
         return scan_time

@@ -72,13 +72,13 @@ def _require_known_blocks(blocks: Sequence[object], cut: Sequence[Sequence[Any]]
 
 
 def refuse_unknown(wanted: DesiredPartitions, places: Mapping[str, HasPorts]) -> None:
-    """Raise ValueError for a port name that no node on either side of its cut declares.
+    """Raise ValueError if a cut names a port, such as ``p2p``, that none of its nodes declares.
 
-    ``places`` has the nodes by name. An entry of ``port_cut`` has the indices of the sending and the
-    receiving group of nodes in ``port_blocks``, and the ports to cut, as names or numbers.
+    ``places`` has the nodes by name. A port that is given as a number needs no declaration.
     """
-    for from_block, to_block, cut_ports in wanted.port_cut:
-        names = [*wanted.port_blocks[from_block], *wanted.port_blocks[to_block]]
+    node_groups = wanted.port_blocks
+    for sender_index, receiver_index, cut_ports in wanted.port_cut:
+        names = [*node_groups[sender_index], *node_groups[receiver_index]]
         for port in cut_ports:
             if isinstance(port, str) and not any(port in places[name].ports for name in names):
                 raise ValueError(f"none of {', '.join(names[:5])} has a port {port!r}")

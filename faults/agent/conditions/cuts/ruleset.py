@@ -74,14 +74,17 @@ def ruleset(spare: tuple[str, int] | None) -> list[bytes]:
 
 
 def _address_sets() -> list[bytes]:
-    """Build the commands that create the sets of blocked traffic, for IPv4 and for IPv6.
+    """Build the commands that create the empty nftables sets of blocked traffic.
 
-    The key of ``any`` is a source address. The keys of ``to`` and ``from`` are two addresses and a port.
+    There are three sets for each IP version. ``any`` blocks all packets from a source address. ``to`` blocks
+    a (source address, destination address, destination port), and ``from`` does the same by source port.
     """
     commands: list[bytes] = []
     for version, address_type, address_size in (("4", nft.TYPE_IPV4, 4), ("6", nft.TYPE_IPV6, 16)):
-        # A key is (type, size in bytes). A concatenated type has 6 bits for each component.
-        address_pair_and_port = (address_type << 12 | address_type << 6 | nft.TYPE_PORT, 2 * address_size + 4)
+        # nftables encodes the type of a compound key by packing the types of its parts, 6 bits each.
+        compound_type = address_type << 12 | address_type << 6 | nft.TYPE_PORT
+        compound_size = 2 * address_size + 4  # in bytes; the port is padded to 4
+        address_pair_and_port = (compound_type, compound_size)
         key_types = {
             "any": (address_type, address_size),
             "to": address_pair_and_port,

@@ -126,20 +126,24 @@ class NodeLimits:
 
     def _retire_unused_cgroups(self) -> None:
         """Queue for removal the node's cgroups in the hierarchies that no requested limit needs."""
-        needed_mounts = {
-            hierarchy.mount
-            for limited in RESOURCES
-            if limited in self.wanted
-            for controller in RESOURCES[limited]
-            if (hierarchy := with_controller(self._hierarchies, controller))
-        }
-        for mount in [joined for joined in self._groups if joined not in needed_mounts]:
-            self._awaiting_removal.append(self._groups.pop(mount))
+        needed_mounts: set[str] = set()
+        for resource, controllers in RESOURCES.items():
+            if resource not in self.wanted:
+                continue
+            for controller in controllers:
+                hierarchy = with_controller(self._hierarchies, controller)
+                if hierarchy:
+                    needed_mounts.add(hierarchy.mount)
+        for mount in list(self._groups):
+            if mount not in needed_mounts:
+                self._awaiting_removal.append(self._groups.pop(mount))
 
     def settle(self) -> list[str]:
-        """Remove unused cgroups, and set the memory limit once killed processes have exited.
+        """Finish the delayed parts of a limit change. Return a message for each that is still pending.
 
-        Returns messages for whatever is still pending. Call again until the list is empty.
+        There are two such parts. A memory limit can be set only after the processes that were killed for
+        exceeding it have exited. And the cgroups that are no longer needed must be emptied and removed. Call
+        this again until the list is empty.
         """
         problems = [
             f"{self.name}: process {pid} uses more memory than the limit allows"
@@ -264,7 +268,11 @@ class NodeLimits:
                 os.kill(pid, signal.SIGKILL)
 
     def _write_memory_limit(self, size: int) -> None:
-        """Set the memory limit, minus the memory still charged to the processes' old cgroups."""
+        """Limit the node's memory to ``size`` bytes, and keep it from evading the limit by swapping.
+
+        The cgroup's own limit can be lower than ``size``, because memory that the processes used before they
+        joined stays charged to their old cgroups. Do nothing while killed processes are still exiting.
+        """
         group = self.group(MEMORY)
         assert group
         if self._exiting_victims():
@@ -275,7 +283,8 @@ class NodeLimits:
         if self._written_values.get("memory", {}).get(limit_file) == remaining_limit:
             return
         if not is_v2 and group.get(swap_file):
-            # memsw may never be below the memory limit, so write it both before and after that limit.
+            # In v1, the swap limit may never be below the memory limit. So it must be written first if the
+            # limits rise, and last if they fall. Try it first here; it is written again below.
             with contextlib.suppress(CgroupError):
                 group.put(swap_file, remaining_limit)
         values = {limit_file: remaining_limit}
@@ -302,17 +311,21 @@ class NodeLimits:
         return remaining_bytes // _PAGE * _PAGE  # rounded down to whole pages
 
     def _write_disk_limit(self, bytes_s: int) -> None:
-        """Throttle the data folder's disk to ``bytes_s``, and remount it with ``sync`` if necessary."""
+        """Throttle the disk of the node's data folder to ``bytes_s`` bytes per second.
+
+        The kernel does not throttle writes that go through the page cache. So the folder is also remounted
+        with ``sync``, unless it already has that option.
+        """
         group = self.group(IO)
         assert group
         assert self._data_folder
         self._device = disk_throttle.device_of(self._data_folder)
-        if not self._write_through_record and not disk_throttle.writes_through(self._data_folder):
+        was_remounted = self._write_through_record != 0
+        if not was_remounted and not disk_throttle.writes_through(self._data_folder):
             disk_throttle.require_mount_point(self._data_folder)
-            # -1 marks the folder as remounted when the undo log returns no record number.
-            self._write_through_record = (
-                self._undo.record_undo("through", node=self.name, path=self._data_folder) or -1
-            )
+            record_number = self._undo.record_undo("through", node=self.name, path=self._data_folder)
+            # The number is 0 if the undo log skips such records. Store -1 then, as 0 means "not remounted".
+            self._write_through_record = record_number or -1
             disk_throttle.write_through(self._data_folder, on=True)
         disk_throttle.set_bandwidth(group, self._device, bytes_s)
         self._written_values["disk_bytes_s"] = disk_throttle.bandwidth_files(group)
@@ -417,8 +430,10 @@ _MEMORY_FILES = {
 
 def _cpu_quota(folder: str) -> float | None:
     """Read the CPU quota of a v1 or v2 cgroup, in cores; None if unlimited."""
+    # Both versions give a quota and a period in microseconds. An unlimited quota is "-1" (v1) or "max" (v2).
     v1_values = [read(f"{folder}/cpu.cfs_quota_us"), read(f"{folder}/cpu.cfs_period_us")]
-    quota, period = read(f"{folder}/cpu.max").split() or v1_values
+    v2_values = read(f"{folder}/cpu.max").split()  # empty in a v1 cgroup, which has no such file
+    quota, period = v2_values or v1_values
     return int(quota) / int(period) if quota.isdecimal() and period.isdecimal() else None
 
 

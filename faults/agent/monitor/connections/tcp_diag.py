@@ -93,17 +93,22 @@ def unmap_address(address: bytes) -> bytes:
 
 
 def address_ids(nodes: Iterable[WatchedNode]) -> dict[bytes, int]:
-    """Map the nodes' addresses, in the kernel's 16-byte form, to address IDs.
+    """Map each node's IP addresses, in the kernel's 16-byte form, to address IDs.
 
-    A secondary address that several nodes share, such as a bridge inside each container, is omitted.
+    An address ID is one integer that identifies a node and one of its addresses. Its high bits are the node's
+    index. Its low bits are 0 for the primary address, and 1, 2, … for the secondary ones.
+
+    A secondary address that several nodes share, such as a bridge inside each container, identifies no node
+    and is omitted.
     """
     ids: dict[bytes, int] = {}
     secondary_ids: dict[bytes, int] = {}
     for node in nodes:
         primary_id = node.index << SHIFT
         ids |= dict.fromkeys(_encodings(node.address), primary_id)
-        # Position 0 is the primary address, and the last position (``_UNLISTED``) is reserved.
-        for position, address in enumerate(node.others[: _UNLISTED - 1], 1):
+        # The highest value of the low bits (``_UNLISTED``) is reserved, which limits the number of addresses.
+        secondary_addresses = node.others[: _UNLISTED - 1]
+        for position, address in enumerate(secondary_addresses, 1):
             for encoded in _encodings(address):
                 secondary_ids[encoded] = _AMBIGUOUS if encoded in secondary_ids else primary_id + position
     unambiguous_ids = {
@@ -207,18 +212,24 @@ def _parse_endpoints(
     ambiguous: Mapping[tuple[bytes, bytes], int],
     unmatched: list[UnmatchedEndpoint],
 ) -> bool:
-    """Parse one part of a dump into ``ends``, ``listening`` and ``unmatched``; return True at its end.
+    """Parse one part of the kernel's dump of a node's TCP sockets. Return True if the dump is complete.
 
-    ``buffer`` holds ``length`` bytes of sock_diag messages from the namespace of the node ``node_index``.
-    ``ends`` gets its connections to other nodes, ``listening`` its listening ports, and ``unmatched`` its
-    connections to unknown addresses. ``ambiguous`` overrides ``address_ids`` for some (address, port).
+    ``buffer`` holds ``length`` bytes of sock_diag messages, one per socket of the node ``node_index``. Each
+    socket is added to at most one of three outputs:
+
+    - ``listening`` gets the port of a listening socket.
+    - ``ends`` gets a connection to another node, with (ms since the last ACK, bytes acknowledged).
+    - ``unmatched`` gets a connection to an unknown address.
+
+    ``address_ids`` maps an IP address to its address ID, whose high bits (``>> SHIFT``) are the index of its
+    node. If an address alone does not identify a peer, ``ambiguous`` has its ID by (address, port).
     """
     # Look the methods up once, because the loop runs for every socket.
     unpack_header = _MESSAGE_HEADER.unpack_from
     unpack_socket = _SOCKET.unpack_from
     address_id_of = address_ids.get
     offset = 0
-    info_offset = 0  # of tcp_info within the last message that was searched for it; 0 if it had none
+    info_offset = 0  # where a message has its counters (tcp_info), or 0; reused as a guess for the next
     while offset < length:
         size, kind = unpack_header(buffer, offset)
         if kind == _DONE:
@@ -233,7 +244,7 @@ def _parse_endpoints(
             if ambiguous:
                 peer_id = ambiguous.get((unmap_address(target), peer_port), peer_id)
             if (
-                # The connection goes from this node to another. An ID's high bits are the node's index.
+                # The peer is another node, and the local address is one of this node's own.
                 peer_id is not None
                 and peer_id >> SHIFT != node_index
                 and (local_id := address_id_of(source)) is not None

@@ -73,10 +73,13 @@ class Matches:
     def _add_to_batch(
         self, key: tuple[str, str], pattern: Pattern, first_line: str, count: int, written: Interval
     ) -> None:
-        """Add ``count`` lines, written in the interval ``written``, to the batch of a (node, pattern name).
+        """Count ``count`` matching lines in a batch, which is later sent as a single event.
 
-        A new batch quotes ``first_line``. A batch's ``first`` and ``last`` are the intervals in which its
-        earliest and latest lines were written.
+        ``key`` is (node, pattern name). A batch quotes only one line, so ``first_line`` is used only if it
+        starts a new batch.
+
+        The exact time of a line is unknown; these lines were written during the interval ``written``. A batch
+        keeps that interval for its ``first`` and its ``last`` line.
         """
         # Start a new batch if these lines were written more than ``_BATCH_S`` after the batch's first.
         if key in self._batches and written.start - self._batches[key].first.end > _BATCH_S:
@@ -90,11 +93,13 @@ class Matches:
     def _add_facts(
         self, node: str, name: str, pattern: Pattern, lines: Sequence[str], written: Interval
     ) -> None:
-        """Report the lines in which a pattern's captured values change.
+        """Report the log lines from which a pattern captures fact values, skipping unchanged values.
 
-        ``name`` is the pattern's name, and ``written`` the interval in which the node wrote the lines. Beyond
-        ``MAX_FACT_LINES``, lines are delayed until the next flush, and only the latest is kept for each set
-        of regex groups that matched.
+        ``name`` is the pattern's name, and ``written`` the interval in which the node wrote the lines.
+
+        After ``MAX_FACT_LINES`` lines, the rest wait for the next flush, and a newer line replaces an older
+        one that has the same facts. For example, a line with a height replaces the last line with a height,
+        but not a line with a peer count.
         """
         last_values = None
         for match in filter(None, map(pattern.regex.search, lines)):
@@ -105,6 +110,7 @@ class Matches:
                 self._fact_line_counts[node, name] += 1
                 self._emit_line(node, name, pattern.excerpt(match.string), written)
                 continue
+            # Lines have the same facts if the same regex groups are absent from them.
             unmatched_groups = tuple(group is None for group in last_values)
             key = node, name, unmatched_groups
             # Removing a superseded line, instead of overwriting it, keeps the lines in the order written.
@@ -134,12 +140,16 @@ class Matches:
     def _timestamp_fields(
         self, key: tuple[str, str], lines: Iterable[tuple[str, int]], at: float
     ) -> dict[str, Any]:
-        """Return the event fields with the lines' timestamps, relative to the host's wall clock at ``at``.
+        """Return the event fields that date log lines by the timestamps printed in them.
 
-        ``key`` is (node, pattern), and each of ``lines`` is (text, position of its message ID). Return no
-        fields if no line has a timestamp, or if the timestamps of this key have so far been too coarse.
+        ``stamps_s`` has each line's time relative to the monotonic time ``at``: -0.2 means 0.2 s earlier. A
+        line without a timestamp gets None. ``resolution_s`` is the precision of the timestamps.
+
+        ``key`` is (node, pattern name), and each of ``lines`` is (text, position of its message ID). Return
+        no fields if no line has a timestamp, or if this log's timestamps have too few decimals.
         """
         stamps = [timestamp_of(line, position) for line, position in lines]
+        # Some loggers trim trailing zeros, so the precision is the most decimals seen so far.
         self._decimals[key] = max([self._decimals[key], *(stamp.decimals for stamp in stamps if stamp)])
         if self._decimals[key] < MIN_DECIMALS or not any(stamps):
             return {}
@@ -182,10 +192,10 @@ class Matches:
         self.flush_facts()
         self._id_counts.clear()
         self._fact_line_counts.clear()
-        # ``_unbatched_counts`` counts the lines that were reported one by one, up to ``BURST``. Subtract one
-        # for each (node, pattern) without a pending batch, so that a quiet log slowly regains its allowance.
+        # Each (node, pattern) may send ``BURST`` lines one by one before its lines are batched. If it has no
+        # pending batch, its log is quiet, so it earns back one such line with each flush.
         quiet_keys = self._unbatched_counts.keys() - self._batches.keys()
-        self._unbatched_counts -= Counter(quiet_keys)
+        self._unbatched_counts -= Counter(quiet_keys)  # subtracts 1 from each, but not below 0
         for key in list(self._batches):
             self._send_batch(key)
         for (node, cause, pattern), (start, end) in self._gaps.items():
@@ -194,9 +204,12 @@ class Matches:
         self._gaps.clear()
 
     def _send_batch(self, key: tuple[str, str]) -> None:
-        """Emit one event for the batched lines of a (node, pattern), with their count and time range."""
+        """Emit one event for the batched lines of a (node, pattern), with their count and time range.
+
+        The time of a line is known only as an interval. The event's ``first_s`` and ``last_s`` are the
+        lengths of that interval for the first and the last line.
+        """
         batch = self._batches.pop(key)
-        # The intervals in which the first and the last line were written.
         first, last = batch.first, batch.last
         widths = {"first_s": round(first.end - first.start, 6), "last_s": round(last.end - last.start, 6)}
         node, pattern_name = key

@@ -62,23 +62,30 @@ class Tunnel:
                 peer.close()
 
     def _run(self) -> None:
-        """Forward the gRPC channel's bytes to the agent until either end closes."""
-        # Only the first request tells the agent where to connect. ``why`` is set once the tunnel has closed.
-        first_request_fields = {"open": self._target}
+        """Accept the local gRPC channel's connection, and send its bytes to the node through the agent.
+
+        This runs in the tunnel's own thread until either end closes. The node's replies arrive through
+        ``receive``.
+        """
+        open_fields = {"open": self._target}  # only the first request tells the agent where to connect
         with suppress(OSError), self._accept() as peer:
-            while not self.why and (data := peer.recv(1 << 16)):
+            while not self.why:  # ``why`` is set when the tunnel is closed
+                data = peer.recv(1 << 16)
+                if not data:
+                    break
                 self._sending_since = time.monotonic()
                 try:
-                    self._forward(octets=b64encode(data).decode(), **first_request_fields)
+                    self._forward(octets=b64encode(data).decode(), **open_fields)
                 except LinkError as error:
                     # An error that names a 'tls.…' setting is a configuration problem. Any other error is
                     # blamed on the connection to the agent (``RELAY_LATE``), and not on the node.
                     names_tls_setting = "'tls." in str(error)
                     self.close(f"TLS: {error}" if names_tls_setting else RELAY_LATE)
-                # Save the total time spent waiting for the agent: the property ``link_s`` adds this request.
+                # ``link_s`` is the total wait for the agent, including the time since ``_sending_since``.
+                # Store that total before the timer of this request is cleared.
                 self._link_s = self.link_s
                 self._sending_since = None
-                first_request_fields = {}
+                open_fields = {}
         with suppress(LinkError):
             self._forward(close=True)
 
