@@ -25,8 +25,10 @@ def sample_ranges(
 
 
 def sampled_value(hit: Hit, name: str, asked: Range, node: str) -> float:
-    """Return the value drawn for a node in the field ``name``.
+    """Return the random value that the planner chose for a node in the fault's field ``name``.
 
-    If a reused selection has none, return the lower end of the field's range, ``asked``.
+    ``hit`` has the fault's targets and their values, and ``asked`` is the field's range. Targets that are
+    reused from another selection may have no value. They get the lower end of the range.
     """
-    return hit.chosen.draws.get(name, {}).get(node, asked.low)
+    values_by_node = hit.chosen.draws.get(name, {})
+    return values_by_node.get(node, asked.low)

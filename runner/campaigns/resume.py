@@ -65,12 +65,16 @@ def first_sources(records: Iterable[trial_records.Attempt]) -> Mapping[str, str]
 
 
 def changes(gate: Gate, campaign: Path, listed: Sequence[Result] = ()) -> list[str]:
-    """Describe the inputs that changed since the trials in a folder ran.
+    """Describe the gate's inputs that have changed since the trials in the folder ``campaign`` ran.
 
-    ``listed`` replaces the trial records that folders of earlier versions lack.
+    ``listed`` has the results in ``gate.json``. Folders of earlier versions have no other trial records.
     """
     history = read_history(campaign, listed=listed)
-    changed = Sources(gate).changed(first_sources(entry.attempt for entry in history.entries.values()))
+    # First compare the gate's own sources, such as the scenario files, with their hashes at its start.
+    sources = Sources(gate)
+    original_hashes = first_sources(entry.attempt for entry in history.entries.values())
+    changed = sources.changed(original_hashes)
+    # Then compare the settings, files and programs with which each series ran.
     results = history.results
     local_series = () if gate.image else gate.series  # trials in pods read the image's files
     for series in local_series:

@@ -143,10 +143,11 @@ def with_outputs(identity: Identity, trials: Sequence[Identity]) -> Identity:
 def _with_outputs(
     files: Mapping[str, InputFile], others: Sequence[Mapping[str, InputFile]]
 ) -> dict[str, InputFile]:
-    """Return ``files``, with the files and folders that these or other trials wrote marked as outputs.
+    """Return one trial's ``files``, with those marked as outputs that trials were seen to write.
 
-    ``files`` are one trial's referenced files by name, and ``others`` those of the other trials. A written
-    file inside a folder that every trial changed is dropped, because it is node state.
+    A scenario may refer to a path that the trial itself writes, such as a node's data folder. A change there
+    must not count as a changed input. One trial may not show all such writes, so this also uses the files of
+    the other trials (``others``). All mappings are keyed by the file's name.
     """
     outputs_by_trial = [
         {name: file for name, file in trial_files.items() if file.is_output}
@@ -156,12 +157,13 @@ def _with_outputs(
     marked = dict(files)
     all_outputs = [(name, file) for outputs in outputs_by_trial for name, file in outputs.items()]
     for name, file in all_outputs:
-        # A ``member`` is a file inside a referenced folder.
-        if file.kind == "member" and name.startswith(state_folders):
-            marked.pop(name, None)
-        # A folder that any trial changed is an output. A file that another trial changed is one only if this
-        # trial wrote it too, although with the same content (``rewritten``).
-        elif file.kind == "folder" or (name in files and files[name].rewritten):
+        is_inside_folder = file.kind == "member"
+        if is_inside_folder and name.startswith(state_folders):
+            marked.pop(name, None)  # it is node state, in a folder that every trial changed
+            continue
+        # A folder is an output if any trial changed it. A file is one only if this trial wrote it too.
+        was_saved_unchanged = name in files and files[name].rewritten
+        if file.kind == "folder" or was_saved_unchanged:
             marked[name] = replace(files.get(name, file), written=True, rewritten=False)
     return marked
 
@@ -199,24 +201,31 @@ def _files_run_as_programs(identity: Identity) -> set[str]:
 
 
 def changes_since(recorded: Identity, scenario: Scenario) -> list[str]:
-    """Describe what has changed on this machine since a trial of ``scenario`` ran here.
+    """Describe the inputs of ``scenario`` that have changed on this machine since a trial ran here.
 
-    The programs of an existing network are known only after the next trial: compare that trial too.
+    ``recorded`` is that trial's identity. This cannot detect changed programs on an existing network, because
+    only a run reports them. The caller must compare the next trial for that.
     """
     now = of_scenario(scenario)
-    # Files that the trial wrote are outputs, so their current content is not a change. Older runs recorded no
-    # files; for local ones, hash the node programs again instead.
     if recorded.files is not None:
+        # Files that the trial wrote are not inputs. Keep their recorded state, so that they compare equal.
         outputs = {name: file for name, file in recorded.files.items() if file.is_output}
         now = replace(now, files={**(now.files or {}), **outputs})
     elif scenario.network.driver == "local":
-        rehashed = (replace(p, sha256=digest(p.name) or p.sha256) for p in recorded.programs)
+        # Older runs recorded no files. The node programs are on this machine, so hash those again instead.
+        rehashed = [
+            replace(program, sha256=digest(program.name) or program.sha256) for program in recorded.programs
+        ]
         now = replace(now, programs=tuple(rehashed))
     return differences(recorded, now)
 
 
 def conflicts(one: Identity, other: Identity) -> list[str]:
-    """Describe the shared inputs that differ between trials of two scenarios on the same kind of network."""
+    """Describe the differences which show that two trials did not run with the same software or files.
+
+    The trials may run different scenarios, so their settings may differ, and each may have inputs of its own.
+    But a program, file or shell variable that both use must be the same in both.
+    """
     one_setup, other_setup = _settings_under(one, "network.setup"), _settings_under(other, "network.setup")
     if one_setup and other_setup and one_setup != other_setup:
         return []  # different set-up steps may build different programs at one path
@@ -289,7 +298,7 @@ def _diff_settings(before: Mapping[str, str], after: Mapping[str, str]) -> Itera
         old, new = before.get(path), after.get(path)
         is_optional_and_absent = path.endswith(_OPTIONAL) and None in (old, new)
         if old != new and not is_optional_and_absent:
-            # Other values are stored as hashes, so only their path is shown.
+            # Only quantities, such as "5s", can be shown. All other values are stored as hashes.
             are_quantities = all(_QUANTITY.fullmatch(value or "") for value in (old, new))
             description = f"{path} ({old} → {new})" if are_quantities else path
             yield description, bool(_RELEASE.match(path))
@@ -304,20 +313,27 @@ def _diff_files(
     """
     before = _with_outputs(before, others=[after])
     for name in sorted({*before, *after}):
-        present = [files[name] for files in (before, after) if name in files]
-        old, new = (files[name].digest if name in files else "absent" for files in (before, after))
-        if old != new and _is_input(present):
-            yield f"file {name} ({old[:7]} → {new[:7]})", any(file.release for file in present)
+        versions = [files[name] for files in (before, after) if name in files]
+        old_hash = before[name].digest if name in before else "absent"
+        new_hash = after[name].digest if name in after else "absent"
+        if old_hash != new_hash and _is_input(versions):
+            is_release = any(file.release for file in versions)
+            yield f"file {name} ({old_hash[:7]} → {new_hash[:7]})", is_release
 
 
 def _is_input(versions: Sequence[InputFile]) -> bool:
-    """Return whether a file counts as an input, given its records in one or both of two trials."""
-    # A ``member`` is a file inside a referenced folder, whose own hash covers added and removed files.
-    if len(versions) == 1 and versions[0].kind == "member":
+    """Return whether a file that differs between two trials must be reported as a changed input.
+
+    ``versions`` has the file as each trial recorded it, or one item if only one trial has the file.
+    """
+    # A file that was added to or removed from a folder already shows in the folder's own hash.
+    is_inside_folder = versions[0].kind == "member"
+    if len(versions) == 1 and is_inside_folder:
         return False
     if not any(file.is_output for file in versions):
         return True
-    # A trial changed it. A folder is then an output, and so is a file that every trial with a record wrote.
+    # A trial changed it. That makes a folder an output. A file is an output only if each trial that has it
+    # wrote it; otherwise the change may be a user's edit.
     is_folder = versions[0].kind == "folder"
     is_output = is_folder or all(file.written for file in versions)
     return not is_output
@@ -338,9 +354,8 @@ def _diff_programs(before: Sequence[Program], after: Sequence[Program]) -> Itera
         program.child and program.name not in shared_names for program in (*removed, *added)
     )
     if is_replaced or not only_helpers_differ:
-        old_names, new_names = (
-            ", ".join(sorted(set(map(str, side)))) or "absent" for side in (removed, added)
-        )
+        old_names = ", ".join(sorted({str(program) for program in removed})) or "absent"
+        new_names = ", ".join(sorted({str(program) for program in added})) or "absent"
         yield f"node program ({old_names} → {new_names})", True
 
 
@@ -418,13 +433,18 @@ def _programs(run: RunDirectory) -> tuple[Program, ...]:
     ):
         for line in journal:
             # Searching the start of the line first avoids parsing every event of a large journal.
-            if b'"programs"' in line[:120] and (event := json.loads(line))["event"] == "programs":
-                programs = list(map(_program, event["programs"]))
-                # A process that has just exited, or a container that is restarting, has no hash.
-                hashed_groups = {program.group for program in programs if program.sha256}
-                return tuple(
-                    program for program in programs if program.sha256 or program.group not in hashed_groups
-                )
+            if b'"programs"' not in line[:120]:
+                continue
+            event = json.loads(line)
+            if event["event"] != "programs":
+                continue
+            programs = [_program(row) for row in event["programs"]]
+            # A process that has just exited, or a container that is restarting, has no hash. Keep such a
+            # program only if nothing better is known about its group.
+            hashed_groups = {program.group for program in programs if program.sha256}
+            return tuple(
+                program for program in programs if program.sha256 or program.group not in hashed_groups
+            )
     return ()
 
 

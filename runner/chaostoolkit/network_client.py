@@ -174,12 +174,15 @@ class LiveNetwork:
             self.own_process.finish(why, expect=self._extra_expectations, failed=failed, skipped=skipped)
 
     def evaluate_remaining(self) -> None:
-        """Evaluate the scenario's expectations that have no result yet, except steady-state ones.
+        """Evaluate the expectations that a continuous hypothesis has left without a result.
 
-        A continuous hypothesis runs during the method, so it may check an expectation only before that is
-        due. This applies only if the experiment started the network (``own_process``) and did not end early.
+        A continuous hypothesis runs during the method, so its last check of an expectation may come before
+        that is due. Steady-state expectations are left out. Nothing is evaluated if the experiment ended
+        early, or uses an existing network.
         """
-        if self.continuous and self.own_process is not None and not self.end_reason:
+        owns_network = self.own_process is not None
+        ended_early = bool(self.end_reason)
+        if self.continuous and owns_network and not ended_early:
             for expectation in self.expected:
                 if expectation not in self.evaluated and "before" not in expectation:
                     self.expect(expectation)
@@ -275,48 +278,50 @@ class LiveNetwork:
     def _trivial_result(self, key: str, step_names: frozenset[str], is_steady_state: bool) -> Answer | None:
         """Return a probe's result if there is nothing to judge, or None if the caller must evaluate it.
 
-        There is nothing to judge if an action failed, a dry run skipped the relevant steps, or no fault has
-        been injected. This keeps an experiment that injected no fault from passing. A steady-state probe
-        needs no fault, so it is normally evaluated.
+        There is nothing to judge if an action failed, or if a dry run skipped the probe's steps
+        (``step_names``). Nor is there before any fault is injected: otherwise an experiment without faults
+        would pass. A steady-state probe needs no fault, so it is normally evaluated.
 
-        ``key`` identifies the probe, and ``step_names`` are the steps that its expectation refers to.
+        ``key`` identifies the probe, to recognize a repeated call.
         """
         if self.action_failures:
             return {"verdict": "unknown", "reason": "; ".join(self.action_failures)}
-        # A dry run skipped the steps that the expectation refers to, or all steps.
-        if step_names & self.skipped_steps or (self.dry and not self.injected):
+        own_steps_skipped = bool(step_names & self.skipped_steps)
+        all_steps_skipped = self.dry and not self.injected
+        if own_steps_skipped or all_steps_skipped:
             return None if is_steady_state else dict(experiment_results.DRY)
         if self.injected:
             return None
-        # No fault has been injected. Note whether this probe (``key``) has been called before.
+        # No fault has been injected. The result depends on whether the method can still inject one.
         is_repeat = key in self._probes_before_faults
         self._probes_before_faults = self._probes_before_faults | {key}
-        if self.method == "over":
+        method_phase = self.method
+        if method_phase == "over":
             return dict(experiment_results.NOTHING_INJECTED)
-        # ``method`` is empty if the experiment lacks Seatrial's control, which reports the method's phase.
-        # The method may then be over if it has begun, or if this probe is called a second time.
-        if self.method == "" and (self.begun or is_repeat):
+        # Without Seatrial's control, the phase is not reported. The method may then be over if it has begun,
+        # or if this probe is called a second time.
+        if method_phase == "" and (self.begun or is_repeat):
             return dict(experiment_results.METHOD_STATE_UNKNOWN)
         return None if is_steady_state else dict(experiment_results.NOT_DUE)
 
     def _record_result(self, expectation: Mapping[str, Any] | None, result: Answer) -> Answer:
-        """Log a result that did not hold, note it for the experiment's final outcome, and return it.
+        """Remember a probe's result for the experiment's final outcome, and return it unchanged.
 
-        ``expectation`` is None for the probe ``proved``. The result replaces any earlier one of the same
-        probe. A result that is "not due" was requested too early, and is not noted.
+        The result replaces any earlier one of the same probe, and is logged if it is violated or unknown.
+        ``expectation`` is None for the probe ``proved``, which checks that the faults took effect.
         """
         label = experiment_results.expectation_label(expectation)
         if result["verdict"] in ("violated", "unknown"):
             logger.warning(f"Seatrial: {label}: {result['verdict']}: {result['reason']}")
         self.results.pop(label, None)
-        if result["verdict"] == "not due":
+        if result["verdict"] == "not due":  # the probe was called too early
             return result
         is_steady_state = expectation is not None and "before" in expectation
         if not is_steady_state:
             self.evaluated.append(expectation)
-        # The run's own verdict reports the expectations that it covers, so their passes need no record.
-        is_covered = expectation is None or expectation in [*self.expected, *self._extra_expectations]
-        if result["verdict"] != "held" or not is_covered:
+        # A result that held need not be kept if the run's own verdict will report it anyway.
+        is_in_run_verdict = expectation is None or expectation in [*self.expected, *self._extra_expectations]
+        if result["verdict"] != "held" or not is_in_run_verdict:
             self.results[label] = result
         return result
 
@@ -347,13 +352,13 @@ class LiveNetwork:
     def _await_verdict(
         self, expectation: Mapping[str, Any] | None, is_final: Callable[[Verdict], bool]
     ) -> Verdict:
-        """Poll the journal until the verdict is final, and return it.
+        """Wait until an expectation's verdict can no longer change, and return it.
 
-        It is final once the rest of the window cannot change it, or the window has closed and its
-        measurements have arrived or timed out.
+        Normally this waits for the expectation's window to close. Measurements may arrive late, so it then
+        waits up to ``MEASURED_WITHIN_S`` more, until ``is_final`` accepts the verdict. An expectation that
+        has already held may be returned while its window is still open.
 
-        ``is_final`` tells whether a closed window's verdict needs no further measurements. If ``expectation``
-        is None, only the faults are judged.
+        If ``expectation`` is None, only the faults are judged.
         """
         has_logged = False
         next_check_at = 0.0
@@ -362,22 +367,23 @@ class LiveNetwork:
             response = self.ask("expect", expect=expectation)
             scenario = load(response["scenario"], file="the experiment").scenario
             assert scenario is not None  # the network has already validated it
+            # This is None while the end of the window is not known.
             closes_in_s = None if response["closes_s"] is None else response["closes_s"] - response["now_s"]
             pause_s = POLL_INTERVAL_S
-            if closes_in_s is None:
-                pass  # the end of the window is not known yet
-            elif closes_in_s <= 0:
+            if closes_in_s is not None and closes_in_s <= 0:
                 # The window has closed, but late measurements may still change the verdict.
                 verdict = self._verdict(scenario)
-                if is_final(verdict) or closes_in_s < -MEASURED_WITHIN_S or response["over"]:
+                has_waited_enough = closes_in_s < -MEASURED_WITHIN_S
+                if is_final(verdict) or has_waited_enough or response["over"]:
                     return verdict
-            else:
+            elif closes_in_s is not None:
                 # The window is open, but the expectation may already have held.
-                if closes_in_s <= _longest_deadline_s(scenario) and time.monotonic() >= next_check_at:
+                may_have_held = closes_in_s <= _longest_deadline_s(scenario)
+                if may_have_held and time.monotonic() >= next_check_at:
                     started_at = time.monotonic()
                     if early_verdict := held_early(scenario, self._events()):
                         return early_verdict
-                    # Judging costs CPU, so the next check waits for a multiple of this one's duration.
+                    # Judging costs CPU, so the longer it took, the longer the next check waits.
                     next_check_at = time.monotonic() + POLL_BACKOFF_FACTOR * (time.monotonic() - started_at)
                 pause_s = min(closes_in_s, POLL_INTERVAL_S)
             if not has_logged and (closes_in_s is None or closes_in_s > PROGRESS_THRESHOLD_S):
@@ -413,9 +419,11 @@ def _log_wait(expectation: Mapping[str, Any] | None, closes_in_s: float | None) 
 def _longest_deadline_s(scenario: Scenario) -> float:
     """Return the longest ``within`` of the scenario's expectations in seconds, or 0 if there is none.
 
-    While more time than this remains in a window, it is too early to check for a result.
+    The caller starts to look for an early result only once a window has at most this much time left.
     """
-    return max([e.within.seconds(scenario.network.units) for e in scenario.expect if e.within], default=0.0)
+    units = scenario.network.units
+    deadlines_s = [expectation.within.seconds(units) for expectation in scenario.expect if expectation.within]
+    return max(deadlines_s, default=0.0)
 
 
 _current: list[LiveNetwork] = []

@@ -103,43 +103,49 @@ class Transactions(Peering):
     # -- the chain --
 
     def follow(self) -> None:
-        """Update the pool for a new head: remove included transactions, restore those of a reorg.
+        """Update the pool after the ledger's head has changed.
 
-        ``line`` is the canonical chain as of the last call, by block hash and in order, from the finalized
-        block to the head. ``included`` holds the transactions of those blocks.
+        Transactions that the new blocks include leave the pool. Those of blocks that a reorg has replaced
+        return to it. To find both kinds of block, ``self.line`` remembers the canonical chain as of the last
+        call, and ``self.included`` its transactions.
         """
-        ledger, line = self.ledger, self.line
-        if line and next(reversed(line)) == ledger.head.hash:
+        ledger, known_chain = self.ledger, self.line  # block hash → block, oldest first
+        known_head_hash = next(reversed(known_chain), None)
+        if known_head_hash == ledger.head.hash:
             return
         added, common_ancestor = self._blocks_missing_from_line()
         dropped = self._truncate_line(common_ancestor)  # the blocks that a reorg has replaced
         for block in dropped:
             self.included.difference_update(block.transactions)
         for block in reversed(added):
-            line[block.hash] = block
+            known_chain[block.hash] = block
             self.included.update(block.transactions)
             self._remove_from_pool(block.transactions)
         if dropped:
             self.on_dropped(dropped[::-1])
         # Forget the blocks below the finalized one.
-        while (oldest := next(iter(line.values()))).height < ledger.finalized.height:
-            del line[oldest.hash]
+        while True:
+            oldest = next(iter(known_chain.values()))
+            if oldest.height >= ledger.finalized.height:
+                break
+            del known_chain[oldest.hash]
             self.included.difference_update(oldest.transactions)
 
     def _blocks_missing_from_line(self) -> tuple[list[Block], Block | None]:
-        """Walk back from the ledger's head to the first block that is in ``line``, the chain seen so far.
+        """Find the canonical blocks that the mempool has not seen yet, by walking back from the head.
 
-        Return the blocks above that common ancestor, newest first, and the ancestor (None if not found).
+        Return those blocks, newest first, and the known block on which they build. That block is None if the
+        walk meets no known block, as on the first call.
         """
-        ledger, line = self.ledger, self.line
+        ledger, known_chain = self.ledger, self.line
         current: Block | None = ledger.head
         missing: list[Block] = []
-        while current is not None and current.hash not in line:
+        while current is not None and current.hash not in known_chain:
             missing.append(current)
-            if not line and current.height <= ledger.finalized.height:
-                current = None  # while the line is empty, the walk stops at the finalized block
-            else:
-                current = ledger.get(current.parent)
+            # If no block is known yet, go back only as far as the finalized block.
+            if not known_chain and current.height <= ledger.finalized.height:
+                return missing, None
+            current = ledger.get(current.parent)
         return missing, current
 
     def _truncate_line(self, last_kept: Block | None) -> list[Block]:

@@ -126,25 +126,23 @@ class ActivityProcess:
     def _send(
         self, action: str, callback: Callable[[Reply], None], limit_s: float, fields: Mapping[str, Any]
     ) -> None:
-        """Register a request with its deadline and send it; it fails at once if the worker is unavailable.
+        """Send a request to the worker, and remember the ``callback`` for its reply.
 
-        ``beside`` events carry the worker's replies, so the failure reaches the callback as a reply would.
+        The reply is due within ``limit_s``, plus a grace period. If the worker is unavailable, a failure is
+        queued in place of the reply, so that the callback is still called in the usual way.
         """
         self._last_request_id += 1
-        self._pending[self._last_request_id] = _PendingRequest(
-            callback, self._clock.now() + limit_s + GRACE_S
-        )
+        request_id = self._last_request_id
+        deadline = self._clock.now() + limit_s + GRACE_S
+        self._pending[request_id] = _PendingRequest(callback, deadline)
         if self._unavailable_reason:
+            reply = {"id": request_id, **self._failure(self._unavailable_reason)}
             self._queue_event(
-                {
-                    "event": "beside",
-                    "answer": {"id": self._last_request_id, **self._failure(self._unavailable_reason)},
-                }
-            )
+                {"event": "beside", "answer": reply}
+            )  # the engine passes it to ``handle_event``
         else:
-            self._requests.put(
-                json.dumps({"do": action, "id": self._last_request_id, **fields}).encode() + b"\n"
-            )
+            request = {"do": action, "id": request_id, **fields}
+            self._requests.put(json.dumps(request).encode() + b"\n")
 
     def cancel_all(self) -> None:
         """Cancel all running activities; each replies with ``status: unfinished``."""

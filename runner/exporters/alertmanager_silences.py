@@ -204,7 +204,9 @@ class Silences:
 def _comment(faults: Collection[str]) -> str:
     """Return the silence's comment, which lists the first few active faults."""
     omitted = len(faults) - SHOWN_FAULTS
-    shown = [*list(faults)[:SHOWN_FAULTS], *([f"{omitted} more"] if omitted > 0 else [])]
+    shown = list(faults)[:SHOWN_FAULTS]
+    if omitted > 0:
+        shown.append(f"{omitted} more")
     return f"Planned fault injection by Seatrial: {'; '.join(shown)}"
 
 

@@ -14,14 +14,17 @@ from runner.scenario.model import Is, Named
 
 
 def causes_of(window: Window, members: Sequence[Resolution]) -> tuple[Cause, ...]:
-    """Return the causes of a violated window, given the result of each of its members.
+    """Return the causes of a violated window, without duplicates.
 
-    If only the members' conjunction is violated, each member that failed at some time is a cause.
+    An expectation may list several conditions, and ``members`` has the result of each. Normally the violated
+    conditions are blamed. But they may be violated only in combination, for example if each held at some time
+    but never all at once. Then every condition that failed at some time is blamed.
     """
     member_results = list(zip(window.member_tracks, members, strict=True))
     violated = [(track, result) for track, result in member_results if result.answer is Answer.VIOLATED]
     blamed = violated or member_results
-    return tuple(dict.fromkeys(cause for track, result in blamed for cause in _causes(track, result)))
+    causes = [cause for track, result in blamed for cause in _causes(track, result)]
+    return tuple(dict.fromkeys(causes))
 
 
 def subject(leaf: Is | Named) -> Cause:
@@ -38,15 +41,18 @@ def subject(leaf: Is | Named) -> Cause:
 
 
 def _causes(track: Track, result: Resolution) -> list[Cause]:
-    """Return the causes of one member's failure, each labelled with its condition, fact and pattern.
+    """Return why one condition in an expectation's list failed; empty if it never failed.
 
-    ``track`` holds the sample results of one condition in an expectation's list, and ``result`` its outcome.
+    ``track`` has the condition's result at each sample, and ``result`` its overall outcome. The condition may
+    combine several checks. Each detail of the failure yields one cause per check, labelled with that check's
+    name, fact and pattern.
     """
     if (failure := _failure(track, result.failed_at)) is None:
         return []
     # A failure that names no cause gets a generic one: "unresponsive" if it is due to a silent node.
     details = failure.causes or (Cause(kind="" if failure.silent_since is None else "unresponsive"),)
-    labels = [subject(leaf) for leaf in leaves(track.that)]
+    checks = leaves(track.that)
+    labels = [subject(check) for check in checks]
     return [
         replace(
             detail,
@@ -61,9 +67,10 @@ def _causes(track: Track, result: Resolution) -> list[Cause]:
 
 
 def _failure(track: Track, at: float | None) -> Finding | None:
-    """Return a condition's violation at the sample time ``at``, else its last one; None if it has none.
+    """Pick the failed result that best explains a condition's violation; None if there is none.
 
-    A cumulative condition covers the whole window, so only its last result counts.
+    Prefer the failure at the sample time ``at``, and otherwise take the last failure. A cumulative condition
+    is different: each of its results covers the whole window so far, so only its last result counts.
     """
     if track.cumulative:
         return track.last if track.last and track.last.answer is Answer.VIOLATED else None

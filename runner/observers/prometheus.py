@@ -128,12 +128,11 @@ class _Scrape:
         return True if is_valid_scrape else None
 
     def near_miss(self, name: str, chosen: Labels, selectors: Collection[tuple[str, Labels]]) -> str:
-        """Return a series or metric name that an unmatched selector may be a misspelling of, or an empty
-        string.
+        """Guess what a selector that matches nothing was meant to select; return "" if nothing is similar.
 
-        The selector has the metric ``name`` and the labels ``chosen``. ``selectors`` has the (name, labels)
-        of all selectors in the query. A series that one of them spells out is known to their author, so it is
-        excluded.
+        A misspelt selector would make ``absent(…)`` true by mistake. This one has the metric ``name`` and the
+        labels ``chosen``. ``selectors`` has the (name, labels) of all selectors in the query. A series that
+        one of them selects is never suggested, because the author evidently knows its spelling.
         """
         # The metric exists, so look for a series with similar labels.
         if series := self._family_matches(name, {}):
@@ -147,38 +146,40 @@ class _Scrape:
         series: Iterable[tuple[Labels, str]],
         selectors: Collection[tuple[str, Labels]],
     ) -> str:
-        """Format the first of a metric's ``series`` whose labels resemble ``chosen``, or return "".
+        """Find a series of the metric ``name`` whose labels may have been misspelt as ``chosen``.
 
-        Each series is (labels, sample value). Those that the query's ``selectors`` match are excluded.
+        ``series`` has the candidates, each as (labels, sample value). Return the first similar one as text,
+        such as ``bytes{dir="out"}``, or "" if there is none. Skip the series that the query's ``selectors``
+        already select, because the author knows their spelling.
         """
-        # Only a selector with at least the same label names can exclude a series.
-        specific_selectors = (
-            (metric, labels) for metric, labels in selectors if labels.keys() >= chosen.keys()
-        )
-        selected = [
-            candidate for selector in specific_selectors for candidate in self._family_matches(*selector)
-        ]
-        near_misses = (
-            (labels, sample)
-            for labels, sample in series
-            if (labels, sample) not in selected and labels_resemble(chosen, labels)
-        )
-        return next((name + _format_labels([candidate]) for candidate in near_misses), "")
+        known_series: list[tuple[Labels, str]] = []
+        for metric, selector_labels in selectors:
+            # A selector that leaves out some of these labels does not show that their spelling is known.
+            if selector_labels.keys() >= chosen.keys():
+                known_series += self._family_matches(metric, selector_labels)
+        for candidate in series:
+            labels, _ = candidate
+            if candidate not in known_series and labels_resemble(chosen, labels):
+                return name + _format_labels([candidate])
+        return ""
 
     def _similar_metric(self, name: str, selectors: Collection[tuple[str, Labels]]) -> str:
-        """Return the name of a metric that resembles ``name``, which has no series, or return "".
+        """Find a metric whose name may have been misspelt as ``name``, which has no series; "" if none.
 
-        A metric that a ``# TYPE`` line declares (``_families``) is not misspelt. A family is a metric's name
-        without a suffix such as ``_total``. ``selectors`` has the (name, labels) of the query's selectors.
+        A family is a metric's name without a suffix such as ``_total``. ``_families`` has those that the
+        response declares in ``# TYPE`` lines. ``selectors`` has the (name, labels) of the query's selectors.
         """
         name = _legacy_name(name)
         family = family_of(name)
-        if name in self._families or (family in self._families and not self._family_matches(family, {})):
-            return ""
-        # Exclude the metrics that the query selects, and the families of those that have series.
-        names = {_legacy_name(other) for other, _ in selectors}
-        names |= {family_of(other) for other in names if other in self._series}
-        return resembling_name(name, frozenset({*self._families, *self._series} - names))
+        if name in self._families:
+            return ""  # the name is declared, so it is spelt correctly
+        if family in self._families and not self._family_matches(family, {}):
+            return ""  # its family is declared, and merely has no series now
+        # The author knows the metrics that the query selects, and the families of those that have series.
+        known_names = {_legacy_name(other) for other, _ in selectors}
+        known_names |= {family_of(other) for other in known_names if other in self._series}
+        candidates = {*self._families, *self._series} - known_names
+        return resembling_name(name, frozenset(candidates))
 
     def _family_matches(self, name: str, labels: Labels) -> list[tuple[Labels, str]]:
         """Return the matching series, including suffixed ones (``_total`` …) if ``name`` is a family."""
@@ -196,10 +197,13 @@ def _label(labels: Labels, name: str) -> str:
 def _read_absence(
     scrape: _Scrape, selector: str, name: str, labels: Labels, selectors: Collection[tuple[str, Labels]]
 ) -> tuple[bool | None, str]:
-    """Return (whether no series has this name and these labels, ""), or (None, why that is unknown).
+    """Evaluate ``absent(…)``: does the scrape lack every series with this name and these labels?
+
+    Return (True or False, ""), or (None, the reason) if the answer is unknown. It is unknown if the response
+    does not look like metrics, or if the selector may be misspelt.
 
     ``selector`` is the text to quote in a message. ``selectors`` has the (name, labels) of all selectors in
-    the query, whose series are not suspected of being misspelt.
+    the query, which help to rule out a misspelling.
     """
     is_absent = scrape.lacks(name, labels)
     if is_absent is None:
@@ -234,10 +238,11 @@ def _read_value(
 
 
 def _absence_prefixes(names: Iterable[str]) -> set[str]:
-    """Return the prefixes of the further lines that are needed to prove that these metrics are absent.
+    """Return the prefixes of the extra lines that the agent must forward to prove these metrics absent.
 
-    These are the lines that could hold such a series (quoted name, indented, or with another suffix), and the
-    ``# TYPE`` lines, which show that the response has metrics.
+    The agent normally forwards only lines that begin with a selected name. A series could also be on a line
+    that begins with "{" (a quoted name), with white space, or with the name's family (the name without a
+    suffix such as ``_total``). The ``# TYPE`` lines show that the response has metrics at all.
     """
     return {"{", " ", "\t", "# TYPE ", *(family_of(_legacy_name(name)) for name in names)}
 

@@ -24,10 +24,11 @@ def seconds(duration: Duration, units: Mapping[str, float]) -> float:
 
 
 def resolve_time(moment: Moment, occurrences: OccurrenceIndex, units: Mapping[str, float]) -> float:
-    """Resolve a scheduled time to seconds on the timeline.
+    """Convert a scheduled time, such as 5 s after the end of a step, to seconds on the timeline.
 
-    The time is an offset from its ``anchor``: the steady state, the boundary of a protocol time unit such as
-    an epoch (``next``, ``nth``), or the start or end of a step. ``moment.name`` names that unit or step.
+    ``moment`` is an offset from an ``anchor``. The anchor is the steady state, the boundary of a protocol
+    time unit such as an epoch (``next``, ``nth``), or the start or end of a step. ``moment.name`` names that
+    unit or step. A repeated step starts with its first occurrence and ends with its last.
 
     Raises Undecided if the time is known only at run time, and TimeError if it can never occur.
     """
@@ -42,15 +43,16 @@ def resolve_time(moment: Moment, occurrences: OccurrenceIndex, units: Mapping[st
         raise Undecided(moment.name)
     if moment.anchor == "start":
         return round_time(referenced[0].start_s + offset_s)
-    # The end is unknown while the step has further occurrences to plan, or an activity has yet to finish.
-    if moment.name in occurrences.next_draws or any(occurrence.awaited for occurrence in referenced):
+    # The anchor is the end of the step.
+    has_unplanned_occurrences = moment.name in occurrences.next_draws
+    has_unfinished_activity = any(occurrence.awaited for occurrence in referenced)
+    if has_unplanned_occurrences or has_unfinished_activity:
         raise Undecided(f"the end of '{moment.name}'")
-    # Repeated activities (``beside``) may overlap, so the last to start need not be the last to end.
-    last = (
-        max(referenced, key=lambda occurrence: occurrence.end_s or 0.0)
-        if referenced[-1].fault.beside
-        else referenced[-1]
-    )
+    last = referenced[-1]
+    runs_outside_agents = last.fault.beside
+    if runs_outside_agents:
+        # Repeated activities may overlap, so the last to start need not be the last to end.
+        last = max(referenced, key=lambda occurrence: occurrence.end_s or 0.0)
     if last.end_s is None:
         raise TimeError(f"'{moment}' never occurs: {last.name} lasts to the end of the run")
     if last.pending:  # a rolling fault has batches left, so its end is provisional
@@ -59,19 +61,19 @@ def resolve_time(moment: Moment, occurrences: OccurrenceIndex, units: Mapping[st
 
 
 def resolve_protocol_time(moment: Moment, units: Mapping[str, float], genesis_s: float) -> float:
-    """Resolve a protocol time (``next epoch``, ``epoch 3``, ± a duration) to timeline seconds.
+    """Convert a protocol time (``next epoch``, ``epoch 3``, ± a duration) to seconds on the timeline.
 
-    ``genesis_s`` is the time at which unit 0 began, usually negative. ``next`` selects the first boundary for
-    which neither the boundary nor the result precedes the steady state.
+    ``genesis_s`` is the time at which unit 0 began, usually negative. ``next`` selects the first boundary
+    that is late enough: neither it nor the result may precede the steady state, at time 0. For example, if
+    epochs begin at 3 s and 13 s, then 5 s before the next epoch is at 8 s.
     """
     unit_s = seconds(Duration(1, moment.name), units)
     offset_s = moment.sign * seconds(moment.plus, units)
     if moment.anchor == "nth":
         return round_time(genesis_s + moment.number * unit_s + offset_s)
-    # Boundary ``number`` is at ``genesis_s + number * unit_s``. Begin with the last one that, with the offset
-    # added, is not after the steady state (time 0). Then advance until neither of the two times is negative.
+    # Jump to the boundary whose result is just at or before time 0, then advance one unit at a time.
     number = max(0, -(genesis_s + offset_s) // unit_s)
     at_s = genesis_s + number * unit_s + offset_s
-    while at_s < 0 or genesis_s + number * unit_s < 0:
+    while at_s < 0 or genesis_s + number * unit_s < 0:  # the result or its boundary is too early
         at_s, number = at_s + unit_s, number + 1
     return round_time(at_s)

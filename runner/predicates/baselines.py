@@ -7,11 +7,14 @@ from runner.predicates.snapshot import GraphBaseline
 
 
 def graph_baseline(view: Instant) -> GraphBaseline | None:
-    """Return the peer graphs with which the window's graphs are compared, or None if none were recorded.
+    """Return the peer graphs from before the window's fault, for comparison; None if none were recorded.
 
-    These are the last graphs recorded before the window's fault began, or else the first ones recorded. A
-    ``during`` or ``after`` window goes further back, to before earlier faults whose effects may still have
-    shown then. An earlier fault that was still active when the window opened is part of the baseline.
+    Normally these are the last graphs recorded before that fault began. But an earlier fault may have
+    distorted them. For example, if a partition ended 1 s before this fault began, the nodes may not have
+    reconnected yet. A ``during`` or ``after`` window then uses the graphs from before that partition.
+
+    An earlier fault that was still active when the window opened is not skipped in this way. Its effect
+    belongs in the baseline.
     """
     fault_start, window_start, settling_s = view.begun, view.since, view.lately_s
     baseline_time = fault_start
@@ -21,10 +24,10 @@ def graph_baseline(view: Instant) -> GraphBaseline | None:
             if start < baseline_time and baseline_time - settling_s < end <= window_start:
                 baseline_time = start
     baselines = view.memory.graph_baselines
-    return next(
-        (baseline for baseline in reversed(baselines) if baseline.t <= baseline_time),
-        baselines[0] if baselines else None,
-    )
+    for baseline in reversed(baselines):
+        if baseline.t <= baseline_time:
+            return baseline
+    return baselines[0] if baselines else None  # nothing was recorded that early
 
 
 def fault_starts(view: Instant, until: float) -> list[float]:

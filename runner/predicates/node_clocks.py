@@ -44,11 +44,11 @@ class NodeClocks:
         """
         earlier_skews = [change.skews for change in self._changes if change.at <= at]
         previous_skews = earlier_skews[-1] if earlier_skews else {}
-        if changed := {
-            node for node in (*previous_skews, *skews) if previous_skews.get(node) != skews.get(node)
-        }:
+        nodes = (*previous_skews, *skews)
+        changed_nodes = {node for node in nodes if previous_skews.get(node) != skews.get(node)}
+        if changed_nodes:
             insort(self._changes, _Change(at, done, skews), key=lambda change: change.at)
-        return changed
+        return changed_nodes
 
     def record_host_error(self, host: str, error_s: float) -> None:
         """Record how precisely a host's times are converted to the run's clock."""
@@ -57,11 +57,14 @@ class NodeClocks:
     def time_of(
         self, node: str, stamp_s: float, resolution_s: float, start: float, end: float
     ) -> LineTime | None:
-        """Convert a log line's timestamp to the run's clock, undoing the node's injected clock skew.
+        """Work out when a log line was written, on the run's clock, from the timestamp in the line.
 
-        The line appeared between ``start`` and ``end``. Its timestamp is given as ``stamp_s`` seconds after
-        ``end``, and has the precision ``resolution_s``. The result is the line's time and its uncertainty.
-        Return None if the timestamp is implausible, or if the clock changed, strobes or is frozen.
+        The line appeared in the log between ``start`` and ``end``. ``stamp_s`` is its timestamp relative to
+        ``end``, and ``resolution_s`` is the timestamp's precision. The timestamp includes any injected clock
+        skew. For example, with ``stamp_s`` 4.8 and a skew of +5 s, the line was written 0.2 s before ``end``.
+
+        Return the time and its uncertainty. Return None if the timestamp cannot be trusted: it does not fit
+        the period in which the line appeared, or the node's clock was not running steadily.
         """
         skew = self._steady_skew(node, start - MAX_WRITE_DELAY_S, end)
         if skew is None or skew.strobes or skew.frozen_since is not None:
@@ -70,19 +73,24 @@ class NodeClocks:
         # A clock at less than half speed is too slow to date a line.
         if rate < 0.5:
             return None
-        # Subtract the skew. ``nearest`` removes any time zone offset, and ``rate`` converts to real seconds.
-        t = end + nearest(stamp_s - skew.error_at(end)) / rate
+        injected_offset_s = skew.error_at(end)
+        node_seconds_after_end = nearest(stamp_s - injected_offset_s)  # also removes any time zone offset
+        t = end + node_seconds_after_end / rate
         if not start - MAX_WRITE_DELAY_S <= t <= end + resolution_s + _SLACK_S:
             return None
         uncertainty_s = resolution_s / rate + max(self._host_errors_s.values(), default=0.0)
         return LineTime(t, uncertainty_s)
 
     def _steady_skew(self, node: str, start: float, end: float) -> ClockCondition | None:
-        """Return a node's skew in a period, or None if it changed in that period."""
+        """Return a node's clock skew from ``start`` to ``end``, or None if it changed meanwhile."""
         skew: Mapping[str, Any] = {}
         for change in self._changes:
-            if change.at <= end and (new := change.skews.get(node, {})) != skew:
-                if change.done >= start:  # the change lasted from ``at`` to ``done``, overlapping the period
-                    return None
-                skew = new
+            if change.at > end:
+                continue
+            new_skew = change.skews.get(node, {})
+            if new_skew == skew:
+                continue
+            if change.done >= start:  # the change was not complete before the period began
+                return None
+            skew = new_skew
         return ClockCondition.read(skew)

@@ -70,7 +70,11 @@ class SlotPredicate(NodePredicate):
 
 
 def _chains(view: View, nodes: Sequence[str], *, attributed: bool = False) -> dict[str, SlotChains]:
-    """Return the chains of each node's layer. With ``attributed``, their blocks include the proposers."""
+    """Return, for each node, the ``SlotChains`` in which to look up its blocks.
+
+    Nodes of one layer, such as the consensus layer, have a common history of facts, and so share one
+    ``SlotChains``. With ``attributed``, the blocks include their proposers.
+    """
     history_by_node = {node: view.of_layer(node).memory for node in nodes}
     chains_by_history = {
         history: SlotChains(history, attributed=attributed) for history in set(history_by_node.values())
@@ -87,11 +91,12 @@ def _allowed_misses(limit: int | str, slots: int) -> int:
 
 
 def _periods_to_check(view: View, slot_s: float) -> int:
-    """Return how many sliding periods to check for missed slots, each ending one slot before the next.
+    """Return how many sliding periods to check for missed slots. Each ends one slot before the next.
 
-    Normally only the latest period counts. But an ``after`` window ignores failures that are shorter than the
-    resolution, although a missed slot is no artefact of sampling. Checking earlier periods too makes such a
-    failure last for the resolution plus two samples.
+    Normally only the latest period is checked. But an ``after`` window ignores a failure that is shorter than
+    the resolution, because it may be a sampling artefact. Missed slots are real, however soon they slide out
+    of the period. So also check enough earlier periods to keep the failure visible for the resolution plus
+    two samples.
     """
     if view.phase != "after":
         return 1
@@ -132,15 +137,16 @@ class MissedSlots(SlotPredicate, name="missed_slots"):
         return f"'over' is {over_s:g} s, but the window lasts only about {window_s:g} s"
 
     def examine(self, view: View) -> Evidence:
-        """Count the empty slots on each target's chain by following the parents of its head."""
+        """Check that no target's chain has too many empty slots in the sliding period ``over``."""
         if not (slot_s := view.units.get(SLOT)):
             return Evidence(gaps=(NO_SLOT,))
         slots = max(1, round(self.over.seconds(view.units) / slot_s))
         allowed = _allowed_misses(self.at_most, slots)
         now = view.now.t
-        # Without a fault, look back over the sliding period and a margin of 3 slots. Otherwise, no slot
-        # before the start of the window's current span counts.
-        start = now - (slots + 3) * slot_s if view.phase in ("before", "trigger") else view.span_start
+        # A steady-state check or a trigger looks back over the whole period, with a margin of 3 slots. In
+        # any other window, only the slots inside the window count.
+        looks_back = view.phase in ("before", "trigger")
+        start = now - (slots + 3) * slot_s if looks_back else view.span_start
         nodes: dict[str, NodeEvidence] = {}
         max_missed = 0
         period_count = _periods_to_check(view, slot_s)
@@ -150,13 +156,12 @@ class MissedSlots(SlotPredicate, name="missed_slots"):
                 nodes[node] = view.lacks(node, PARENT)
                 continue
             # Also check the periods that ended a few slots ago, and report the latest that failed, if any.
-            earlier = (
+            earlier_periods = [
                 chains.period(node, start, now, slot_s, limit=slots, back=slots_back)
                 for slots_back in range(1, period_count)
-            )
-            failed = [
-                candidate for candidate in (period, *earlier) if candidate and candidate.missed > allowed
             ]
+            latest_first = (period, *earlier_periods)
+            failed = [candidate for candidate in latest_first if candidate and candidate.missed > allowed]
             reported = failed[0] if failed else period
             nodes[node] = self._outcome(reported, slots, allowed)
             max_missed = max(max_missed, reported.missed)
@@ -221,7 +226,11 @@ class Proposed(SlotPredicate, name="proposed"):
         return f"'validators' has {len(self.validators)} items for {proposers} participants"
 
     def examine(self, view: View) -> Evidence:
-        """Look for a block of each target on the chains of the running beacon nodes."""
+        """Check that a validator of each target has proposed a block in the window.
+
+        A block names its proposer by a validator index. So first work out which indices belong to each
+        target, and then look for them on the chains of the running beacon nodes.
+        """
         if not (slot_s := view.units.get(SLOT)):
             return Evidence(gaps=(NO_SLOT,))
         layers = view.memory.layers
@@ -247,13 +256,18 @@ class Proposed(SlotPredicate, name="proposed"):
         )
 
     def _ranges(self, view: View, beacons: Sequence[str]) -> Mapping[str, range] | Gap:
-        """Return the validator indices of each beacon node's participant, or why they are not known."""
+        """Work out which validator indices belong to each beacon node; return a gap if that is impossible.
+
+        The participants own consecutive ranges of indices. For example, with 64 validators and two equal
+        stakes, the first participant owns 0 to 31 and the second 32 to 63. All beacon nodes of a participant
+        get its range.
+        """
         total = _initial_validator_count(view)
         if total is None:
             return NO_COUNT
         owners = _beacons_by_participant(view, beacons)
         stakes = {node.name: node.stake for node in view.roster.nodes}
-        weights = [stakes[clients[0]] for clients in owners]
+        weights = [stakes[clients[0]] for clients in owners]  # the stake of each participant
         # Each participant's number of validators is configured, or else proportional to its stake.
         sizes: Sequence[float] = self.validators or [
             total * weight / (sum(weights) or 1) for weight in weights
@@ -264,7 +278,6 @@ class Proposed(SlotPredicate, name="proposed"):
             return Gap(
                 f"the {total} validators cannot be divided in proportion to the stakes", MAPPING_REMEDY
             )
-        # The participants own consecutive ranges of indices, from one boundary to the next.
         boundaries = list(accumulate(map(round, sizes), initial=0))
         if boundaries[-1] != total:
             return Gap(f"'validators' adds up to {boundaries[-1]}, but the chain has {total}", MAPPING_REMEDY)
@@ -295,10 +308,11 @@ def _beacons_by_participant(view: View, beacons: Sequence[str]) -> list[tuple[st
 
 
 def _proposal(view: View, indices: range, periods: Sequence[Period | None], start: float) -> NodeEvidence:
-    """Examine one participant. ``periods`` has the window on each beacon node's chain; None if unobserved.
+    """Decide whether one participant has proposed a block since the time ``start``.
 
-    The participant passes if most beacon nodes have a block by one of its validators (``indices``). Only
-    blocks that were seen from the time ``start`` on count.
+    It has if more than half of the beacon nodes have a block by one of its validators, whose numbers are
+    ``indices``. ``periods`` has one item per beacon node: the blocks and empty slots of its chain in the
+    window, or None if the node was not observed.
     """
     # Count the chains that have such a block, that may have one, and that have none but have an empty slot.
     with_block = unknown = with_missed_slot = 0
@@ -311,9 +325,10 @@ def _proposal(view: View, indices: range, periods: Sequence[Period | None], star
         elif period.missed:
             with_missed_slot += 1
     validator_text = f"validators {indices[0]} to {indices[-1]}"
-    if 2 * with_block > len(periods):
+    half = len(periods) / 2
+    if with_block > half:
         return Observed.MATCH, f"has proposed a block with {validator_text}"
-    if 2 * (with_block + unknown) > len(periods):
+    if with_block + unknown > half:
         return (
             Observed.GAP,
             f"may have proposed a block with {validator_text}, in a slot that was not observed",
@@ -324,6 +339,6 @@ def _proposal(view: View, indices: range, periods: Sequence[Period | None], star
             f"has a block on the chain of only {with_block} of {len(periods)} beacon nodes",
         )
     # The participant can only have missed its turn on a chain that has an empty slot.
-    if 2 * with_missed_slot < len(periods):
+    if with_missed_slot < half:
         return Observed.PENDING, "has had no turn to propose: no slot was missed"
     return Observed.MISMATCH, f"has no block of {validator_text} on the chain since {view.at(start)}"

@@ -22,7 +22,11 @@ _MIN_UNREAD_WRITES = 10
 
 
 def read_coverage(load: WorkloadHistory, view: View) -> Evidence:
-    """Return the coverage and gaps of the reads since the window opened."""
+    """Report whether enough writes were read back in the window for ``no_stale_read`` to be meaningful.
+
+    The result counts the reads: in total, per fault, and per writer-reader pair. It has a gap if nothing was
+    read, or if a reader that should have served reads was silent for long. Its caveats name what was excused.
+    """
     reads, window = load.reads, (view.since, view.now.t)
     pairs_with_reads = {
         (writer, reader)
@@ -60,18 +64,21 @@ def _readers_of(load: WorkloadHistory, writer: str) -> int:
 
 
 def _recoveries(load: WorkloadHistory, view: View, reader: str) -> list[Span]:
-    """Return the periods of the window in which a reader that is recovering from a fault need not serve.
+    """Return the periods in which a reader served no reads because it was still recovering from a fault.
 
-    These extend the start-up grace, so there are none unless the scenario's recovery deadline
-    (``recovery_s``) is longer than that grace.
+    After a fault, a reader is excused for the start-up grace. If the scenario's recovery deadline
+    (``recovery_s``) is longer, the reader may stay silent beyond that grace. These extra periods are
+    returned, if they overlap the window.
     """
     loads = view.memory.loads
     # ``excused`` has the intervals in which each node was stopped, starting or without a quorum.
     if loads.recovery_s <= STARTUP_GRACE_S or reader not in loads.excused:
         return []
-    read_times = sorted(
-        t for times in load.reads.times_by_reader.get(reader, {}).values() for t in times.times(-inf, inf)
-    )
+    reads_by_writer = load.reads.times_by_reader.get(reader, {})
+    read_times: list[float] = []
+    for pair_reads in reads_by_writer.values():
+        read_times.extend(pair_reads.times(-inf, inf))
+    read_times.sort()
     return [
         (start, end)
         for start, end in recoveries(loads, reader, read_times)
@@ -80,15 +87,17 @@ def _recoveries(load: WorkloadHistory, view: View, reader: str) -> list[Span]:
 
 
 def _unread_pairs(load: WorkloadHistory, view: View, recovering: Mapping[str, list[Span]]) -> Iterator[Gap]:
-    """Yield a gap for each period in which a reader served no read of a writer's keys.
+    """Yield a gap for each period in which a reader should have read a writer's keys, but read none.
 
-    The period must have had enough acknowledged writes for two such reads to be due. ``recovering`` has the
-    intervals in which each reader was still recovering from a fault, and so did not have to serve.
+    The readers take turns, so a short silence is normal. A silence is a gap only if so many writes were
+    acknowledged in it that the reader had two turns. ``recovering`` has the intervals in which each reader
+    was still recovering from a fault, and so did not have to serve.
     """
     reads = load.reads
     for writer, stream in load.streams.items():
-        # Each write is read at ``fanout`` readers in turn, so this many writes give every reader two turns.
-        min_writes = 2 * ceil(_readers_of(load, writer) / reads.fanout)
+        readers_per_write = reads.fanout
+        writes_per_turn = ceil(_readers_of(load, writer) / readers_per_write)
+        min_writes = 2 * writes_per_turn
         if len(stream.acknowledged) < min_writes:
             continue
         for reader in reads.readers:
@@ -133,15 +142,18 @@ def _silences(
 
 
 def _ended_early(load: WorkloadHistory, view: View) -> Iterator[Gap]:
-    """Yield a gap if the last read of any node came long before the writes ended.
+    """Yield a gap if all reading stopped long before the writing did.
 
-    This replaces the check of each reader for old journals, which do not name their readers.
+    This is a coarse check for old journals. They do not name their readers, so the readers cannot be checked
+    one by one.
     """
     until = min(view.now.t, load.stopped)
     last_read_of_each_pair: list[float] = []
     for reads_by_writer in load.reads.times_by_reader.values():
         for pair_reads in reads_by_writer.values():
-            last_read_of_each_pair.extend(pair_reads.times(view.since, view.now.t)[-1:])
+            times_in_window = pair_reads.times(view.since, view.now.t)
+            if times_in_window:
+                last_read_of_each_pair.append(times_in_window[-1])
     last_read = max(last_read_of_each_pair, default=until)
     unread = sum(stream.acknowledged_between(last_read, until) for stream in load.streams.values())
     # Require both a long silence and many writes that were acknowledged during it.

@@ -146,10 +146,11 @@ class Reader:
             raise JournalError(f"{self.path}: the journal cannot be read: {e.strerror}") from None
 
     def _lines(self, file: Any, brief: Callable[[], bool] | None) -> Iterator[dict[str, Any]]:
-        """Yield the event of each line, and set ``torn`` if only the last line is invalid.
+        """Yield the event of each line of the journal. Raises JournalError if it is damaged or empty.
 
-        Raises JournalError for any other invalid line, and for a journal without events. While ``brief``
-        returns True, the node entries of samples may be omitted.
+        A crash can cut off the last line, so an invalid last line only sets ``torn``. A line is known to be
+        the last only when the file ends, so its error is held back until then. While ``brief`` returns True,
+        the node entries of samples may be omitted.
         """
         nonblank_lines = 0
         deferred_error: JournalError | None = None
@@ -159,15 +160,15 @@ class Reader:
             if not line.strip():
                 continue
             nonblank_lines += 1
+            is_first = nonblank_lines == 1
             try:
-                event = self._event(line, line_number, brief, is_first=nonblank_lines == 1)
+                event = self._event(line, line_number, brief, is_first=is_first)
             except JournalError as e:
-                if nonblank_lines == 1 and not self._looks_torn(line):
-                    raise
-                # The last line may be truncated, so this is corruption only if more lines follow.
+                if is_first and not self._looks_torn(line):
+                    raise  # the file is not a journal at all
                 deferred_error = e
                 continue
-            if nonblank_lines == 1:
+            if is_first:
                 self._check_first(event, line_number)
             yield event
         self.torn = deferred_error is not None

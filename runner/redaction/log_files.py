@@ -42,7 +42,12 @@ def _may_contain_credential(path: Path) -> bool:
 
 
 def _rewrite(path: Path) -> Shifts:
-    """Replace a log with its redacted copy, and return how its lines moved. On failure, delete the log."""
+    """Replace a log with a copy in which the credentials are masked. On failure, delete the log.
+
+    Masking changes the length of a line, which moves all later lines. Return these moves, so that byte
+    offsets into the old log can be corrected. For example, ``(120, -8)`` means that the line that ended at
+    offset 120, and the lines after it, now end 8 bytes earlier.
+    """
     shifts: Shifts = []
     temporary = path.with_name(f".{path.name}.redacted")
     try:
@@ -51,8 +56,9 @@ def _rewrite(path: Path) -> Shifts:
             for block in _blocks(path):
                 redacted = REGISTRY.text(block).encode(errors="surrogateescape")
                 original = block.encode(errors="surrogateescape")
-                ends = zip(_line_ends(original, bytes_read), _line_ends(redacted, file.tell()), strict=False)
-                for old_end, new_end in ends:
+                old_ends = _line_ends(original, start=bytes_read)
+                new_ends = _line_ends(redacted, start=file.tell())
+                for old_end, new_end in zip(old_ends, new_ends, strict=False):
                     # Record a line only where the accumulated shift changes.
                     shift = new_end - old_end
                     if shift != previous_shift:

@@ -54,8 +54,8 @@ class _PendingEvidence:
 
     occurrence: str
     claim: str
-    of: int
-    waits: set[Any]
+    total: int
+    unconfirmed: set[Any]
     began: bool
     since: float = 0.0
 
@@ -65,26 +65,26 @@ class ProgressReporter:
     """Generates a run's progress lines. ``run_state`` exposes the current state to richer views."""
 
     run_state: RunState = field(default_factory=RunState)
-    _passed: dict[tuple[str, str], bool] = field(default_factory=dict)
+    _has_ever_passed: dict[tuple[str, str], bool] = field(default_factory=dict)
     """Monitored pair → whether a heartbeat has ever passed. Otherwise its silence is no evidence."""
-    _proofs: list[_PendingEvidence] = field(default_factory=list)
+    _pending_evidence: list[_PendingEvidence] = field(default_factory=list)
     """The starts and heals of faults that still await observations."""
-    _seen: dict[tuple[str, Any, bool], float] = field(default_factory=dict)
+    _observed_at: dict[tuple[str, Any, bool], float] = field(default_factory=dict)
     """(Claim, pair or node, whether the fault began) → when that was last observed."""
     _silent: set[str] = field(default_factory=set)
     _awaited: str = ""
     """What the engine last announced that the steady state needs."""
     _reported: dict[str, str] = field(default_factory=dict)
-    _swept: Mapping[str, Any] | None = None
+    _last_scanned_state: Mapping[str, Any] | None = None
     """The commanded state whose reachability scan was last reported."""
     _matches: Counter[tuple[Any, Any]] = field(default_factory=Counter)
     _quiet_until: float = 0.0
-    _before: Cuts = Cuts()
+    _previous_cuts: Cuts = Cuts()
     """The commanded partition before the current event."""
 
     def feed(self, event: Event) -> list[ProgressLine]:
         """Process one event and return its progress lines."""
-        self._before = self.run_state.cuts  # to determine which pairs this event cuts or heals
+        self._previous_cuts = self.run_state.cuts  # to determine which pairs this event cuts or heals
         self.run_state.feed(event)
         handler = getattr(self, f"_on_{event['event']}", None)
         return [] if handler is None else list(handler(event))
@@ -186,7 +186,9 @@ class ProgressReporter:
             lines += self._await_evidence(step, began=True, at=at)
         for step in ends:
             # Stop awaiting evidence of the fault's start, and await that of its heal instead.
-            self._proofs = [pending for pending in self._proofs if pending.occurrence != step["trial"]]
+            self._pending_evidence = [
+                pending for pending in self._pending_evidence if pending.occurrence != step["trial"]
+            ]
             lines += self._await_evidence(step, began=False, at=at)
         return lines + [
             self._line(f"problem: {problem}", "bad", at) for problem in _as_strings(event.get("problems"))
@@ -201,9 +203,11 @@ class ProgressReporter:
         return starts, [step for step in ends if step.get("kind") not in ("activity", "request")]
 
     def _await_evidence(self, step: Event, *, began: bool, at: float) -> list[ProgressLine]:
-        """Register the observations needed to confirm that a step is active (``began``), or healed.
+        """Start to collect the evidence that a step's fault became active (``began``) or healed at ``at``.
 
-        Nothing blocks. Return a line for each claim that the observations since ``at`` already confirm.
+        For example, a kill of n1 and n2 is verified once both are reported down. This only registers what is
+        awaited; ``_record_evidence`` counts each observation as it arrives. Return a line for each claim that
+        is already verified.
         """
         lines: list[ProgressLine] = []
         if step.get("kind") == "churn":  # each join and leave is reported separately
@@ -213,13 +217,13 @@ class ProgressReporter:
             if not subjects:
                 continue
             pending = _PendingEvidence(
-                str(step["trial"]), claim, of=len(subjects), waits=subjects, began=began, since=at
+                str(step["trial"]), claim, total=len(subjects), unconfirmed=subjects, began=began, since=at
             )
-            self._proofs.append(pending)
+            self._pending_evidence.append(pending)
             # Observations made while a change is being applied precede it in the journal, so count
-            # those that have already arrived (``_seen``).
+            # those that have already arrived.
             for subject in sorted(subjects):
-                observed_at = self._seen.get((claim, subject, began), float("-inf"))
+                observed_at = self._observed_at.get((claim, subject, began), float("-inf"))
                 if observed_at >= at - NEAR_S:
                     lines += self._record_evidence(claim, subject, began=began, at=observed_at)
         return lines
@@ -231,12 +235,12 @@ class ProgressReporter:
         """
         if claim == "cut":
             # Await the pairs that this fault cuts, among those whose heartbeats have ever passed.
-            previous_cuts, current_cuts = self._before, self.run_state.cuts
+            previous_cuts, current_cuts = self._previous_cuts, self.run_state.cuts
             with_fault = current_cuts if began else previous_cuts
             without_fault = previous_cuts if began else current_cuts
             return {
                 pair
-                for pair, passed in self._passed.items()
+                for pair, passed in self._has_ever_passed.items()
                 if passed and with_fault.severs(*pair) and not without_fault.severs(*pair)
             }
         if claim not in ("down", "paused", "clock"):
@@ -254,26 +258,27 @@ class ProgressReporter:
     def _record_evidence(
         self, claim: str, subject: Any, *, began: bool, at: float | None = None
     ) -> list[ProgressLine]:
-        """Record that a pair or node (``subject``) confirms a claim's start (``began``) or its heal.
+        """Count one observation towards the faults that await it; return a line for each that it verifies.
 
-        Return a line for each fault whose evidence is now complete. ``_proofs`` has the incomplete ones.
+        ``subject`` is the node or pair of nodes that was observed. ``began`` is true if it shows that the
+        claimed effect has started, and false if it has ended. For example, "n1 is down" has the claim "down",
+        the subject n1, and ``began`` true.
         """
         lines = []
-        self._seen[claim, subject, began] = self.run_state.now if at is None else at
-        for pending in list(self._proofs):
-            if pending.claim != claim or pending.began is not began or subject not in pending.waits:
+        self._observed_at[claim, subject, began] = self.run_state.now if at is None else at
+        for pending in list(self._pending_evidence):
+            if pending.claim != claim or pending.began is not began or subject not in pending.unconfirmed:
                 continue
-            # ``waits`` holds the pairs or nodes that have yet to confirm the fault or its heal.
-            pending.waits.discard(subject)
+            pending.unconfirmed.discard(subject)
             pending.since = max(pending.since, at or self.run_state.now)
-            if not pending.waits:
-                self._proofs.remove(pending)
+            if not pending.unconfirmed:
+                self._pending_evidence.remove(pending)
                 lines.append(self._verified_line(pending))
         return lines
 
     def _verified_line(self, evidence: _PendingEvidence) -> ProgressLine:
         """Report that a fault's start or heal is verified by all the awaited observations."""
-        total = evidence.of  # the number of pairs or nodes that had to confirm it
+        total = evidence.total  # the number of pairs or nodes that had to confirm it
         if evidence.began:
             observation = {
                 "cut": f"{total} of {total} monitored pairs cut",
@@ -291,23 +296,28 @@ class ProgressReporter:
         return self._line(f"{evidence.occurrence} healed (verified: {observation})", "", evidence.since)
 
     def _on_beat(self, event: Event) -> list[ProgressLine]:
-        """Count a heartbeat's loss or return as evidence that a cut is active or healed."""
-        pair, through = (str(event["pair"][0]), str(event["pair"][1])), bool(event["through"])
-        # Remember whether the pair's heartbeat has ever passed: only then is its loss evidence of a cut.
-        self._passed[pair] = through or self._passed.get(pair, False)
-        return self._record_evidence("cut", pair, began=not through, at=event.get("since"))
+        """Handle a change of a heartbeat: its loss is evidence of a cut, and its return of a heal."""
+        pair = str(event["pair"][0]), str(event["pair"][1])
+        is_passing = bool(event["through"])
+        # A loss proves a cut only for a pair whose heartbeats passed at some time, so remember that.
+        self._has_ever_passed[pair] = is_passing or self._has_ever_passed.get(pair, False)
+        return self._record_evidence("cut", pair, began=not is_passing, at=event.get("since"))
 
     def _on_sweep(self, event: Event) -> list[ProgressLine]:
-        """Report the first reachability scan after each state change, if any pairs should be cut."""
+        """Report how many of the pairs that should be cut a reachability scan found to be cut.
+
+        Only the first scan after each change of the network state is reported, and only if there are cuts.
+        """
         running = [node for node in self.run_state.names if self.run_state.status(node) == "running"]
-        confirmed, expected = self.run_state.cuts.agreement(Cuts.read(event.get("reach")), running)
-        # ``_swept`` is the commanded state of the last reported scan.
-        if not expected or self._swept is self.run_state.state:
+        observed_cuts = Cuts.read(event.get("reach"))
+        confirmed, expected = self.run_state.cuts.agreement(observed_cuts, running)
+        is_already_reported = self._last_scanned_state is self.run_state.state
+        if not expected or is_already_reported:
             return []
-        self._swept = self.run_state.state
+        self._last_scanned_state = self.run_state.state
         # A pair whose heartbeats have never passed looks cut with or without the fault.
         unverifiable = sum(
-            not passed and self.run_state.cuts.severs(*pair) for pair, passed in self._passed.items()
+            not passed and self.run_state.cuts.severs(*pair) for pair, passed in self._has_ever_passed.items()
         )
         if unverifiable and confirmed == expected:
             text = (
@@ -511,8 +521,10 @@ class ProgressReporter:
         reason, detail = event.get("why"), event.get("detail")
         if reason in _EARLY:
             return [self._line(f"the trial is over: {_EARLY[reason]}")]
-        text = "the trial is over" if reason == "plan" else f"the trial ended early ({reason})"
-        return [self._line(f"{text}{f': {detail}' if detail else ''}", "" if reason == "plan" else "bad")]
+        detail_text = f": {detail}" if detail else ""
+        if reason == "plan":  # it ran to its planned end
+            return [self._line(f"the trial is over{detail_text}")]
+        return [self._line(f"the trial ended early ({reason}){detail_text}", "bad")]
 
 
 _EARLY = {"violated": "an expectation is definitively violated", "decided": "all recovery expectations held"}
@@ -549,21 +561,23 @@ def _describe_step(step: Event, state: RunState) -> str:
 
 
 def _describe_blocked_ports(step: Event, change: Event) -> str:
-    """Describe the ports that a step blocks, or return "" if it is not a per-port partition."""
+    """Return "; blocked ports: …" for a step that blocks only certain ports, and otherwise "".
+
+    The ports are taken from ``change``, the event with the new network state. That state has the port cuts of
+    all active faults, so only the cuts between this step's targets are used.
+    """
     if "port_cut" not in step.get("claims", ()):
         return ""
     port_cuts = (change.get("state") or {}).get(PortCut.key) or {"blocks": [], PortCut.pairs: []}
-    # ``blocks`` are groups of nodes. Each cut is (index of a block, index of a block, ports).
-    target_blocks = {
-        i for i, block in enumerate(port_cuts["blocks"]) if set(block) & set(step.get("targets", ()))
-    }
-    ports = dict.fromkeys(
-        str(port)
-        for i, j, cut_ports in port_cuts[PortCut.pairs]
-        if {i, j} <= target_blocks
-        for port in cut_ports
-    )
-    return f"; blocked ports: {', '.join(map(clean, ports))}" if ports else ""
+    node_groups, cuts = port_cuts["blocks"], port_cuts[PortCut.pairs]
+    targets = set(step.get("targets", ()))
+    target_groups = {index for index, nodes in enumerate(node_groups) if set(nodes) & targets}
+    ports: list[str] = []
+    for from_group, to_group, cut_ports in cuts:
+        if from_group in target_groups and to_group in target_groups:
+            ports += map(str, cut_ports)
+    distinct_ports = dict.fromkeys(ports)
+    return f"; blocked ports: {', '.join(map(clean, distinct_ports))}" if ports else ""
 
 
 def _format_range(field: str, values_by_node: Mapping[str, float]) -> str:

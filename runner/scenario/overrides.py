@@ -206,21 +206,26 @@ def _apply_override(assembly: Assembly, text: str) -> None:
 
 
 def _expand_path(data: Any, parts: list[str]) -> list[list[str]]:
-    """Expand an override path over lists: ``network.nodes.bugs`` applies to every group."""
+    """Return the concrete paths that an override's path, split into ``parts``, stands for in ``data``.
+
+    A path may leave out a list index to mean every item. For example, with two node groups,
+    ``network.nodes.bugs`` stands for ``network.nodes.0.bugs`` and ``network.nodes.1.bugs``. Any other path
+    stands only for itself.
+    """
     current = data
     for depth, part in enumerate(parts):
-        if isinstance(current, list):
-            # A key in place of an index applies to every item of the list.
-            if current and re.fullmatch(NAME, part):
-                indices = range(len(current))
-                return [
-                    [*parts[:depth], str(index), *rest]
-                    for index in indices
-                    for rest in _expand_path(current[index], parts[depth:])
-                ]
-            current = current[int(part)] if part.isdigit() and int(part) < len(current) else None
+        if isinstance(current, dict):
+            current = current.get(part)
+        elif not isinstance(current, list):
+            current = None
+        elif current and re.fullmatch(NAME, part):  # a key in place of an index
+            expanded = []
+            for index, item in enumerate(current):
+                for rest in _expand_path(item, parts[depth:]):
+                    expanded.append([*parts[:depth], str(index), *rest])
+            return expanded
         else:
-            current = current.get(part) if isinstance(current, dict) else None
+            current = current[int(part)] if part.isdigit() and int(part) < len(current) else None
     return [parts]
 
 

@@ -86,9 +86,10 @@ class Context:
     """The network's operations by name; None if a declaration is invalid."""
 
     def reserves(self, name: str) -> bool:
-        """Return whether a predicate takes precedence over a fact or definition of the same name.
+        """Return whether a name always means a predicate, even if a fact or definition has that name too.
 
-        A plug-in does not, so that installing a package never changes the meaning of a valid scenario.
+        This is true of built-in predicates and those loaded from a file. It is not true of the predicates of
+        installed plug-ins, so that installing a package never changes the meaning of a valid scenario.
         """
         return name in self.file_predicates or name in catalogue().builtin
 
@@ -146,9 +147,13 @@ def collect(model: BaseModel, raw: Any, loc: Loc, context: Context) -> None:
 
 
 def _collect_targets(names: tuple[str, ...], raw: Any, loc: Loc, context: Context) -> None:
-    """Record each name in a node selector as a reference."""
+    """Record the node and group names of a selector, so that they can be checked later.
+
+    ``raw`` is the selector as written, at the document path ``loc``: one name or a list of names.
+    """
     for index, name in enumerate(names):
-        # Under ``lists``, a name may contain a variable. ``node_variables`` checks it for each node instead.
+        # In a node group's ``lists`` setting, a name may contain a variable that differs by node. The module
+        # ``node_variables`` checks such a name for each node instead.
         has_node_variable = "lists" in loc and "$" in str(name)
         if not has_node_variable:
             context.mention("target", name, (*loc, index) if isinstance(raw, list) else loc)

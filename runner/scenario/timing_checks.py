@@ -44,12 +44,16 @@ class _TimeResolver:
     def times(self, parsed: ParsedStep) -> Times | None:
         """Return a step's earliest start and end, or None if they cannot be determined.
 
-        The results are cached in ``known``, by step name.
+        A step's ``at`` may refer to another step, its anchor, whose times are needed first. For example, if c
+        follows b and b follows a, the times of a, b and c are computed in that order. All results are cached
+        in ``known``, by step name.
         """
         chain = {parsed.name: parsed}
         last_step = parsed
-        # Follow the chain of ``at`` references, then resolve it from its far end.
-        while (anchor := self._anchor_step(last_step)) is not None and anchor.name not in self.known:
+        while True:
+            anchor = self._anchor_step(last_step)
+            if anchor is None or anchor.name in self.known:
+                break
             if anchor.name in chain:
                 self._report_cycle(list(chain), anchor, last_step)
                 break
@@ -83,12 +87,17 @@ class _TimeResolver:
         self.known.update(dict.fromkeys(steps_in_cycle, None))
 
     def _compute_times(self, parsed: ParsedStep, step: Step) -> Times | None:
-        """Compute a step's times once its anchor's are known; report a start before the steady state."""
-        # A step without ``at`` starts at the steady state, unless it waits for a ``when`` condition.
-        resolved = self.moment(step.at, parsed) if step.at is not None else (0.0, step.when is None)
-        if resolved is None:
-            return None
-        start, is_at_exact = resolved
+        """Compute a step's earliest start and end. The times of any step that its ``at`` names must be known.
+
+        Return None if the start cannot be determined. A start before the steady state is reported as a
+        problem, and also gives None.
+        """
+        start, is_at_exact = 0.0, True  # without ``at``, a step can start at the steady state
+        if step.at is not None:
+            resolved = self.moment(step.at, parsed)
+            if resolved is None:
+                return None
+            start, is_at_exact = resolved
         exact = is_at_exact and step.when is None  # a ``when`` condition can delay the start
         if start < 0:
             self.context.report.add(
@@ -101,16 +110,17 @@ class _TimeResolver:
         return Times(start, end, exact_start=exact, exact_end=exact and exact_length)
 
     def length(self, step: Step) -> tuple[float | None, bool]:
-        """Return a step's minimum duration, including repeats, and whether it is exact.
+        """Return the shortest time that a step can take, including its repeats, and whether that is exact.
 
-        The duration is None if the step lasts until the end of the run.
-
-        ``until``, ``roll`` and a fault that runs outside the agents (``beside``) make the duration inexact.
+        The time is None if the step lasts until the end of the run. It is not exact if the step's end is
+        decided at run time: by an ``until`` condition, by ``roll``, or by an activity that reports its own
+        end.
         """
         if step.lasting == "rest":
             return None, True
         duration_s = self.seconds(step.lasting if isinstance(step.lasting, Duration) else Duration(0))
-        exact = step.until is None and step.roll is None and not step.fault.beside
+        reports_own_end = step.fault.beside
+        exact = step.until is None and step.roll is None and not reports_own_end
         # An ``until`` condition may end the fault at once. A gradual heal adds to the duration.
         min_active_s = 0.0 if step.until is not None else (duration_s or 0.0)
         heal_s = (self.seconds(step.heal.over) or 0.0) if step.heal is not None else 0.0
@@ -153,15 +163,15 @@ class _TimeResolver:
         plus_s: float,
         parsed: ParsedStep,
     ) -> tuple[float, bool] | None:
-        """Resolve ``time_spec``, the ``at`` of the step ``parsed``, which refers to another step.
+        """Resolve an ``at`` that refers to another step, such as 5 s after the end of ``split.2``.
 
-        ``other`` is that step, and ``times`` are its start and end. ``occurrence`` selects one of its
-        repetitions, counted from 1. ``plus_s`` is the signed offset from the start or end.
+        ``time_spec`` is that ``at``, and belongs to the step ``parsed``. In the example, ``other`` is the
+        step ``split``, ``occurrence`` is 2, and ``plus_s`` is 5. ``times`` has the start of the first
+        occurrence of ``other`` and the end of its last.
 
         Return the time and whether it is exact, or None after reporting that it cannot be scheduled.
         """
-        # If an occurrence is selected, find how long after the step's first occurrence that one and the last
-        # one begin.
+        # These offsets count from the start of the first occurrence. They stay 0 if none is selected.
         occurrence_offset_s = last_offset_s = 0.0
         step = other.step
         if occurrence is not None and step is not None and step.repeat is not None:
@@ -314,13 +324,13 @@ def _phase_problem(phase: str, parsed: ParsedStep, step: Step) -> str | None:
 
 
 def _is_instantaneous(parsed: ParsedStep, step: Step) -> bool:
-    """Return whether a step is instantaneous.
+    """Return whether a step takes no time, so that it has no period for a ``during`` expectation.
 
-    A fault that ``stays``, such as an upgrade, is a permanent switch if it has no ``for`` and no ``onset``. A
-    step with ``roll`` always takes time.
+    That is true of a one-off event such as a restart. It is also true of a permanent switch, such as an
+    upgrade without ``for`` and ``onset``. A rolling step (``roll``) always takes time.
     """
-    stays = step.fault.stays and step.lasting is None and step.onset is None
-    return (parsed.momentary or stays) and step.roll is None
+    is_permanent_switch = step.fault.stays and step.lasting is None and step.onset is None
+    return (parsed.momentary or is_permanent_switch) and step.roll is None
 
 
 def _all_last_to_the_end(names: Names) -> bool:

@@ -248,11 +248,18 @@ class _Builder:
             return
         if not isinstance(value, str):
             self.document.scalar_texts[loc] = event.value
-        if self.may_have_comments:  # a '#' meant as text may have cut this scalar short
-            end: Any = event.end_mark
-            rest = self.lines[end.line][end.column :] if end.line < len(self.lines) else ""
-            if re.match(r"[ \t]+#", rest):
-                self.document.cut[loc] = rest.strip()
+        if self.may_have_comments:
+            self._record_trailing_comment(loc, event.end_mark)
+
+    def _record_trailing_comment(self, loc: Loc, end: Any) -> None:
+        """Record the comment, if any, that follows the unquoted scalar at the document path ``loc``.
+
+        The author may have meant the ``#`` as text, as in ``about: fixes bug #12``. ``end`` has the line and
+        column at which the scalar ends.
+        """
+        rest_of_line = self.lines[end.line][end.column :] if end.line < len(self.lines) else ""
+        if re.match(r"[ \t]+#", rest_of_line):
+            self.document.cut[loc] = rest_of_line.strip()
 
     def _on_key(self, frame: _Frame, text: str, position: Position) -> None:
         """Start a mapping entry; a merge key or a duplicate is reported, and its value discarded."""
@@ -271,8 +278,11 @@ class _Builder:
             self.document.keys[loc] = position
 
     def _add_value(self, value: Any, event: yaml.Event) -> Loc | None:
-        """Add a scalar to the open container, and return its path; None if it is discarded."""
-        # Only an alias gets here in the place of a key. It is invalid, so the value after it is dropped.
+        """Add a scalar, or the placeholder for an alias, to the open list or mapping.
+
+        Return the value's document path, or None if the value is discarded.
+        """
+        # Scalar keys are handled elsewhere, so this is an alias used as a key. Drop the whole entry.
         if self._awaits_key():
             self.stack[-1].drop_next_value()
             return None
@@ -340,20 +350,22 @@ def _syntax_problem(error: yaml.YAMLError, lines: list[str], file: str) -> Probl
         return _unreadable_text_problem(reason, lines, file)
     line = lines[mark.line] if mark.line < len(lines) else ""
     detail = str(getattr(error, "problem", "") or error)
-    message = next((plain for part, plain in _SYNTAX_MESSAGES if part in detail), detail)
     if mistake := _common_mistake(line):
-        message = mistake
-    else:
-        # Search the lines from the start of the broken construct to the error for a likely cause.
-        context_mark = getattr(error, "context_mark", None)
-        first_line = context_mark.line if context_mark else mark.line
-        context_lines = lines[first_line : mark.line + 1]
-        # A lookalike is a Unicode character that resembles a space or a hyphen. Marks count lines from 0.
-        for number, text in enumerate(context_lines, first_line + 1):
-            if lookalike := _LOOKALIKES.search(text):
-                return Problem(file, number, lookalike.start(1) + 1, f"invalid YAML{typo_hint(lookalike[1])}")
-        if any(re.search(r"\s#", text) for text in context_lines):
-            message += " (a ' #' begins a comment: put text that has one in quotes)"
+        return Problem(file, mark.line + 1, mark.column + 1, f"invalid YAML: {mistake}")
+
+    # The cause may be anywhere from the start of the broken construct to the error. Marks count lines from 0.
+    context_mark = getattr(error, "context_mark", None)
+    first_line = context_mark.line if context_mark else mark.line
+    context_lines = lines[first_line : mark.line + 1]
+    # Look for a Unicode character that only resembles a space or a hyphen.
+    for number, text in enumerate(context_lines, first_line + 1):
+        if lookalike := _LOOKALIKES.search(text):
+            return Problem(file, number, lookalike.start(1) + 1, f"invalid YAML{typo_hint(lookalike[1])}")
+
+    # Otherwise report the parser's own message, in plainer words if there are any.
+    message = next((plain for part, plain in _SYNTAX_MESSAGES if part in detail), detail)
+    if any(re.search(r"\s#", text) for text in context_lines):
+        message += " (a ' #' begins a comment: put text that has one in quotes)"
     return Problem(file, mark.line + 1, mark.column + 1, f"invalid YAML: {message}")
 
 

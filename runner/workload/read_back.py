@@ -45,10 +45,10 @@ class Inclusion:
         """
         # Clamp both seconds to the recorded range. All four sequences have the same length.
         last_second = len(self.maybe) - 1
-        first, last = (min(max(second, 0), last_second) for second in (start, end))
-        return (
-            self.acknowledged[last] - self.acknowledged[first],
-            self.surely[last] - self.surely[first],
-            self.maybe[last] - self.maybe[first],
-            self.unheard[last] - self.unheard[first],
-        )
+        first = min(max(start, 0), last_second)
+        last = min(max(end, 0), last_second)
+        acknowledged = self.acknowledged[last] - self.acknowledged[first]
+        certainly_included = self.surely[last] - self.surely[first]
+        possibly_included = self.maybe[last] - self.maybe[first]
+        without_response = self.unheard[last] - self.unheard[first]
+        return acknowledged, certainly_included, possibly_included, without_response

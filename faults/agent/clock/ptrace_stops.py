@@ -57,6 +57,11 @@ def registers(tid: int) -> Registers:
     return get_register_set(tid, _NT_PRSTATUS, current_architecture().registers())
 
 
+def _ptrace_event(wait_status: int) -> int:
+    """Return the ptrace event (``EVENT_…``) that a wait status reports, or 0 if it reports none."""
+    return wait_status >> 16
+
+
 class Tracer:
     """A dedicated OS thread that makes ptrace requests while the caller blocks."""
 
@@ -202,10 +207,13 @@ class StoppedThreads:
         return tid in self._held_stops
 
     def paused(self, tid: int) -> bool:
-        """Return whether a held thread is in a group-stop, and so stays stopped when released."""
+        """Return whether a thread that this context holds was also stopped by a signal such as SIGSTOP.
+
+        Such a thread is in a group-stop, and stays stopped when it is released.
+        """
         status = self._held_stops[tid]
-        # The upper bits hold the ptrace event. PTRACE_INTERRUPT causes the same event, but with SIGTRAP.
-        return status >> 16 == EVENT_STOP and os.WSTOPSIG(status) != signal.SIGTRAP
+        # PTRACE_INTERRUPT causes the same event as a group-stop, but with SIGTRAP.
+        return _ptrace_event(status) == EVENT_STOP and os.WSTOPSIG(status) != signal.SIGTRAP
 
     def move(self, tid: int, ip: int) -> None:
         """Set the instruction pointer of a held thread."""
@@ -249,7 +257,10 @@ class StoppedThreads:
                 raise Refusal(f"its thread {tid} did not stop for ptrace (state {state})")
 
     def _collect(self, tid: int) -> bool:
-        """Collect a pending stop or exit of the thread; return whether there was one."""
+        """Check without blocking whether a thread has stopped or exited, and record which.
+
+        Return False if it is still running.
+        """
         try:
             waited_tid, status = os.waitpid(tid, WALL | os.WNOHANG)
         except ChildProcessError:
@@ -259,8 +270,8 @@ class StoppedThreads:
             return False
         if os.WIFSTOPPED(status):
             self._held_stops[tid] = status
-            # This status identifies the stop that PTRACE_INTERRUPT caused.
-            if status >> 16 == EVENT_STOP and os.WSTOPSIG(status) == signal.SIGTRAP:
+            is_interrupt_stop = _ptrace_event(status) == EVENT_STOP and os.WSTOPSIG(status) == signal.SIGTRAP
+            if is_interrupt_stop:
                 _restart_interrupted_call(tid)
         else:
             self._finished.add(tid)
@@ -273,28 +284,35 @@ class StoppedThreads:
         return dead or status_field(tid, "Name").startswith("iou-")
 
     def step_out(self, tid: int, inside: Callable[[ThreadPosition], bool]) -> bool:
-        """Single-step a thread of a paused process until ``inside`` is false; return True on success.
+        """Move a thread of a paused process out of some code by running it briefly; return True on success.
 
-        The thread ends up held and paused as before. Pending signals are requeued with tgkill, which loses
-        their sender.
+        ``inside`` returns whether a position is in that code. Afterwards the thread is stopped as before.
+        Signals that arrive meanwhile are intercepted and then sent again with tgkill, which loses their
+        sender.
         """
         intercepted_signals: list[int] = []
         if not self._leave_and_interrupt(tid, inside, intercepted_signals):
             return True  # the thread is gone, so it is no longer inside
         # Resume the thread past any other stops, until it reaches the requested interrupt stop.
-        # The bits of a wait status above the lowest 16 hold the ptrace event.
-        while self._stops_again(tid, intercepted_signals) and self._held_stops[tid] >> 16 != EVENT_STOP:
+        while self._stops_again(tid, intercepted_signals):
+            if _ptrace_event(self._held_stops[tid]) == EVENT_STOP:
+                break
             ptrace(CONT, tid)
         for signum in intercepted_signals:
             _libc.syscall(current_architecture().tgkill, self.pid, tid, signum)
-        return tid not in self._held_stops or not inside(registers(tid).position)
+        has_exited = tid not in self._held_stops
+        return has_exited or not inside(registers(tid).position)
 
     def _leave_and_interrupt(
         self, tid: int, inside: Callable[[ThreadPosition], bool], intercepted_signals: list[int]
     ) -> bool:
-        """Run a thread until ``inside`` is false, and request an interrupt stop. False if the thread is gone.
+        """Single-step a thread out of the code for which ``inside`` is true, then request that it stop.
 
-        If single steps do not get the thread out, it runs freely for a moment, and may still be inside.
+        Return False if the thread has exited. Otherwise the caller must wait for the requested stop. It must
+        also check the position again: if single steps do not get the thread out, the thread runs freely for a
+        moment, and may stop anywhere.
+
+        Signals that arrive during the steps are appended to ``intercepted_signals``.
         """
         for _ in range(_MAX_SINGLE_STEPS):
             if not inside(registers(tid).position):
@@ -322,8 +340,8 @@ class StoppedThreads:
             self._handle_status(tid, status)
             return False
         self._held_stops[tid] = status
-        # A stop without a ptrace event (the upper bits), and not the SIGTRAP of a single step, is a signal.
-        if status >> 16 == 0 and os.WSTOPSIG(status) != signal.SIGTRAP:
+        is_signal_stop = _ptrace_event(status) == 0
+        if is_signal_stop and os.WSTOPSIG(status) != signal.SIGTRAP:  # SIGTRAP only ends a single step
             intercepted_signals.append(os.WSTOPSIG(status))
         return True
 

@@ -77,15 +77,17 @@ def connect(folder: StateFolder) -> socket.socket | None:
 
 
 def _pump(sock: socket.socket, pending: bytes) -> tuple[bytes, bool]:
-    """Copy bytes between stdio and one connection to the daemon, starting with the input ``pending``.
+    """Copy bytes between stdio and one connection to the daemon, until that connection ends.
 
-    Returns (the input to resend on a new connection, whether the relay must stop instead). Input is kept in
-    ``pending`` until the daemon first replies. After EOF on stdin, the daemon has ``_FINAL_OUTPUT_S`` to send
-    its remaining output.
+    A daemon that is exiting may accept the connection and never reply. So the input is kept until the first
+    reply, and the caller can send it again to a new daemon. ``pending`` is such input from an earlier
+    connection, and is sent first.
+
+    Return (the input to send again, whether the relay must stop instead of reconnecting).
     """
     replied = False
     stdin_open = True
-    deadline = None  # set at EOF on stdin
+    deadline = None  # after EOF on stdin, the time by which the daemon must send its remaining output
 
     def must_stop() -> bool:
         """Return whether the input cannot be resent on a new connection."""

@@ -127,33 +127,32 @@ class Monitor:
         self._stream.send(event)
 
     def _do_nodes(self, request: Request) -> None:
-        """Register or replace the watched nodes, the nodes of other hosts, and their declared ports."""
+        """Update the nodes that the monitor watches, the nodes of other hosts, and their declared ports."""
         self._udp.forget_addresses()
         described = request.fields["nodes"]
         self._nodes.put(described)
-        # These nodes have no network namespace (``ns``) now.
+        # Pass the nodes on to the load generator. One without a network namespace (``ns``) is gone.
         removed_names = [str(node["name"]) for node in described if node["ns"] is None]
-        self._workloads.follow(removed_names)
-        if "far" in request.fields:
+        self._workloads.follow(gone=removed_names)
+        if "far" in request.fields:  # the nodes of other hosts
             self._nodes.put_remote(request.fields["far"])
         self._nodes.ports = request.fields.get("ports") or {}
         request.ok({})
 
     def _do_watch(self, request: Request) -> None:
-        """Start heartbeats between the requested pairs of nodes, and probes of the requested ports.
-
-        ``patience`` holds the tolerances for injected delay and loss, which reachability scans use too.
-        ``mark`` seeds the pairs' IDs, so that all hosts derive the same ones.
-        """
+        """Start heartbeats between the requested pairs of nodes, and probes of the requested ports."""
         pairs = [(str(sender), str(receiver)) for sender, receiver in request.fields["pairs"]]
+        # How much injected delay and loss a link may have before it counts as cut.
         tolerances = ProbeTolerances(request.fields.get("patience"))
-        hz, mark = request.number("hz", default=20, least=1, most=100), request.fields.get("mark")
+        hz = request.number("hz", default=20, least=1, most=100)
+        id_seed = request.fields.get("mark")  # lets all hosts derive the same ID for a pair
         ports = [
             (str(sender), str(receiver), read_port_references([port])[0])
             for sender, receiver, port in request.fields.get("ports") or ()
         ]
         routes = read_routes(request.fields.get("routes"))
-        request.ok({"pairs": self._heartbeats.watch(pairs, hz, tolerances, mark, ports, routes)})
+        request.ok({"pairs": self._heartbeats.watch(pairs, hz, tolerances, id_seed, ports, routes)})
+        # Reachability scans use the same tolerances, and return to their full rate.
         self._scanner.tolerances = tolerances
         self._observer.is_quiet = False
 
@@ -314,7 +313,11 @@ class Monitor:
         request.ok({})
 
     def _do_silence(self, request: Request) -> None:
-        """Set the links on which heartbeats are expected to be lost, and whether to slow heartbeats down."""
+        """Tell the heartbeats which links the faults now cut, so that losses on those links are expected.
+
+        The runner sets ``slow`` for a period without faults. If all nodes are on this host, heartbeats and
+        reachability scans then become less frequent.
+        """
         self._heartbeats.expect_silence(request.fields["cut"])
         self._heartbeats.set_slow(bool(request.fields.get("slow")))
         self._observer.is_quiet = self._heartbeats.is_slow

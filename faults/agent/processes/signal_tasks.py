@@ -83,14 +83,16 @@ class TerminateTask(Task):
 
     def _work(self, members: Sequence[Member], now: float) -> bool:
         """Signal the processes, escalating to SIGKILL when due, and return whether any is still alive."""
-        # Processes that started after ``latest`` were restarted externally, and are spared.
-        members = [process for process in members if self.latest is None or process.started <= self.latest]
+        first_signal, latest_start = self.number, self.latest
+        if latest_start is not None:
+            # Spare newer processes: they come from an external restart of the node.
+            members = [process for process in members if process.started <= latest_start]
         for member in members:
-            if self.number == signal.SIGKILL or now >= self.force_at:
+            if first_signal == signal.SIGKILL or now >= self.force_at:
                 self._signal(member, signal.SIGKILL)
             elif member.pid not in self._signalled:
                 self._signalled.add(member.pid)
-                self._signal(member, self.number)
+                self._signal(member, first_signal)
                 if member.stopped:
                     self._signal(member, signal.SIGCONT)  # a stopped process cannot handle the signal
         return bool(members)

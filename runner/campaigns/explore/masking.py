@@ -23,9 +23,12 @@ MayShareTarget = Callable[[str, str], bool]
 
 
 def masked_step(plan: Plan, may_share_target: MayShareTarget) -> str:
-    """Return the name of a step that the other steps leave no time to verify, or "" if there is none.
+    """Predict which step's fault could not be verified in this plan; return its name, or "" if none.
 
-    ``may_share_target`` tells whether two steps may hit the same node at run time, although they do not in
+    Verifying a fault takes time, in which no other fault may hide its effect. For example, the clock skew of
+    a node cannot be measured while another step has killed that node.
+
+    ``may_share_target`` returns whether two steps may hit the same node at run time, although they do not in
     the plan.
     """
     if len(plan.occurrences) < 2:
@@ -33,8 +36,8 @@ def masked_step(plan: Plan, may_share_target: MayShareTarget) -> str:
     predicted = phases(plan)
     for occurrence in plan.occurrences:
         claims = occurrence.fault.claims()
-        # A link fault claims "shaped". A node fault needs enough time in which its targets can be observed.
-        if "shaped" in claims and not _can_measure_links(plan, occurrence, predicted):
+        is_link_fault = "shaped" in claims
+        if is_link_fault and not _can_measure_links(plan, occurrence, predicted):
             return occurrence.step
         # Fsync faults and crash points show only when the node writes to its disk.
         needs_writes = bool(claims & {"fsync", "crash_point"})
@@ -53,31 +56,36 @@ def _observable_s(
     may_share_target: MayShareTarget,
     needs_writes: bool,
 ) -> float:
-    """Return the total time in which a node fault is active and its effect can be measured on all targets.
+    """Return for how many seconds the effect of a node fault can be measured on all its targets.
 
-    A phase, the period between two changes of the faults, does not count if another of its faults may hit
-    the same node at run time. ``needs_writes`` means that the effect shows only when a node writes to disk.
+    ``predicted`` has the plan's phases, the periods between two changes of the faults. ``needs_writes`` means
+    that the effect shows only when a node writes to disk.
     """
-    return sum(
-        _length_s(phase)
-        for phase in predicted
-        if occurrence.name in phase.active
-        and not any(may_share_target(occurrence.name, other) for other in phase.active)
-        and all(_is_observable(node, phase, needs_writes) for node in occurrence.chosen.targets)
-    )
+    usable_lengths_s = []
+    for phase in predicted:
+        if occurrence.name not in phase.active:
+            continue
+        # Another fault that hits the same node at run time could hide the effect.
+        if any(may_share_target(occurrence.name, other) for other in phase.active):
+            continue
+        if all(_is_observable(node, phase, needs_writes) for node in occurrence.chosen.targets):
+            usable_lengths_s.append(_length_s(phase))
+    return sum(usable_lengths_s)
 
 
 def _is_observable(node: str, phase: PlannedPhase, needs_writes: bool) -> bool:
     """Return whether a fault's effect on a node can be measured in this phase.
 
-    The node must not be down. If the fault shows only when the node writes (``needs_writes``), the node must
-    be in a component that has a quorum, and must not have a second system call rule.
+    For most faults, it is enough that the node is not down. A crash point or fsync fault shows only when the
+    node writes (``needs_writes``). The node is expected to write only while it has a quorum. It must also
+    have no second fault of this kind, which could hide the first.
     """
     if not needs_writes:
         return phase.model.status_of(node).status is not Status.DOWN
     rules = phase.model.on_nodes(SyscallRules).get(node, SyscallRules()).rules
     has_second_rule = len(rules) >= 2
-    return not has_second_rule and any(node in component for component in phase.quorate)
+    groups_with_quorum = phase.quorate
+    return not has_second_rule and any(node in group for group in groups_with_quorum)
 
 
 def _can_measure_links(plan: Plan, occurrence: PlannedOccurrence, predicted: Sequence[PlannedPhase]) -> bool:

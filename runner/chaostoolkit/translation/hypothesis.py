@@ -80,22 +80,26 @@ class Hypothesis:
             )
 
     def _allow_blocking(self, probe: dict[str, Any]) -> None:
-        """Allow for a probe that blocks until the system is ready, for at most its own timeout.
+        """Give a probe enough time if it may block until the system is ready.
 
-        Add that timeout to ``blocking_s``, which extends the expectations' deadlines. If it is longer than
-        Seatrial's default limit for one call (``PROBE_S``), also raise the limit in ``probe``.
+        Chaos Toolkit waits for such a probe up to the probe's own timeout. The scenario must be as patient,
+        so that timeout is added to ``blocking_s``, which extends the expectations' deadlines. ``probe`` is
+        changed in place if Seatrial's limit for one call (``PROBE_S``) would cut the wait short.
         """
         provider = probe["provider"]
         arguments = provider.get("arguments") if provider["type"] == "python" else None
         # A Python function may take its timeout as an argument; other providers have it as a setting.
-        declared_timeout = (arguments if isinstance(arguments, Mapping) else provider).get("timeout")
+        settings = arguments if isinstance(arguments, Mapping) else provider
+        declared_timeout = settings.get("timeout")
         wait_s = self._seconds(declared_timeout) or self._seconds(probe.get("timeout"))
-        if not wait_s and provider["type"] != "http" and NO_TIMEOUT_NOTE not in self.notes:
+        is_http = provider["type"] == "http"
+        exceeds_call_limit = wait_s > PROBE_S
+        if not wait_s and not is_http and NO_TIMEOUT_NOTE not in self.notes:
             self.notes.append(NO_TIMEOUT_NOTE)
-        if wait_s > PROBE_S or provider["type"] != "http":  # a short HTTP timeout only bounds a request
+        # A short HTTP timeout only bounds a request. It does not mean that the probe waits for readiness.
+        if exceeds_call_limit or not is_http:
             self.blocking_s += wait_s
-        # By default, a call is terminated after ``PROBE_S``, which would cut a longer wait short.
-        if wait_s > PROBE_S and not isinstance(provider.get("timeout"), int | float):
+        if exceeds_call_limit and not isinstance(provider.get("timeout"), int | float):
             probe.setdefault("timeout", wait_s + TIMEOUT_MARGIN_S)
 
     def _seconds(self, timeout: Any) -> float:
@@ -154,9 +158,11 @@ class Hypothesis:
             self.expect.append({"always": STEADY})
 
     def _deadline(self, pause_s: float) -> str:
-        """Return the recovery deadline, and note its source unless it is simply the final pause.
+        """Choose how soon after the faults the hypothesis must hold again, and return that as a duration.
 
-        ``pause_s`` is the method's final pause, and ``blocking_s`` the time for which its probes may block.
+        Chaos Toolkit would wait for the method's final pause (``pause_s``), and then for any probes that
+        block (``blocking_s``). The deadline is their sum. Without a pause, it is at least ``RECOVERY_S``. A
+        note tells the user where the deadline came from, unless it is simply the pause.
         """
         if pause_s:
             deadline = seconds(pause_s + self.blocking_s)

@@ -53,7 +53,7 @@ class LogFollower:
             if name.startswith(ID_PATTERN_PREFIX):
                 self._patterns[name]["ids"] = True
         self._patterns |= {name: {"match": regex, "facts": True} for name, regex in (facts or {}).items()}
-        self._attached = any(group.find for group in driver.network.groups)
+        self._nodes_were_running = any(group.find for group in driver.network.groups)
         """Whether the nodes were already running; their earlier lines are then skipped."""
         self._followed: dict[str, str] | None = None
         self._unread: list[str] = []
@@ -65,10 +65,11 @@ class LogFollower:
         self._crash_lookups = 0
 
     def follow(self, *, restart: bool = False) -> None:
-        """Have the agents follow every log at its current path, and journal which nodes have no log.
+        """Tell the agents which log file to follow for each node, and journal the nodes that have none.
 
-        With ``restart``, send the request even if no path changed, because the hosts may have. Raises
-        LinkError.
+        The agents follow logs for two purposes: to match patterns, and to keep excerpts of logs that are
+        outside the run directory. No request is sent if neither is needed, or if no path has changed.
+        ``restart`` sends it even for unchanged paths, because the hosts may have changed. Raises LinkError.
         """
         logs = {name: self._driver.log_of(name) for name in self._names}
         # ``watch`` accepts only logs that are written into the run directory. For any other log, the agents
@@ -84,7 +85,10 @@ class LogFollower:
         fields = self._tail_fields(files, node_count=len(logs))
         # ``eye`` addresses the monitor processes. They reply with the nodes whose log file is missing.
         absent = self._driver.link.request("tail", eye=True, **fields).get("absent", ())
-        unread = [name for name in self._names if name not in files or (self._attached and name in absent)]
+        # A missing file matters only for a node that was already running. Others create it when they start.
+        unread = [
+            name for name in self._names if name not in files or (self._nodes_were_running and name in absent)
+        ]
         if unread != self._unread and self._patterns:
             emit(self._write, UnreadEvent, nodes=unread)
         self._followed, self._unread = files, unread
@@ -96,7 +100,7 @@ class LogFollower:
             fields["keep"] = min(EXCERPT_BYTES, ALL_EXCERPTS_BYTES // node_count)
         # Nodes that were running before the trial have older log lines, which the first request skips.
         # Later requests read the existing lines of a new file, with an unknown write time (``undated``).
-        if self._attached:
+        if self._nodes_were_running:
             fields["from"] = "end" if self._followed is None else "undated"
         return fields
 
@@ -128,12 +132,16 @@ class LogFollower:
         if event["event"] == "started":
             # Remember the log's size, so that only the lines of this process are searched after a crash.
             self._start_sizes[event["node"]] = event.get("logged") or 0
-        # ``certain`` says whether the exit is known to be a crash. Without it, any unexpected exit counts.
-        is_crash = event["event"] in ("exited", "crashed") and event.get("certain", not event.get("expected"))
+        has_ended = event["event"] in ("exited", "crashed")
+        # If the event does not say whether a crash is ``certain``, any unexpected exit counts as one.
+        is_crash = has_ended and event.get("certain", not event.get("expected"))
         if not is_crash or self._crash_lookups >= MAX_CRASH_LOOKUPS:
             return event
         node, link = event["node"], self._driver.link
-        if not (link.reachable and (log := self._driver.log_of(node))):
+        if not link.reachable:
+            return event
+        log = self._driver.log_of(node)
+        if not log:
             return event
         self._crash_lookups += 1
         fields: dict[str, Any] = {"node": node, "file": str(log), "from": self._start_sizes.get(node, 0)}
@@ -155,28 +163,30 @@ class LogFollower:
             for node, (reporting_host, _) in self._reports.items():
                 if reporting_host == host:
                     self._journal_gap(node, t)
-        else:
+        else:  # a matching line or a gap, which is journaled with the agent's own fields
             keys = ("node", "pattern", "text", "count", "ids", "first_s", "last_s", "cause")
             fields = {key: event[key] for key in (*keys, "stamps_s", "resolution_s") if key in event}
-            # Clamp the start of the event's interval to the time between the run's start and the event.
-            fields["from"] = round(min(t, max(0.0, self._time_of(event["from"]))), 6)
+            # The event covers an interval that ends at ``t``, and cannot begin before the run.
+            interval_start = max(0.0, self._time_of(event["from"]))
+            fields["from"] = round(min(t, interval_start), 6)
             relay(self._write, "log" if kind == "line" else kind, t=t, **fields)
 
     def _on_read_progress(self, event: Mapping[str, Any], t: float, host: str) -> None:
-        """Journal how far a host has read its nodes' logs, and a gap if a node's former host fell silent.
+        """Journal a host's report of how far it has read its nodes' logs at the time ``t``.
 
-        The event's ``behind`` gives the seconds by which the reading of each log lags behind ``t``.
+        The event's ``nodes`` has the bytes read of each log, and ``behind`` the seconds by which the reading
+        lags. A node may have moved here from another host. If that host had stopped reporting, lines were
+        missed, so a gap is journaled too.
         """
-        # ``nodes`` maps each node to its bytes read. A node that the run starts has no log file until then,
-        # so an absent file counts as read.
-        not_started = () if self._attached else event["absent"]
+        # A node that the run has yet to start has no log file, which counts as fully read.
+        not_started = () if self._nodes_were_running else event["absent"]
         nodes = {**dict.fromkeys(not_started, 0), **event["nodes"]}
         self._last_report_by_host[host] = t
         for node in nodes:
             if node in self._reports:
                 previous_host, _ = self._reports[node]
-                # If the node moved here from a host that had stopped reporting, lines were missed.
-                if t - self._last_report_by_host[previous_host] > _HANDOVER_S:
+                silence_s = t - self._last_report_by_host[previous_host]  # 0 unless the node has moved
+                if silence_s > _HANDOVER_S:
                     self._journal_gap(node, t)
             read_until = t - event["behind"].get(node, 0.0)
             self._reports[node] = host, read_until

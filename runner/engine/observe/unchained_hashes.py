@@ -28,9 +28,9 @@ class _BlockList(NamedTuple):
 
 @dataclass
 class _Height:
-    lists: dict[str, _BlockList] = field(default_factory=dict)
+    lists_by_hash: dict[str, _BlockList] = field(default_factory=dict)
     """Hash → the highest list that has it at this height."""
-    span: int = 0
+    reported_length: int = 0
     """The length of the longest list that was reported to differ at this height."""
 
 
@@ -42,11 +42,14 @@ class UnchainedHashes:
         self._previous: Sequence[Sequence[Any]] = ()
 
     def check(self, points: Sequence[Sequence[Any]]) -> list[list[int]]:
-        """Compare one response's list of blocks with the lists that were reported before.
+        """Find the heights at which a node's list of recent blocks shows that the hashes form no chain.
 
-        ``points`` has the blocks as [height, hash], lowest first. If two lists share a block but differ at a
-        lower height, their hashes cannot form a chain. Return [height, list length] for each such height. A
-        height is returned again only for a longer list, as lists grow on a young chain.
+        In a real chain, the same block at height 9 implies the same block at height 8. So if this list and an
+        earlier one agree at 9 but differ at 8, the hashes do not commit to their ancestors.
+
+        ``points`` has the blocks as [height, hash], lowest first. Return [height, list length] for each
+        height with such a difference. A height is returned again only for a longer list, as lists grow on a
+        young chain.
         """
         if points == self._previous:
             return []
@@ -54,21 +57,22 @@ class UnchainedHashes:
         differences = []
         lowest_height, highest_height = points[0][0], points[-1][0]
         block_list = _BlockList(highest_height, {point[0]: canonical(str(point[1])) for point in points})
-        span = highest_height - lowest_height + 1
+        list_length = highest_height - lowest_height + 1
         for height, digest in block_list.hashes.items():
             if height not in self._heights:
                 self._heights[height] = _Height()
             at_height = self._heights[height]
+            lists_by_hash = at_height.lists_by_hash
             # For each hash at this height, keep the list that reaches highest.
-            if at_height.lists.get(digest, block_list).top <= block_list.top:
-                at_height.lists[digest] = block_list
-            # ``at_height.span`` is the list length with which this height was last returned, or 0.
-            has_rival_hashes = len(at_height.lists) > 1
-            if has_rival_hashes and span > at_height.span:
-                rivals = (other for other_digest, other in at_height.lists.items() if other_digest != digest)
+            kept_list = lists_by_hash.get(digest, block_list)
+            if kept_list.top <= block_list.top:
+                lists_by_hash[digest] = block_list
+            has_rival_hashes = len(lists_by_hash) > 1
+            if has_rival_hashes and list_length > at_height.reported_length:
+                rivals = (other for other_digest, other in lists_by_hash.items() if other_digest != digest)
                 if any(block_list.shares_block_above(other, height) for other in rivals):
-                    at_height.span = span
-                    differences.append([height, span])
+                    at_height.reported_length = list_length
+                    differences.append([height, list_length])
         # Bound the memory by dropping the heights that were recorded first.
         while len(self._heights) > max(HEIGHTS_KEPT, 2 * len(points)):
             del self._heights[next(iter(self._heights))]

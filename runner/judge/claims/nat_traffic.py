@@ -46,10 +46,11 @@ class _Flow:
         return any(i and sum(counts) > sum(self.counts.get(i - 1, ())) for i, counts in self.counts.items())
 
     def mirrors(self, other: _Flow) -> bool:
-        """Check whether the byte counts fit the two ends of one TCP connection.
+        """Check whether this flow and ``other`` could be the two ends of one TCP connection.
 
-        One end's acknowledged bytes are the other end's received bytes. Hosts are not sampled at the same
-        instant, so the check is that neither end is ahead of the other end's next sample.
+        On one connection, the bytes that one end got acknowledged are the bytes that the other end received.
+        The two hosts are not sampled at the same instant, so the counts need not be equal. But each end must
+        have caught up with the other by its next sample.
         """
         common_samples = self.counts.keys() & other.counts.keys()
         consecutive = [i for i in common_samples if i + 1 in common_samples]
@@ -62,7 +63,11 @@ class _Flow:
         return self._is_never_ahead_of(other, consecutive) and other._is_never_ahead_of(self, consecutive)
 
     def _is_never_ahead_of(self, other: _Flow, samples: Iterable[int]) -> bool:
-        """Check that in each of the ``samples``, no byte count exceeds the other end's in its next sample."""
+        """Check that the other end's byte counts always catch up with this end's within one sample.
+
+        For example, if this end has received 500 bytes in sample 3, the other end must have 500 bytes
+        acknowledged by sample 4. ``samples`` has the numbers of this end's samples to check.
+        """
         for i in samples:
             # The counts are (acknowledged, received), so reverse the other end's.
             for own_bytes, other_bytes in zip(self.counts[i], reversed(other.counts[i + 1]), strict=True):
@@ -82,7 +87,7 @@ class NatTraffic:
         # ``blocks`` lists the nodes of each side. Each ``cut`` entry begins with the indexes of two sides.
         self._side_by_node = {node: i for i, nodes in enumerate(cuts["blocks"]) for node in nodes}
         self._cut_side_pairs = {frozenset(link[:2]) for link in cuts["cut"]}
-        self._unlisted = frozenset(unlisted)
+        self._nodes_with_unknown_address = frozenset(unlisted)
         self._sample_count = 0
         self._complete: set[int] = set()
         """The numbers of the samples that cover every host."""
@@ -102,21 +107,22 @@ class NatTraffic:
         return any(i + 1 in self._complete for i in self._complete)
 
     def record(self, reply: Mapping[str, Any], *, is_active: bool = True, is_complete: bool = True) -> None:
-        """Record a sample. ``is_active`` is false if the partition may have ended before it.
+        """Record one sample of the nodes' traffic: the agents' ``reply`` to a ``streams`` request.
 
-        Flows with unknown remote addresses are kept with their counters. Traffic between known addresses only
-        marks its nodes and ports as connected. ``is_complete`` is false if the sample omits an unreachable
-        host.
+        ``is_active`` is false if the partition may have ended before this sample. ``is_complete`` is false if
+        the sample omits an unreachable host.
         """
         if is_complete:
             self._complete.add(self._sample_count)
+        # Keep the counts of the unidentified flows, to match their two ends later.
         rows_by_protocol = {"TCP": reply.get("unidentified", ()), "UDP": reply.get("udp_unidentified", ())}
         for protocol, rows in rows_by_protocol.items():
             for node, direction, port, client_port, address, *counts in rows:
                 # A flow to a known node on the other side ("across") is normal after the partition.
                 if is_active or direction != "across":
-                    flows = self._flows.setdefault((protocol, direction, port), {}).setdefault(node, {})
-                    flow = flows.setdefault((client_port, address), _Flow(client_port))
+                    flows_by_node = self._flows.setdefault((protocol, direction, port), {})
+                    node_flows = flows_by_node.setdefault(node, {})
+                    flow = node_flows.setdefault((client_port, address), _Flow(client_port))
                     flow.counts[self._sample_count] = tuple(counts)
         self._sample_count += 1
         self._record_known_addresses(reply)
@@ -124,7 +130,11 @@ class NatTraffic:
         self._closed.update(map(tuple, reply.get("closed", ())))
 
     def _record_known_addresses(self, reply: Mapping[str, Any]) -> None:
-        """Record the nodes and ports that have traffic between known addresses."""
+        """Remember which nodes and ports have traffic across the partition between known addresses.
+
+        Such nodes evidently reach each other without NAT. Their flows with unknown addresses are therefore
+        more likely to lead to external peers.
+        """
         # Each row of the agent's reply begins with two node names. ``streams`` are their TCP connections.
         for kind in ("streams", "relayed", "datagrams"):
             for a, b, *_ in reply.get(kind, ()):
@@ -136,18 +146,18 @@ class NatTraffic:
                 self._known_ports.setdefault(int(port), set()).update((a, b))
 
     def bypasses(self) -> list[tuple[str, str, str]]:
-        """Find the first pair of partitioned nodes that may still be connected.
+        """Find two nodes that the partition should separate, but that may still be connected through NAT.
 
-        Return ``[(node, other node, reason)]``, or an empty list if there is no such pair.
+        Return ``[(node, other node, reason)]`` for the first such pair, or an empty list.
         """
-        # First look for a flow that one node sends and a node on the other side receives on the same port.
-        # ``clients`` and ``servers`` map nodes to their flows. Only an outgoing flow has a server to match.
-        for (protocol, direction, port), clients in sorted(self._flows.items()):
-            servers = self._flows.get((protocol, "in", port), {}) if direction != "in" else {}
-            for a, b in self._separated(clients, servers):
-                if self._may_be_connected(
-                    protocol, direction, port, (a, b), sent=clients[a].values(), received=servers[b].values()
-                ):
+        # Look for an outgoing flow that matches an incoming flow on the other side, on the same port.
+        for (protocol, direction, port), flows_by_sender in sorted(self._flows.items()):
+            if direction == "in":
+                continue
+            flows_by_receiver = self._flows.get((protocol, "in", port), {})
+            for a, b in self._separated(flows_by_sender, flows_by_receiver):
+                sent, received = flows_by_sender[a].values(), flows_by_receiver[b].values()
+                if self._may_be_connected(protocol, direction, port, (a, b), sent=sent, received=received):
                     return [(a, b, UNIDENTIFIED.format(protocol=protocol, port=port))]
         # A node whose UDP packets cannot be counted may have such a flow, unless it used known addresses.
         uncounted_nodes = self._udp_errors.keys() - self._connected
@@ -157,9 +167,12 @@ class NatTraffic:
         return self._short_lived_bypasses()
 
     def _short_lived_bypasses(self) -> list[tuple[str, str, str]]:
-        """Return a pair that may use a new connection for each request, so that no sample sees it open.
+        """Find two separated nodes that may talk through NAT on connections too short to be sampled.
 
-        Only the end that closed a connection remembers it, so it cannot be matched with the other end.
+        A node may open a new connection for each request. The only trace is then a recently closed connection
+        with an unknown address. Only the end that closed it remembers it, so the two ends cannot be matched.
+
+        Return ``[(node, other node, reason)]`` for the first such pair, or an empty list.
         """
         # There is no bypass if any open or closed connection crossed the partition by known addresses,
         # because then those are the addresses that the nodes use.
@@ -171,8 +184,7 @@ class NatTraffic:
         closed_with_unknown_peer = sorted((node, port) for node, peer, port in self._closed if peer is None)
         for node, port in closed_with_unknown_peer:
             for a, b in self._separated([node], self._side_by_node):
-                # One of the two must be able to have a public address that Seatrial does not know.
-                if not self._unlisted.isdisjoint((a, b)):
+                if not self._nodes_with_unknown_address.isdisjoint((a, b)):
                     return [(a, b, SHORT_LIVED.format(node=a, port=port))]
         return []
 
@@ -185,12 +197,14 @@ class NatTraffic:
         sent: Collection[_Flow],
         received: Collection[_Flow],
     ) -> bool:
-        """Check whether the flows that one node sends could be those that the other node receives.
+        """Check whether two separated nodes may be talking to each other through NAT.
 
-        ``sent`` and ``received`` are the flows of the two nodes in ``pair`` on the server ``port``.
-        ``direction`` is "out" for flows to unknown addresses, and "across" for those to a known node on the
-        other side of the partition. The evidence, strongest first, is matching TCP byte counts, a common
-        source port, and the mere presence of flows at both nodes.
+        NAT hides the real addresses, so compare the flows that the first node of ``pair`` has ``sent`` with
+        those that the second has ``received``. All are on the server port ``port``. Three kinds of evidence
+        are tried, the strongest first.
+
+        ``direction`` is "out" if the sent flows go to unknown addresses, and "across" if they go to a known
+        node on the other side of the partition.
         """
         uses_known_addresses = self._both_use_known_addresses(pair, protocol, port)
         leads_to_external_peers = uses_known_addresses and self._may_be_external(pair, chain(sent, received))
@@ -203,7 +217,8 @@ class NatTraffic:
         ):
             return True
 
-        # From here on, ignore idle flows of these kinds: they may be blocked, or belong to a client.
+        # The weaker evidence needs flows that carry data. An idle TCP or "across" flow may already be
+        # blocked, or belong to a client.
         if protocol == "TCP" or direction == "across":
             sent = [flow for flow in sent if flow.is_active]
             received = [flow for flow in received if flow.is_active]
@@ -212,7 +227,8 @@ class NatTraffic:
         shared_source_ports = {flow.client_port for flow in sent} & {flow.client_port for flow in received}
         if shared_source_ports - {port}:  # a listening port may be the source port of every peer
             return True
-        if direction == "across":  # normally dropped, so only the source port is evidence
+        # The partition normally drops packets to a known node, so the mere presence of flows shows nothing.
+        if direction == "across":
             return bool(shared_source_ports) and not uses_known_addresses
 
         # Evidence 3: flows at both nodes. UDP flows are harder to rule out, because their packet counts
@@ -230,13 +246,14 @@ class NatTraffic:
         return nodes.issuperset(pair)
 
     def _may_be_external(self, pair: tuple[str, str], flows: Iterable[_Flow]) -> bool:
-        """Check whether two nodes' flows with unknown addresses can be attributed to external peers.
+        """Check whether two nodes' flows with unknown addresses may simply lead to external peers.
 
-        They cannot if either node may have an unknown public address (``_unlisted``). Nor can they if all the
-        flows appeared only during the partition, which looks like a fallback to another address.
+        That is plausible if Seatrial knows all addresses of both nodes, and some flow was there from the
+        first sample. If all flows appeared later, the nodes may have reacted to the partition by reconnecting
+        at another address.
         """
         is_in_first_sample = any(0 in flow.counts for flow in flows)  # samples are numbered from 0
-        return self._unlisted.isdisjoint(pair) and is_in_first_sample
+        return self._nodes_with_unknown_address.isdisjoint(pair) and is_in_first_sample
 
     def _separated(
         self, first_nodes: Iterable[str], second_nodes: Iterable[str]

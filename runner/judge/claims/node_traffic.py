@@ -48,21 +48,26 @@ class TrafficMeasurement(Measurement):
             self._finish(self._searches.pop(occurrence))
 
     def begun(self, phase: Phase) -> None:
-        """Start, update or end the search for traffic of each fault that has no effect without any.
+        """Update the searches for traffic after the active faults have changed; ``phase`` has just begun.
 
-        ``phase`` is the period that has just begun with a change of the active faults.
+        Some faults, such as a blocked port, have an effect only if the nodes send traffic on certain links.
+        Each of these gets a search, which polls the hosts for that traffic.
         """
-        # Once the run is over and all faults are ``healed``, none is active.
-        active = {occurrence.name: occurrence for occurrence in phase.present if not phase.healed}
+        is_run_over = phase.healed
+        active = {occurrence.name: occurrence for occurrence in phase.present if not is_run_over}
         for name, occurrence in active.items():
-            links, required = _links(phase, occurrence)
+            links, required_senders = _links(phase, occurrence)
             if links:
-                search = self._searches.setdefault(name, _Search(name, links, required))
+                search = self._searches.setdefault(name, _Search(name, links, required_senders))
                 search.links = links
-        # A search is over once its fault has ended or is no longer present. It then polls one last time.
+        # The search of a fault that has ended polls one last time.
+        phase_start_s = phase.change.at_s
         for name, search in self._searches.items():
-            end_s = active[name].end_s if name in active else phase.change.at_s
-            search.is_over = end_s is not None and end_s <= phase.change.at_s
+            if name in active:
+                fault_end_s = active[name].end_s
+                search.is_over = fault_end_s is not None and fault_end_s <= phase_start_s
+            else:
+                search.is_over = True
             self._poll(search)
 
     def _poll(self, search: _Search) -> None:
@@ -108,10 +113,10 @@ class TrafficMeasurement(Measurement):
 
 
 def _links(phase: Phase, occurrence: PlannedOccurrence) -> tuple[Mapping[str, Any] | None, frozenset[str]]:
-    """Return the links on which a fault needs traffic to have an effect, and the nodes that must all send.
+    """Return where to look for the traffic that a fault needs: (links, nodes that must all send).
 
-    The links are None if the fault needs no traffic. For blocked ports, any sender is enough, so the set of
-    nodes is empty.
+    Twins have an effect only if every twin sends. A blocked port has an effect if any node sends to it, so
+    its set of nodes is empty. Other faults need no traffic, and their links are None.
     """
     if required := occurrence.fault.required_traffic(occurrence.chosen):
         senders, receivers = required

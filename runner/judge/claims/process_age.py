@@ -45,12 +45,12 @@ def first_sample_after(index: JournalIndex, node: str, t: float) -> ProcessSampl
 
 
 def _ended(index: JournalIndex, node: str, start: float, end: float) -> bool:
-    """Check whether the node exited or was killed in the time range."""
-    exits = (
-        event
-        for event in index.lifecycle_events
-        if event.get("node") == node and event["event"] in ("exited", "down")
-    )
+    """Check whether the node exited or was killed after ``start`` and by ``end``."""
     # If a fault has taken the node down by then, a busy agent may report that kill late.
-    delay_s = EXIT_REPORT_S if index.model_timeline.status(end + TOLERANCE_S, node) == "down" else TOLERANCE_S
-    return any(start < float(event["t"]) <= end + delay_s for event in exits)
+    is_taken_down = index.model_timeline.status(end + TOLERANCE_S, node) == "down"
+    latest_report = end + (EXIT_REPORT_S if is_taken_down else TOLERANCE_S)
+    for event in index.lifecycle_events:
+        is_own_exit = event.get("node") == node and event["event"] in ("exited", "down")
+        if is_own_exit and start < float(event["t"]) <= latest_report:
+            return True
+    return False

@@ -19,10 +19,11 @@ from runner.records.participants import participants_of
 
 
 def excused_intervals(line: ModelTimeline, header: RunEvent) -> dict[str, list[Span]]:
-    """Return the sorted intervals in which each node need not serve, including the grace period.
+    """Return, for each node, the sorted intervals in which it need not serve a workload.
 
     A node is excused until it first starts, while it restarts, and while it is stopped or may lack a quorum.
-    ``line`` is the history of commanded network states.
+    Each interval is extended by the start-up grace, to let the node recover. ``line`` is the history of the
+    network states that the runner commanded.
     """
     participants = participants_of(header)
     quorum = float(header.get("quorum") or 2 / 3)
@@ -35,14 +36,14 @@ def excused_intervals(line: ModelTimeline, header: RunEvent) -> dict[str, list[S
         previous_state = line.changes[index - 1].state if index else {}
         for node in change.restarted(previous_state):
             intervals.setdefault(node, []).append((change.at, change.done + STARTUP_GRACE_S))
-        # Split the state's duration into periods of constant membership, and check the quorum in each.
+        # The stakes may change while this state lasts, so check the quorum again after each such change.
         boundaries = [change.at, *(t for t in membership_changes if change.at < t < end), end]
         for start, stop in pairwise(boundaries):
-            possible = line.membership.at(start)
-            if not _may_cost_quorum(change, possible):
+            possible_stakes = line.membership.at(start)
+            if not _may_cost_quorum(change, possible_stakes):
                 continue
             started = [node for node in participants.nodes if join_times.get(node, -inf) <= change.at]
-            for node in _without_quorum(change, participants, started, possible, quorum):
+            for node in _without_quorum(change, participants, started, possible_stakes, quorum):
                 intervals.setdefault(node, []).append((start, stop + STARTUP_GRACE_S))
     return {node: sorted(spans) for node, spans in intervals.items()}
 
@@ -50,11 +51,12 @@ def excused_intervals(line: ModelTimeline, header: RunEvent) -> dict[str, list[S
 def slow_starts(
     header: RunEvent, life: Iterable[LifeEvent], ready_times: Mapping[str, Sequence[float]]
 ) -> Iterator[tuple[str, Span]]:
-    """Yield each node's times from a start to its readiness, where that was within its start-up grace.
+    """Yield (node, (started at, ready at)) for each slow start that the scenario allows.
 
-    Only starts that took longer than the default grace are yielded. A start after a crash is not excused.
+    Every start is excused for ``STARTUP_GRACE_S``. A node with a readiness check may take longer, up to a
+    limit of its own. It is then excused until it is ready. This does not apply to a start after a crash.
 
-    ``life`` holds the nodes' lifecycle events.
+    ``life`` holds the nodes' lifecycle events, and ``ready_times`` the times at which each became ready.
     """
     limits = grace_limits(header)  # the longest start-up grace of each node with a readiness check
     crashed: set[str] = set()
@@ -71,11 +73,17 @@ def slow_starts(
 
 
 def _possibly_stopped(change: AppliedState) -> set[str]:
-    """Return the nodes that are down or paused, or that a crash point or fsync fault may stop at any time."""
-    armed = change.state.get("syscalls") or {}
-    down_or_paused = change.status()
-    may_stop = (node for node, rules in armed.items() if any(rule["do"] != "delay" for rule in rules))
-    return {*down_or_paused, *may_stop}
+    """Return the nodes that may not be running in a network state.
+
+    These are the nodes that are down or paused, and those with a crash point or a failing fsync. Such a
+    system call rule can stop its node at any time, unless it only delays the call.
+    """
+    rules_by_node = change.state.get("syscalls") or {}
+    stopped = set(change.status())  # the nodes that are down or paused
+    for node, rules in rules_by_node.items():
+        if any(rule["do"] != "delay" for rule in rules):
+            stopped.add(node)
+    return stopped
 
 
 def _may_cost_quorum(change: AppliedState, possible: Members) -> bool:
@@ -87,18 +95,20 @@ def _may_cost_quorum(change: AppliedState, possible: Members) -> bool:
 def _without_quorum(
     change: AppliedState, participants: Participants, started: Sequence[str], possible: Members, quorum: float
 ) -> set[str]:
-    """Return the nodes that are stopped, or may lack two-way links to a quorum of the voting stake.
+    """Return those of the ``started`` nodes that are stopped, or that may be unable to reach a quorum.
 
-    Pending membership changes make several stakes ``possible``. Assume the worst: the lowest for the
-    reachable nodes, and the highest for the total.
+    A node has a quorum if it has two-way links to more than the fraction ``quorum`` of the total stake. While
+    a membership request is pending, a stake is known only as a range (``possible``). Assume the worst case:
+    the lowest stakes are reachable, and the highest make up the total.
     """
-    reach = as_reach(change.state.get("cuts") or {"blocks": [], "cut": []})
-    stopped = _possibly_stopped(change) | possible.away  # ``away``: the nodes that may have left
+    cuts = as_reach(change.state.get("cuts") or {"blocks": [], "cut": []})
+    may_have_left = possible.away
+    stopped = _possibly_stopped(change) | may_have_left
     running = (node for node in started if node not in stopped)
     # With ``lenient``, two participants are linked if any layer that they share is uncut.
-    reachable_stakes = Voting(
-        participants.with_stakes(possible.lowest), running, reach, lenient=True
-    ).reachable_stake()
-    total_stake = participants.with_stakes(possible.highest).stake([*started, *possible.highest])
+    voting = Voting(participants.with_stakes(possible.lowest), running, cuts, lenient=True)
+    reachable_stakes = voting.reachable_stake()
+    with_highest_stakes = participants.with_stakes(possible.highest)
+    total_stake = with_highest_stakes.stake([*started, *possible.highest])
     stake_to_exceed = quorum * total_stake * (1 + 1e-9)  # a rounding error must not turn a tie into a quorum
     return {node for node in started if reachable_stakes.get(node, 0.0) <= stake_to_exceed}

@@ -65,9 +65,11 @@ class Membership:
         return self.times[index - 1] if index else -inf
 
     def at(self, t: float) -> Members:
-        """Return the possible membership at ``t``."""
-        # The result is constant between two of ``times``. Their count invalidates it after a new event.
-        key = bisect_right(self.times, t), len(self.times)
+        """Return the range of stakes that nodes may have at ``t``, and the nodes that may have left."""
+        # The result changes only at a membership event, so cache it by the number of events up to ``t``.
+        # The key also has the total number, so that recording another event invalidates the cache.
+        events_so_far = bisect_right(self.times, t)
+        key = events_so_far, len(self.times)
         if key not in self._cache:
             self._cache[key] = self._members(t)
         return self._cache[key]
@@ -78,19 +80,19 @@ class Membership:
         return {node for t in (start, *times) for node in self.at(t).away}
 
     def _members(self, t: float) -> Members:
-        """Compute each changed node's lowest and highest possible stake at ``t``, and who may have left.
+        """Compute the lowest and highest stake that each node may have at ``t``, and which may have left.
 
-        A change may take effect at any time from when it is ``sent`` until it succeeds (``done``, inf if
-        never).
+        A request to change a stake takes effect at some unknown time between being sent and succeeding. For
+        example, while a request to raise a stake from 1 to 3 is pending, the lowest stake is 1 and the
+        highest is 3. Nodes that no request has touched are omitted.
         """
         sent = [change for change in self._changes.values() if change.sent <= t]
         lowest, highest, away = {}, {}, set()
         for node in {node for change in sent for node in change.nodes}:
             node_changes = [change for change in sent if node in change.nodes]
+            succeeded = [change for change in node_changes if change.done <= t]
             # Any change may be in effect, unless the latest successful one has overridden it.
-            last_success_sent = max(
-                (change.sent for change in node_changes if change.done <= t), default=-inf
-            )
+            last_success_sent = max((change.sent for change in succeeded), default=-inf)
             possible = [change for change in node_changes if not _is_overridden(change, last_success_sent)]
             stakes = [change.stake for change in possible]
             # Until a change has succeeded, the node may still have its original stake.

@@ -54,7 +54,12 @@ class Occurrence:
 
 
 def occurrence_of(event: StepEvent) -> Occurrence:
-    """Parse a ``step`` event. Each span becomes its own interval, even if spans overlap."""
+    """Build a fault occurrence from its ``step`` event in the journal.
+
+    The event's ``spans`` are the periods in which the fault is active, each as [start, end, affected nodes or
+    links]. Every span becomes an interval; overlapping ones are not merged. Without spans, the fault affects
+    all its targets from its start to its end.
+    """
     spans = event.get("spans") or [[event["start"], event.get("end"), None]]
     return Occurrence(
         step=event["step"],
@@ -75,7 +80,17 @@ def occurrence_of(event: StepEvent) -> Occurrence:
 
 
 def _units(units: Any) -> frozenset[str] | None:
-    """Return the nodes in ``units``. A directed link contributes both endpoints."""
+    """Return the nodes that a span of a fault affects, or None, which stands for all of its targets.
+
+    Each item of ``units`` is a node's name or a link. For example, ``["n1", ["n2", "n3"]]`` affects n1, n2
+    and n3.
+    """
     if units is None:
         return None
-    return frozenset(node for unit in units for node in ([unit] if isinstance(unit, str) else unit))
+    nodes: list[str] = []
+    for unit in units:
+        if isinstance(unit, str):
+            nodes.append(unit)
+        else:
+            nodes.extend(unit)
+    return frozenset(nodes)

@@ -83,15 +83,19 @@ class PeerDirectory:
             self._nodes_by_id.setdefault(entry.id or entry.endpoint, set()).add(node)
 
     def resolve(self, text: str, *, ids_complete: bool) -> set[str] | None:
-        """Resolve an entry of a peer list to a set of one node, an empty set for an external peer, or None.
+        """Work out which node an entry of a peer list refers to.
 
-        None means that the entry is ambiguous, or may be a node. ``ids_complete`` is whether every running
-        node has reported its ID.
+        Return a set of that one node, or an empty set if the peer is certainly not a node of this run. Return
+        None if that cannot be decided: several nodes match, or none does but the peer could still be a node.
+
+        ``ids_complete`` is whether every running node has reported its ID. Until then, an unknown ID may be a
+        node's.
         """
         entry = parse_entry(text)
         by_id = self._nodes_by_id.get(entry.id) or self._nodes_by_id.get(entry.endpoint) or set()
         if entry.ip is None:
-            by_host = {entry.host, entry.host.partition(".")[0]} & self._names
+            short_name = entry.host.partition(".")[0]  # "n1" for "n1.example.org"
+            by_host = {entry.host, short_name} & self._names
         else:
             by_host = self._nodes_by_ip.get(entry.ip, set())
         # Prefer the nodes that match both the ID and the host, then the ID, then the host.

@@ -147,7 +147,7 @@ class ExitRecorder:
     def finish(
         self, containers: Sequence[Container], *, within_s: float = EVENT_WITHIN_S, is_cut_short: bool = False
     ) -> None:
-        """Audit all containers, and record the unhealthy ones and the kills that no node's exit explains.
+        """Complete the ledger at the end of the run: record missed exits, bad health and unexplained kills.
 
         ``is_cut_short`` means that the run was aborted before pending health checks could pass. ``within_s``
         limits each wait for Docker events that are still on their way.
@@ -155,13 +155,28 @@ class ExitRecorder:
         self.audit(containers, within_s=within_s)
         for container in containers:
             if (container.is_unhealthy or container.is_health_pending) and container.name not in self._nodes:
-                entry = self._ledger_entry(container.labels, container.id)
-                # A container with a health check is a service, even without a restart policy.
-                entry = replace(entry, kind="service") if entry.kind == "one_shot" else entry
-                text = "it is unhealthy" if container.is_unhealthy else "its health check has not passed"
-                may_retry = is_cut_short and container.is_health_pending
-                self._ledger.failed(entry, code=None, text=text, may_retry=may_retry)
-        # The kernel kills the containers in a node's PID namespace when that node exits.
+                self._record_bad_health(container, is_cut_short=is_cut_short)
+        self._report_unexplained_kills(within_s)
+
+    def _record_bad_health(self, container: Container, *, is_cut_short: bool) -> None:
+        """Record a failure for a container whose health check has failed or is still pending.
+
+        If the run was aborted (``is_cut_short``), a pending check might still have passed on a retry.
+        """
+        entry = self._ledger_entry(container.labels, container.id)
+        if entry.kind == "one_shot":
+            # A container with a health check is a service, even without a restart policy.
+            entry = replace(entry, kind="service")
+        text = "it is unhealthy" if container.is_unhealthy else "its health check has not passed"
+        may_retry = is_cut_short and container.is_health_pending
+        self._ledger.failed(entry, code=None, text=text, may_retry=may_retry)
+
+    def _report_unexplained_kills(self, within_s: float) -> None:
+        """Report the containers that got SIGKILL in a node's PID namespace although that node did not exit.
+
+        When a node exits, the kernel kills the other containers in its PID namespace, which is no failure of
+        theirs. Docker may report the node's exit later than theirs, so wait up to ``within_s`` for it.
+        """
         with self._changed:
             self._changed.wait_for(lambda: all(map(self._died_with_node, self._killed)), within_s)
             for container_exit in self._killed:

@@ -103,16 +103,11 @@ class DockerDriver(FoundDriver):
         agent_log = self._complaints
         symlink = agent_log.with_name(f"{name}.log")
         path = container.log
-        if container.state == "created":  # the engine reports the path only after the first start
-            # Derive it from another container's log path, which differs only in the ID.
-            path = next(
-                (
-                    other.log.replace(other.id, container.id)
-                    for other in self._containers.values()
-                    if other.log
-                ),
-                "",
-            )
+        if container.state == "created":
+            # The engine reports the path only after the first start. Derive it from another container's log
+            # path, which differs only in the ID.
+            example = next((other for other in self._containers.values() if other.log), None)
+            path = "" if example is None else example.log.replace(example.id, container.id)
         if path:
             symlink.unlink(missing_ok=True)
             symlink.symlink_to(path)

@@ -37,10 +37,10 @@ class ShapingSupport(NamedTuple):
     @property
     def mechanism(self) -> str:
         """The selected mechanism: NETEM, NFQUEUE or NOTHING."""
-        # Each field holds its probe's error, so an empty one means that the feature works.
-        if not self.netem and not self.htb:
+        netem_error, htb_error, nfqueue_error = self.netem, self.htb, self.nfqueue
+        if not netem_error and not htb_error:
             return NETEM
-        return NOTHING if self.nfqueue else NFQUEUE
+        return NOTHING if nfqueue_error else NFQUEUE
 
     @property
     def unsupported_message(self) -> str:
@@ -96,13 +96,10 @@ def _probe_all() -> ShapingSupport:
             queue_kind = kind
             break
     netem_error, htb_error = _probe_error(_probe_netem), _probe_error(_probe_htb)
-    # ``mixes`` is whether a duplicating netem may share an interface with another netem.
+    # Check whether a netem that duplicates packets may share an interface with another netem.
+    can_mix = not netem_error and not htb_error and can_mix_duplication()
     return ShapingSupport(
-        netem=netem_error,
-        htb=htb_error,
-        nfqueue=nfqueue_error,
-        queue=queue_kind,
-        mixes=not netem_error and not htb_error and can_mix_duplication(),
+        netem=netem_error, htb=htb_error, nfqueue=nfqueue_error, queue=queue_kind, mixes=can_mix
     )
 
 

@@ -41,10 +41,11 @@ class Namespace:
         self._saved_container_ids: set[str] = set()
 
     def create(self, metadata: Json, meanwhile: Meanwhile, *, agents: str = NAMESPACE) -> None:
-        """Create the namespace with this additional metadata, and wait until it is usable.
+        """Create the namespace with this additional ``metadata``, and wait until pods can be created in it.
 
-        That needs the RBAC permissions in it, and its default service account. ``agents`` is the agents'
-        namespace. Raises NetworkError if the namespace exists already.
+        That needs the user's RBAC permissions in the namespace, and its default service account.
+        ``meanwhile`` is called between polls, and ``agents`` names the agents' namespace. Raises NetworkError
+        if the namespace exists already.
         """
         job_label = {JOB_LABEL: os.environ[JOB_VARIABLE]} if os.environ.get(JOB_VARIABLE) else {}
         own_metadata = {
@@ -53,11 +54,14 @@ class Namespace:
             "annotations": {ALLOW: "true"},
         }
         self.cluster.create(NAMESPACES, {"metadata": merged(metadata, own_metadata)})
-        self.wait(rbac.grant_in_trial(self.cluster, self.name, agents), meanwhile)
-        pending = "the namespace has no default service account"  # pods are rejected until then
-        self.wait(
-            lambda: "" if self.cluster.find(SERVICE_ACCOUNTS, "default", self.name) else pending, meanwhile
-        )
+        describe_missing_permission = rbac.grant_in_trial(self.cluster, self.name, agents)
+        self.wait(describe_missing_permission, meanwhile)
+
+        def describe_missing_account() -> str:
+            has_account = self.cluster.find(SERVICE_ACCOUNTS, "default", self.name)
+            return "" if has_account else "the namespace has no default service account"
+
+        self.wait(describe_missing_account, meanwhile)
 
     def copy_secret(self, name: str, source: str) -> None:
         """Copy a Secret from the namespace ``source``."""
@@ -83,7 +87,10 @@ class Namespace:
         return pods
 
     def resource_version(self, kind: Kind) -> str:
-        """Return the present position in the change history of a kind, for ``changed_since``."""
+        """Return the current resource version of a kind, so that ``changed_since`` can list later changes.
+
+        Return an empty string if the objects of this kind cannot be listed.
+        """
         with suppress(ApiError):  # the permissions of earlier releases do not include listing Jobs
             _, version = self.cluster.list(kind, self.name)
             return version
