@@ -123,10 +123,14 @@ class Fault(Values):
         timed: bool = False,
         **rest: Any,
     ) -> None:
-        """Register a subclass that declares a ``kind``. Raises TypeError if another module has taken it.
+        """Register a fault class under its ``kind``. Raises TypeError if another module has taken that name.
 
-        ``short`` names the field that the short form sets, as ``of`` in ``kill: v1``. A ``momentary`` fault
-        has no duration, one that ``stays`` is permanent by default, and a ``timed`` one schedules itself.
+        The other class arguments are:
+
+        - ``short``: the field that the short form sets. With ``"of"``, ``kill: v1`` means ``kill: {of: v1}``.
+        - ``momentary``: the fault has no duration.
+        - ``stays``: the fault is permanent by default.
+        - ``timed``: the fault computes its own schedule, in ``moments``.
         """
         super().__init_subclass__(**rest)
         if kind:

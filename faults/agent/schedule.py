@@ -61,8 +61,9 @@ class Schedule:
     def replace(self, generation: int, changes: Sequence[Change]) -> None:
         """Replace all pending changes. Raises StaleGeneration unless ``generation`` is newer than the last.
 
-        A CPU-starved runner may resend changes that have already started. Those at the front of the new
-        schedule are skipped, and stay recorded as started. Those that follow a new change run again.
+        A CPU-starved runner may resend changes that have already started. Such repeats are skipped, but only
+        up to the first new change. For example, if A and B have started, the schedule A, B, C runs only C.
+        The schedule A, X, B runs X and then B again.
         """
         self.check(generation)
         self.generation = generation
@@ -104,12 +105,10 @@ def _is_same(change: Change, started: Change | None) -> bool:
 
     An immediate change (``at`` 0) is never a copy.
     """
-    return (
-        started is not None
-        and 0 < change.at < started.at + _RESEND_TOLERANCE_S
-        and change.at > started.at - _RESEND_TOLERANCE_S
-        and (change.state, list(change.events)) == (started.state, list(started.events))
-    )
+    if started is None or change.at <= 0:
+        return False
+    is_near = started.at - _RESEND_TOLERANCE_S < change.at < started.at + _RESEND_TOLERANCE_S
+    return is_near and (change.state, list(change.events)) == (started.state, list(started.events))
 
 
 class Lease:

@@ -44,6 +44,8 @@ class SearchResult(CampaignResult):
             self.exit_code = exit_codes.VIOLATED
         else:
             self.exit_code = exit_codes.INCONCLUSIVE if tally.inconclusive_reason else exit_codes.HELD
+        # A finding makes the search conclusive, even if the search was aborted afterwards.
+        inconclusive_reason = None if self.findings else (ended_by or tally.inconclusive_reason or None)
         self.data: dict[str, Any] = {
             "schema": 0,
             "found": self.findings[0].to_json() if self.findings else None,
@@ -51,7 +53,7 @@ class SearchResult(CampaignResult):
             "seed": search.seed,
             "folder": str(search.folder),
             "outcomes": tally.outcomes,
-            "inconclusive_reason": None if self.findings else ended_by or tally.inconclusive_reason or None,
+            "inconclusive_reason": inconclusive_reason,
             **search.to_json(),
         }
 
@@ -92,17 +94,18 @@ def explore(
         reset_command = parse_reset(reset) if is_shared else None
     if reset and not is_shared:
         output.note("--reset is ignored, because each trial starts its own network")
+
     jobs = 1 if is_shared else session.jobs or 1
-    # Each batch of trials gets its own set of processes. The ``outer`` set runs no trial: it handles the
-    # signals that arrive between two batches.
-    outer = session.processes(jobs)
+    # This set of processes runs no trial. It handles the signals that arrive between two batches of trials.
+    between_batches = session.processes(jobs)
 
     def batch_processes() -> Any:
+        """Create the set of processes that runs one batch of trials."""
         processes = session.processes(jobs)
-        processes.outer = outer
+        processes.outer = between_batches
         return processes
 
-    # ``per_network`` is the number of fault schedules that run on one network.
+    # The number of fault schedules that run on one network, unless ``per_network`` sets it.
     default_per_network = 1 if is_shared or loaded.limits.time else PER_NETWORK
     search = Search(
         loaded,
@@ -119,8 +122,9 @@ def explore(
     )
     if not faults:
         _record_skipped_faults(search, loaded, session)
+
     try:
-        with session.running(), outer:
+        with session.running(), between_batches:
             _run_search(search, max_trials, within_s)
     except Interrupted as interruption:
         return session.finish(SearchResult(search, _with_trials(f"interrupted ({interruption})", search)))

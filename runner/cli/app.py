@@ -107,7 +107,8 @@ def app_with_commands(names: Sequence[str]) -> typer.Typer:
         epilog=f"{EXAMPLES}\n\n{EXIT_CODES}",
     )
     app.callback()(seatrial)
-    for command in [name for name in COMMANDS if name in names] or COMMANDS:
+    requested_commands = [name for name in COMMANDS if name in names]
+    for command in requested_commands or COMMANDS:
         module = "import_" if command == "import" else command
         import_module(f"runner.cli.{module}").register(app)
     return app

@@ -194,25 +194,28 @@ class Consensus(Transactions):
     # -- acks and votes --
 
     def ack(self, phase: float) -> None:
-        """Cast a non-binding vote (ack) for the head, once per layer, if the head is from the current layer.
+        """Cast this node's non-binding vote (ack) for the head block, at most once per layer.
 
-        ``phase`` is the elapsed fraction of the layer. The block of the first proposer (rank 0) is acked at
-        once. That of a fallback proposer is acked only after its turn, as a better block may still arrive.
+        Only a block of the current layer is acked. Proposers take turns in the order of their rank, and each
+        turn lasts for the fraction ``SLOT`` of the layer. The first proposer's block is acked at once. Any
+        other block is acked only when its turn is over, because a better block may still arrive. ``phase`` is
+        the elapsed fraction of the layer.
         """
         head = self.ledger.head
         if self.acked == self.layer or head.layer != self.layer:
             return
         rank = self.ledger.rank(head)
-        if rank and phase < SLOT * (rank + 1):
+        if rank != 0 and phase < SLOT * (rank + 1):
             return
         self.acked = self.layer
-        # The second bitmap has the nodes without a vote history (``blank``).
-        bits, blank = self.tally(self.layer).acks.get(head.hash, (0, 0))
-        self.tally(self.layer).acks[head.hash] = (
-            bits | self.own_bit,
-            blank | (self.own_bit if self.blank else 0),
-        )
-        self.version += 1
+        # Two bitmaps of nodes: all that acked the block, and those among them that have no vote history.
+        acks = self.tally(self.layer).acks
+        ackers, ackers_without_history = acks.get(head.hash, (0, 0))
+        ackers |= self.own_bit
+        if self.blank:  # this node has no vote history
+            ackers_without_history |= self.own_bit
+        acks[head.hash] = (ackers, ackers_without_history)
+        self.version += 1  # there is something new to gossip
 
     def vote(self) -> None:
         """Cast a binding vote for blocks with a quorum of acks, storing it before it is sent.
@@ -237,16 +240,19 @@ class Consensus(Transactions):
             self.certify(Vote(target.layer, target.hash, source.layer, source.hash, bits=votes[key]))
 
     def remembers(self, target: Block) -> bool:
-        """Return whether the node knows enough of its vote history to vote, recovering it if possible.
+        """Return whether this node knows enough about its own earlier votes to vote safely.
 
-        A node has no history (it is ``blank``) after its first start or a lost disk. It may vote again once
-        nodes with a third of the stake (the bitmap ``recalled``) have voted in layers after ``recall_after``,
-        or once a quorum of blank nodes has acked ``target``.
+        After its first start or a lost disk, the node is ``blank``: it has no record of its votes, and could
+        contradict one. This method ends that state in either of two cases:
+
+        - Nodes with a third of the stake have cast fresh votes. Those votes bound what it may have forgotten.
+        - A quorum of nodes that are blank too has acked ``target``, as when a new network starts.
         """
         if not self.blank:
             return True
         _, blank_node_bits = self.tally(target.layer).acks.get(target.hash, (0, 0))
-        has_too_few_fresh_votes = 3 * self.config.weight(self.recalled) < self.config.total
+        fresh_voter_bits = self.recalled
+        has_too_few_fresh_votes = 3 * self.config.weight(fresh_voter_bits) < self.config.total
         if has_too_few_fresh_votes and not self.has_quorum(blank_node_bits):
             return False
         self.blank = False
@@ -258,23 +264,23 @@ class Consensus(Transactions):
         return True
 
     def merge_ack(self, ack: Ack, link: PeerLink, now: Now) -> None:
-        """Merge a peer's acks into the tally.
+        """Add the acks that a peer sent over the connection ``link`` to the tally.
 
-        An ack is a non-binding vote for a block, its target. ``ack.bits`` is the bitmap of the nodes that
-        acked, and ``ack.blank`` that of those among them that have no vote history. ``link`` is the
-        connection to the peer. Acks of old or future layers are ignored, as are new targets once the layer
-        has ``SETS_A_LAYER`` of them.
+        An ack is a non-binding vote for a block, its target. Acks are held as two bitmaps of nodes: all that
+        acked the block (``bits``), and those among them that have no vote history (``blank``). Acks of old or
+        future layers are ignored. A layer's tally takes at most ``SETS_A_LAYER`` different targets.
         """
         if ack.layer < self.layer - KEEP_LAYERS or self.is_future(ack.layer, now):
             return
         acks = self.tally(ack.layer).acks
         if ack.target not in acks and len(acks) >= SETS_A_LAYER:
             return
-        bits, blank = acks.get(ack.target, (0, 0))
-        received = ack.bits & self.all_bits
+        known_bits, known_blank = acks.get(ack.target, (0, 0))
+        received = ack.bits & self.all_bits  # ignore the bits that belong to no node
         received_blank = ack.blank & received
-        if (bits | received, blank | received_blank) != (bits, blank):
-            acks[ack.target] = (bits | received, blank | received_blank)
+        merged = (known_bits | received, known_blank | received_blank)
+        if merged != (known_bits, known_blank):
+            acks[ack.target] = merged
             self.version += 1  # there is something new to gossip
         # Remember what the peer knows, so that it is not gossiped back.
         key = ("a", ack.layer, ack.target)  # "a" stands for acks
@@ -282,10 +288,11 @@ class Consensus(Transactions):
         link.known[key] = (peer_bits | received, peer_blank | received_blank)
 
     def merge_vote(self, vote: Vote, link: PeerLink, now: Now) -> None:
-        """Merge a peer's votes into the tally. For old layers, accept only a complete quorum.
+        """Add the votes that a peer sent over the connection ``link`` to the tally, and act on a quorum.
 
-        ``vote.bits`` is the bitmap of the nodes that cast this vote, and ``link`` the connection to the peer.
-        A layer's tally takes at most ``SETS_A_LAYER`` different votes.
+        ``vote.bits`` is the bitmap of the nodes that cast this vote. Old layers have no tally, so their votes
+        count only if they are a quorum by themselves. A layer's tally takes at most ``SETS_A_LAYER``
+        different votes.
         """
         if self.is_future(vote.layer, now):
             return
@@ -302,11 +309,12 @@ class Consensus(Transactions):
         has_new_voters = (previous | received) != previous
         if has_new_voters:
             votes[key] = previous | received
-            self.version += 1
-            # A node that lost its vote history may vote again only once enough other nodes (``recalled``)
-            # have voted in layers after ``recall_after``.
+            self.version += 1  # there is something new to gossip
+            # A node that has lost its vote history needs fresh votes of other nodes before it may vote again.
+            # Votes after the layer ``recall_after`` are fresh. Collect their voters and highest source layer.
             if self.recall_after is not None and vote.layer > self.recall_after:
-                self.recalled |= votes[key] & ~self.own_bit
+                other_voters = votes[key] & ~self.own_bit
+                self.recalled |= other_voters
                 self.recalled_source = max(self.recalled_source, vote.source_layer)
             self.certify(Vote(vote.layer, vote.target, vote.source_layer, vote.source, bits=votes[key]))
         # Remember what the peer knows, so that it is not gossiped back.
@@ -315,11 +323,11 @@ class Consensus(Transactions):
         link.known[gossip_key] = (peer_bits | received, 0)
 
     def certify(self, link: Vote, *, store: bool = True) -> None:
-        """Justify a vote's target block, and maybe finalize its source, once the vote has a quorum.
+        """Apply a vote once it has a quorum: justify its target, and possibly finalize its source.
 
-        ``link`` is the set of votes for one source and target. While either block is unknown, it waits in
-        ``pending``. With ``store``, it is written to disk as a certificate. The links that last justified and
-        finalized a block (``best_link``, ``final_link``) are kept for peers that are behind.
+        A vote links an earlier block (the source) to a later one (the target). ``link`` is such a vote, with
+        the bitmap of its voters. If either block has not arrived yet, the vote waits in ``pending``. With
+        ``store``, a vote that has an effect is written to disk.
         """
         if not self.has_quorum(link.bits):
             return
@@ -339,14 +347,15 @@ class Consensus(Transactions):
         if not newly_justified and not finalizes:
             return
         if store:
-            self.out.append(
-                Store(["c", link.layer, link.target, link.source_layer, link.source, f"{link.bits:x}"])
+            certificate = Store(
+                ["c", link.layer, link.target, link.source_layer, link.source, f"{link.bits:x}"]
             )
+            self.out.append(certificate)
         if newly_justified:
-            self.best_link = link
+            self.best_link = link  # kept as proof for peers that are behind
         if finalizes:
             self.settle(source, link)
-        self.version += 1
+        self.version += 1  # there is something new to gossip
 
     def settle(self, block: Block, link: Vote) -> None:
         """Finalize a block and keep the votes that prove it (``link``), or log that it conflicts."""
@@ -401,9 +410,10 @@ class Consensus(Transactions):
             for block_hash, block in self.recent.items()
             if first_kept <= block.layer <= last_kept
         }
-        # Prune the records of which tallies (``known``) and blocks (``has``) each peer already has.
+        # Also prune the records of what each peer already has.
         for link in self.links.values():
-            # A key of ``known`` is (kind, layer, ...).
+            # ``known`` has the peer's acks and votes, with keys of the form (kind, layer, ...).
             link.known = {key: bits for key, bits in link.known.items() if key[1] in self.tallies}
-            if len(link.has) > 512:  # an arbitrary bound on memory
-                link.has.clear()
+            peer_blocks = link.has
+            if len(peer_blocks) > 512:  # an arbitrary bound on memory
+                peer_blocks.clear()

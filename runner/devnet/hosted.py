@@ -57,7 +57,11 @@ def is_local_address(address: str) -> bool:
 
 
 def resolve_hosts(hosts: Sequence[str]) -> tuple[str, dict[str, str]]:
-    """Return this node's host name and the addresses of all names that resolve. Raises BadConfig."""
+    """Find which of ``hosts`` is this node. Return that name, and the addresses of the names that resolve.
+
+    DNS records may appear late, so the lookups are repeated. Wait up to ``PEER_DNS_WAIT_S`` for the names of
+    the peers. Raise BadConfig if no name resolves to a local address within ``OWN_DNS_TIMEOUT_S``.
+    """
     started_at = time.monotonic()
     while True:
         # Resolve all names on every attempt: DNS may still point to a previous container.

@@ -39,31 +39,37 @@ class EarlyEnd:
         self._every_s = EVERY_S
 
     def check(self, plan: Plan, now: float, at: float, events: Iterable[Event]) -> EarlyEndMode:
-        """Return ``violated`` or ``decided`` if the run can end now for that reason, or "" to continue.
+        """Return why the run can end now, or "" if it must continue.
 
-        The live statuses serve as a cheap filter, and the full judge then confirms the result. ``now`` is on
-        the run clock and ``at`` on the timeline; ``events`` is the journal so far.
+        ``violated`` means that an expectation has definitely failed. ``decided`` means that all faults and
+        recoveries are over, and that the verdict is certain.
+
+        Judging the whole journal (``events``) is slow, so it is done only if the live statuses suggest one of
+        these outcomes. ``now`` is the current time on the run clock, and ``at`` the same time on the
+        timeline.
         """
         if not self._mode or now < self._next_check_at:
             return ""
         self._next_check_at = now + self._every_s
-        pending = self._watch.pending(now)
-        violated = _possibly_final_violations(pending)
+        live_statuses = self._watch.pending(now)
+        live_violations = _possibly_final_violations(live_statuses)
         # Without expectations, ``closes_at`` gives a time just after the last fault's end.
         faults_end_s = closes_at(plan, ())
-        are_windows_finished = self._are_recovery_windows_finished(pending)
+        are_windows_finished = self._are_recovery_windows_finished(live_statuses)
         # Only the mode ``decided`` may end a run that has no violation.
         are_faults_over = self._mode == "decided" and faults_end_s is not None and at > faults_end_s + AFTER_S
         seems_decided = are_windows_finished and are_faults_over
-        if not (violated or seems_decided):
+        if not (live_violations or seems_decided):
             return ""
-        # Confirm with the full judge: unlike the live watch, it shifts windows for late restarts. A violation
-        # in the last ``UNREPORTED_S`` is not certain, because a host stall may still explain it.
-        verdict = judge(self._scenario, events, unreported_s=UNREPORTED_S if violated else 0.0, stages=False)
+
+        # A very recent violation is not certain: a host stall that explains it may be yet to be reported.
+        uncertain_s = UNREPORTED_S if live_violations else 0.0
+        # The full judge may disagree with the live statuses, because it shifts windows for late restarts.
+        verdict = judge(self._scenario, events, unreported_s=uncertain_s, stages=False)
         if any(expectation.verdict == "violated" for expectation in verdict.expectations):
             return "violated"
-        # The judge has not confirmed this live violation of an ``always`` expectation, but it still may.
-        may_fail = any(status.phase == "always" for status in violated)
+        # A live violation of an ``always`` expectation may still be confirmed later, so keep running.
+        may_fail = any(status.phase == "always" for status in live_violations)
         since_faults_s = at - (faults_end_s or 0.0)
         if seems_decided and not may_fail and _is_certain(verdict, at, since_faults_s):
             return "decided"
@@ -88,29 +94,32 @@ def _possibly_final_violations(statuses: Sequence[ExpectationStatus]) -> list[Ex
 
 
 def _is_certain(verdict: Verdict, timeline_s: float, since_faults_s: float) -> bool:
-    """Return whether waiting cannot change the verdict, ``since_faults_s`` after the last fault's end.
+    """Return whether the verdict is final, so that running for longer cannot change it.
 
-    ``timeline_s`` is the current time on the timeline.
+    It is final once the network has recovered, and no more evidence about the faults is expected.
+    ``timeline_s`` is the current time on the timeline, and ``since_faults_s`` the time since the last fault
+    ended.
     """
     recovery_expectations = (
         expectation for expectation in verdict.expectations if expectation.phase == "after"
     )
-    # Each recovery must have held. One that is unknown only because a fault is unverified is just as final.
+    # Each recovery must have held, or be unknown only because its fault is unverified.
     if not all(
         expectation.verdict == "held" or expectation.remedy == UNVERIFIED
         for expectation in recovery_expectations
     ):
         return False
     unverified = [fault for fault in verdict.faults if not is_proved(fault)]
-    no_effect = [fault for fault in unverified if not fault.effective]
-    # A heal that is not complete, or the effect of a recent fault, may still be observed.
+    no_effect_seen = [fault for fault in unverified if not fault.effective]
+    # A fault that was still active after its heal may yet be seen to end.
     if any(fault.healed is False for fault in verdict.faults):
         return False
-    if not all(_is_past(fault, timeline_s) for fault in no_effect):
+    # The effect of a recent fault may still be reported.
+    if not all(_is_past(fault, timeline_s) for fault in no_effect_seen):
         return False
     if not unverified:
         return True
-    if no_effect:
+    if no_effect_seen:
         return True  # that fault stays unverified, whatever other evidence arrives
     # Only the evidence of heals is missing, so wait a limited time for it.
     return since_faults_s > HEAL_EVIDENCE_S

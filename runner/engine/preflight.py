@@ -48,15 +48,20 @@ def _require_capabilities(plan: Plan, fleet: Fleet) -> None:
     if not missing:
         missing = shaping_mismatch(required, hosts_by_label)
     if missing:
+        # Later entries overwrite earlier ones, so the reversed order keeps each step's first problem.
         first_problem_by_step = {problem.step: problem.text for problem in reversed(missing)}
         raise PreflightError([str(problem) for problem in missing], first_problem_by_step)
 
 
 def _require_open_probe_ports(plan: Plan, fleet: Fleet) -> None:
-    """Raise PreflightError if a fault could be verified only after opening a firewall port."""
-    reasons = (
-        unverifiable(plan, occurrence, fleet.probe_routes, fleet.host_of) for occurrence in plan.occurrences
-    )
-    problems = list(dict.fromkeys(reason.text for reason in reasons if reason and reason.fixable))
+    """Raise PreflightError if a firewall blocks the probes that would verify a fault.
+
+    Only problems that the user can fix by opening a port (``fixable``) are reported, each once.
+    """
+    problems: list[str] = []
+    for occurrence in plan.occurrences:
+        reason = unverifiable(plan, occurrence, fleet.probe_routes, fleet.host_of)
+        if reason and reason.fixable and reason.text not in problems:
+            problems.append(reason.text)
     if problems:
         raise PreflightError(problems)

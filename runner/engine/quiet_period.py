@@ -24,9 +24,10 @@ class QuietPeriods:
         self._cached_result, self._valid_until_s = False, 0.0
 
     def includes(self, plan: Plan, at_s: float, closes_s: float | None) -> bool:
-        """Return whether no fault is near ``at_s``. Times are on the timeline, and never decrease.
+        """Return whether the time ``at_s`` is quiet: far from every fault, and from the run's start and end.
 
-        ``closes_s`` is when the last window closes, if known. No time from shortly before then on is quiet.
+        ``closes_s`` is when the last window closes, if known. Times are on the timeline. ``at_s`` must not
+        decrease between calls, because the result is cached.
         """
         # The result is cached until the plan changes, or until the next busy period starts or ends.
         if plan is not self._plan or at_s >= self._valid_until_s:
@@ -37,7 +38,7 @@ class QuietPeriods:
                 ends_s = inf if occurrence.awaited else occurrence.last_s + AFTER_S
                 busy_periods.append((occurrence.start_s - BEFORE_S, ends_s))
             self._cached_result = not any(start <= at_s < end for start, end in busy_periods)
-            self._valid_until_s = min(
-                (edge_s for period in busy_periods for edge_s in period if edge_s > at_s), default=inf
-            )
-        return self._cached_result and (closes_s is None or at_s < closes_s - BEFORE_S)
+            later_edges = [edge_s for period in busy_periods for edge_s in period if edge_s > at_s]
+            self._valid_until_s = min(later_edges, default=inf)
+        is_far_from_end = closes_s is None or at_s < closes_s - BEFORE_S
+        return self._cached_result and is_far_from_end

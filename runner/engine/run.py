@@ -197,25 +197,27 @@ def _heal_and_judge(
     leftovers = live.heal()
     live.loads.finish()
     rollback_failures = live.activities.roll_back()
+    # A network can be kept only if its control socket is listening, and no stop was requested.
     keeps_network = (
         live.is_listening and not live.stop.is_requested and _is_kept(options.keep, scenario, live)
     )
     if not keeps_network:
-        leftovers = live.tear_down()  # its list is more reliable than that of the heal
+        leftovers = live.tear_down()  # this list of leftovers is more reliable than the heal's
     inputs.record_end(directory)
     live.finish(leftovers + rollback_failures, kept=keeps_network)
 
     verdict = judge(live.scenario_to_judge, live.record)
-    # The deployment was kept in case the run failed. It held, so remove it and judge any late events.
+    # With ``keep_failed``, the teardown has left the deployment in place. A run that held does not need it.
     if live.deployment and options.keep_failed and not keeps_network and verdict.verdict == "held":
-        leftovers += live.deployment.remove()  # its teardown can still fail
+        leftovers += live.deployment.remove()
+        # Containers may fail during the removal. If there are new events about them, judge again.
         if live.journal_containers():
             verdict = judge(live.scenario_to_judge, live.record)
     verdict = _write_with_blind_spots(live, scenario, directory, verdict, options)
 
     if keeps_network:
         emit(live.write, KeptEvent, verdict=verdict.verdict, reasons=list(verdict.reasons))
-        live.keep_network()
+        live.keep_network()  # blocks until the network is stopped
         leftovers = live.tear_down()
     leftovers += _release_deployment(live, verdict)
     return verdict, leftovers + rollback_failures
@@ -236,11 +238,17 @@ def _write_with_blind_spots(
 
 
 def _release_deployment(live: LiveRun, verdict: Verdict) -> list[str]:
-    """Keep or remove a deployment whose removal awaited the verdict; describe any leftovers."""
+    """Remove a deployment that is still in place, unless it is kept; describe any leftovers.
+
+    With ``keep_failed``, its removal has waited for the verdict. It is kept if the run did not hold and no
+    stop was requested.
+    """
     if live.deployment is None:
         return []
-    if verdict.verdict != "held" and not live.stop.is_requested and (text := live.deployment.keep()):
-        live.announce(text)
+    if verdict.verdict != "held" and not live.stop.is_requested:
+        keep_notice = live.deployment.keep()
+        if keep_notice:
+            live.announce(keep_notice)
     return live.deployment.remove()  # does nothing after ``keep``
 
 

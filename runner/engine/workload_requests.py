@@ -61,10 +61,12 @@ class RunningWorkload:
     def fanout(self) -> int:
         """The number of nodes at which each write is read, from 1 to ``MAX_FANOUT``.
 
-        ``every`` is a writer's interval, so this many reads per write cover all reading nodes (``read_at``)
-        once per ``PAIR_EVERY_S``.
+        The aim is that every reading node reads one write of each writer every ``PAIR_EVERY_S`` seconds. For
+        example, if a writer writes twice in that time and there are 6 reading nodes, each write is read at 3.
         """
-        return max(1, min(MAX_FANOUT, ceil(len(self.read_at) * self.every / PAIR_EVERY_S)))
+        reader_count, write_interval_s = len(self.read_at), self.every
+        reads_per_write = ceil(reader_count * write_interval_s / PAIR_EVERY_S)
+        return max(1, min(MAX_FANOUT, reads_per_write))
 
     @property
     def every(self) -> float:
@@ -84,14 +86,14 @@ class RunningWorkload:
         return max(0, ceil((t - self.at - self.phase(node)) / self.every))
 
     def journal_fields(self) -> WorkloadEvent:
-        """Return the fields of the ``workload`` event.
-
-        ``walks`` is whether writes are searched for block by block, and ``counts`` whether the read-back can
-        detect duplicates. ``values`` names the lookups that compare the written value. ``rotation_s`` is the
-        time in which relayed writes reach every reading node; it is 0 on a single host.
-        """
+        """Return the fields of the ``workload`` event, which tells the judge how this workload runs."""
         find = self.load.find
+        searches_blocks = find is not None and find.by_height
+        detects_duplicates = find is not None and (find.by_height or find.counts)
         lookups = {"find": find, "read": self.load.read}
+        lookups_that_compare_values = [name for name, lookup in lookups.items() if lookup and lookup.value]
+        # The time in which the writes that are relayed between hosts reach every reading node.
+        relay_to_all_readers_s = RELAY_S * ceil(len(self.read_at) / MAX_FANOUT) if self.several_hosts else 0.0
         fields: WorkloadEvent = {
             "load": self.load.name,
             "prefix": self.prefix,
@@ -100,15 +102,15 @@ class RunningWorkload:
             "at": self.at,
             "streams": {name: [stream, self.phase(name)] for stream, name in enumerate(self.senders)},
             "readers": list(self.readers),
-            "walks": find is not None and find.by_height,
-            "counts": find is not None and (find.by_height or find.counts),
+            "walks": searches_blocks,
+            "counts": detects_duplicates,
             "reads": self.load.read is not None,
             "about": self.load.about,
-            "audits": True,  # old journals have no final re-read of the chain
-            "values": [name for name, lookup in lookups.items() if lookup and lookup.value],
+            "audits": True,  # the run ends with a final audit; old journals lack this key
+            "values": lookups_that_compare_values,
             "read_at": list(self.read_at),
             "fanout": self.fanout,
-            "rotation_s": RELAY_S * ceil(len(self.read_at) / MAX_FANOUT) if self.several_hosts else 0.0,
+            "rotation_s": relay_to_all_readers_s,
         }
         if register := self.load.register:
             fields["register"] = {"keys": register.keys, "cas": register.cas is not None}
@@ -126,13 +128,17 @@ class WorkloadRequests:
     def load(
         self, sending: RunningWorkload, nodes: Iterable[str], start: int, of: Mapping[str, int]
     ) -> dict[str, Any]:
-        """Return the fields of a ``load`` request for these nodes. Raises NetworkError.
+        """Return the fields of a ``load`` request, which runs the workload ``sending`` on these nodes.
 
-        ``of`` maps each sending node to its first request number. Blocks are read from height ``start`` even
-        if another host has read them, because detecting duplicates takes the whole chain.
+        The result has four lists of per-node requests:
 
-        In the result, ``streams`` send the writes, ``walks`` search for them block by block, ``finds`` look
-        them up by key, and ``reads`` read them while the workload runs.
+        - ``streams`` send the writes. ``of`` maps each sending node to the number of its first request.
+        - ``walks`` search for the writes block by block, from the height ``start``. They do so even if
+          another host has read those blocks, because detecting duplicates takes the whole chain.
+        - ``finds`` look the writes up by key, for a workload that does not search blocks.
+        - ``reads`` read the writes while the workload runs.
+
+        Raises NetworkError.
         """
         load, nodes = sending.load, set(nodes)
         senders = [name for name in sending.senders if name in nodes]
@@ -168,7 +174,11 @@ class WorkloadRequests:
         return [self.build(request, node).get("headers") for request in load.requests]
 
     def send_request(self, load: Workload, node: str) -> dict[str, Any]:
-        """Return the request of a node's stream, with those of its register. Raises NetworkError."""
+        """Return the fields that tell an agent how to send a workload's writes to a node.
+
+        A ``register`` workload also reads its keys, and may update them by compare-and-swap (``cas``). Those
+        requests are included. Raises NetworkError.
+        """
         fields, register = self.build(load.send, node), load.register
         if register is not None:
             paths = {"value_path": list(register.value), "revision_path": list(register.revision)}
@@ -266,8 +276,9 @@ class WorkloadRequests:
 def _template_substitution(request: RequestTemplate, substitute_variables: Substitute) -> Substitute:
     """Return a function that substitutes a node's variables in a text of the request.
 
-    The agent later fills in placeholders such as ``$key``, so a literal dollar sign (``$$``) is sent as the
-    marker ``DOLLAR``. A block query (``by_height``) does not use that marker.
+    The text is expanded twice: the agent later fills in placeholders such as ``$key``. A literal dollar sign
+    (``$$``) must survive both passes, so it is sent as the marker ``DOLLAR``. Block queries (``by_height``)
+    do not use that marker.
     """
     if request.by_height:
         return substitute_variables

@@ -79,10 +79,12 @@ class Delivery:
             return f"{lost} of {self._offered} events did not reach {self.name}: {reason}"
 
     def _work(self) -> None:
-        """Send batches until the queue is drained, then close the exporter. Both steps are retried.
+        """Run the worker thread: send batches of events until the queue is drained, then close the exporter.
 
-        An exporter's ``send`` returns the time after which it must be called again even without new events,
-        or None. That time limits the wait for the next batch, which may then be empty.
+        After a temporary error, the same batch is sent again. After any other error, the batch is dropped.
+
+        An exporter may need to be called even without new events. Its ``send`` then returns the seconds until
+        that call, and gets an empty batch if no event arrives by then.
         """
         exporter: Exporter | None = None
         wake_after_s: float | None = None

@@ -61,13 +61,13 @@ class EventPipeReader:
                 data = os.read(self.read_fd, CHUNK)
             except BlockingIOError:
                 return
-            if not data:
+            if not data:  # the writer has closed the pipe
                 self.close()
             self._line += data
-            *lines, rest = self._line.split(b"\n")
-            self._line = rest
-            for line in lines:
-                with suppress(ValueError):
+            *complete_lines, incomplete_line = self._line.split(b"\n")
+            self._line = incomplete_line
+            for line in complete_lines:
+                with suppress(ValueError):  # skip a line that is not valid JSON
                     yield json.loads(line)
 
     def close(self) -> None:

@@ -63,7 +63,7 @@ class Otlp:
             self._post(
                 "metrics", otlp_json.metrics(self._resource, families, datetime.now(UTC), self._started)
             )
-        self._send_trace()
+        self._send_logs_and_spans()
         return RESEND_INTERVAL_S
 
     def close(self) -> None:
@@ -71,7 +71,7 @@ class Otlp:
         for trace in self._traces.values():
             trace.finish()
             self._drain_trace(trace)
-        self._send_trace()
+        self._send_logs_and_spans()
 
     def _feed(self, event: Event) -> None:
         """Update the metrics and the run's trace from one event."""
@@ -90,19 +90,22 @@ class Otlp:
         self._spans += trace.spans
         trace.records, trace.spans = [], []
 
-    def _send_trace(self) -> None:
-        """Post the pending logs and spans. Raises PermanentError if the server has rejected anything."""
+    def _send_logs_and_spans(self) -> None:
+        """Post the pending log records and spans, and then report the server's rejections.
+
+        Raises PermanentError if the server has rejected any post since the last call, including one of
+        metrics.
+        """
         if self._records:
             self._post("logs", otlp_json.logs(self._resource, self._records))
             self._records = []
         if self._spans:
             self._post("traces", otlp_json.traces(self._resource, self._spans))
             self._spans = []
-        # ``_unsupported`` has the signals that got a 404. That is an error only if nothing was accepted.
+        # A server may lack some signals, which then get a 404. That is an error only if it accepts none.
         if self._unsupported and not self._has_accepted_any:
-            raise PermanentError(
-                f"{NOT_FOUND}: the server has no /v1/{' and no /v1/'.join(sorted(self._unsupported))}"
-            )
+            missing_paths = [f"/v1/{signal}" for signal in sorted(self._unsupported)]
+            raise PermanentError(f"{NOT_FOUND}: the server has no {' and no '.join(missing_paths)}")
         if refused := self._refused:
             self._refused = []
             raise PermanentError(refused[0])
@@ -153,12 +156,15 @@ def otlp(where: str) -> Callable[[], Exporter]:
 def headers() -> dict[str, str]:
     """Parse the request headers in OTEL_EXPORTER_OTLP_HEADERS. Raises BadTarget, OSError."""
     parsed = {}
-    for pair in filter(None, (part.strip() for part in secret(HEADERS).split(","))):
-        name, equals, value = (unquote(part).strip() for part in pair.partition("="))
+    for pair in secret(HEADERS).split(","):
+        if not pair.strip():
+            continue
+        encoded_name, equals, encoded_value = pair.partition("=")
+        name, value = unquote(encoded_name).strip(), unquote(encoded_value).strip()
         text = f"{name}{value}"
         if not equals or not name or not text.isascii() or not text.isprintable():
             raise BadTarget(f"{HEADERS} is invalid: expected NAME=VALUE,NAME=VALUE")
-        parsed[name] = register(value)
+        parsed[name] = register(value)  # registers the value as a secret to redact, and returns it
     return parsed
 
 

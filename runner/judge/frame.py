@@ -72,13 +72,15 @@ class Frame:
 
         Only ``during`` windows have onsets; return None for the others.
         """
-        return max(
-            (onset for onset in self.onsets if onset <= t), default=self.onsets[0] if self.onsets else None
-        )
+        if not self.onsets:
+            return None
+        past_onsets = [onset for onset in self.onsets if onset <= t]
+        return max(past_onsets, default=self.onsets[0])
 
     def reopened(self, t: float) -> float | None:
-        """Return the start of the latest span that has begun by ``t``; None until the second span begins.
+        """Return when the window last reopened, as of ``t``; None if it has not reopened yet.
 
-        A window has several spans if its fault flaps.
+        The window of a flapping fault has several spans. For example, with spans from 10 to 15 s and from 20
+        to 25 s, the result is None before 20 s, and 20 from then on.
         """
         return max((start for start, _ in self.spans[1:] if start <= t + EPSILON), default=None)

@@ -37,37 +37,41 @@ _RESULTS = {answer: Finding(answer, "") for answer in Answer}
 
 
 def stage_windows(window: Window) -> dict[str, Window]:
-    """Create one window per recovery stage for an ``after`` window.
+    """Create the windows that time each stage of the recovery in an ``after`` window.
 
-    The stages (``STAGES``) are the return of peers, agreement on heads, and progress. Their windows only
-    measure time: a stage has no deadline before the window's end, and must stay met only for ``STAYS_S``.
+    The stages (``STAGES``) are: the peers return, the heads agree, and the chain grows. A stage's window does
+    not affect the verdict. The stage may be reached at any time before ``window`` ends, and must then last
+    for ``STAYS_S``.
     """
     frame = replace(window.frame, hold_s=STAYS_S, limit=window.end)
     stages = {}
     for stage, predicate in STAGES.items():
         expectation = Expectation(stage, "after", Named(predicate), window.expectation.of)
         stages[stage] = Window(expectation, frame, timing_only=True)
-        # A track follows the results of one condition. If the expectation already has a track for this
-        # predicate, make it the source of the stage's results, so that the predicate is evaluated only once.
-        same_tracks = (
+        # If ``window`` already checks this predicate, reuse its results instead of evaluating it twice. A
+        # track holds the results of one condition (``that``).
+        matching_tracks = (
             track
             for track in window.member_tracks
             if isinstance(track.that, Named) and track.that.predicate == predicate
         )
-        stages[stage].joint_track.source = next(same_tracks, None)
+        stages[stage].joint_track.source = next(matching_tracks, None)
     return stages
 
 
 def since_planned_s(start: float | None, frame: Frame, index: JournalIndex) -> float | None:
-    """Return the seconds from a fault's planned end to ``start`` (run clock).
+    """Return the recovery time counted from the fault's planned end, instead of its verified end.
 
-    For ``after: faults``, count from the last planned end.
+    ``start`` is when the network recovered, on the run clock. For ``after: faults``, count from the end of
+    the last fault. Return None if the network did not recover, or if no end is known.
     """
     occurrences = (
         index.occurrences.values() if frame.occurrence == "faults" else [index.occurrences[frame.occurrence]]
     )
     ends = [occurrence.end for occurrence in occurrences if occurrence.end is not None]
-    return None if start is None or not ends else start - max(ends)
+    if start is None or not ends:
+        return None
+    return start - max(ends)
 
 
 def flow_s(proof: Proof | None, opens: float) -> float | None:
@@ -78,8 +82,10 @@ def flow_s(proof: Proof | None, opens: float) -> float | None:
     """
     if proof is None or "cut" not in proof.occurrence.claims or not proof.intervals:
         return None
-    heal_times = [result.healed_at for claim, result in proof.intervals[-1].measured if claim == "cut"]
-    return max(0.0, heal_times[-1] - opens) if heal_times and heal_times[-1] is not None else None
+    last_interval = proof.intervals[-1]  # a flapping fault has several
+    heal_times = [result.healed_at for claim, result in last_interval.measured if claim == "cut"]
+    healed_at = heal_times[-1] if heal_times else None
+    return None if healed_at is None else max(0.0, healed_at - opens)
 
 
 def stages_of(windows: Mapping[str, Window]) -> dict[str, float | None]:
@@ -119,35 +125,42 @@ def _invariant_verdict(node_results: NodeResults, result: Resolution) -> NodeVer
 def _recovery_verdict(
     window: Window, node: str, node_results: NodeResults, result: Resolution
 ) -> NodeVerdict:
-    """Return a node's verdict and recovery time in an ``after`` window whose overall result is ``result``.
+    """Return a node's verdict and recovery time in an ``after`` window with the overall ``result``.
 
-    The node's ``hold`` starts when its condition becomes true, and is complete once the condition has stayed
-    true for long enough. ``node_results.last`` maps each result that occurred to its latest reason.
+    The node has recovered if its condition became true in time and stayed true for long enough. A shorter
+    time suffices if the window as a whole recovered. A node that had a forbidden event, such as a crash, has
+    not recovered. No node is reported as violated if the overall result is unknown.
     """
     window_recovered_at = result.start  # None if the window as a whole did not recover
-    allows_gaps = bool(window_recovered_at and window.expectation.missing)
+    tolerated_gap_fraction = window.expectation.missing
+    allows_gaps = bool(window_recovered_at and tolerated_gap_fraction)
     hold = _replay_hold(window.frame, node_results, allows_gaps=allows_gaps)
-    is_refuted = node_results.answer is Answer.VIOLATED and _had_forbidden_event(window, node)
-    # An incomplete hold is enough for a node if the window as a whole recovered.
-    if hold.start is not None and not is_refuted and (hold.complete or window_recovered_at is not None):
-        return NodeVerdict("held", node_results.last[Answer.HELD], recovery_s=hold.start - window.frame.opens)
-    has_failed = is_refuted or (hold.start is None and Answer.VIOLATED in node_results.last)
+    true_since = hold.start  # None unless the condition became true in time and stayed true
+    latest_reasons = node_results.last  # each result that occurred → its latest reason
+    had_forbidden_event = node_results.answer is Answer.VIOLATED and _had_forbidden_event(window, node)
+
+    is_long_enough = hold.complete or window_recovered_at is not None
+    if true_since is not None and is_long_enough and not had_forbidden_event:
+        return NodeVerdict("held", latest_reasons[Answer.HELD], recovery_s=true_since - window.frame.opens)
+    has_failed = had_forbidden_event or (true_since is None and Answer.VIOLATED in latest_reasons)
     if has_failed and result.answer is not Answer.UNKNOWN:
-        reason_at_deadline = None if is_refuted else (window.failing_at_deadline or {}).get(node)
-        return NodeVerdict("violated", reason_at_deadline or node_results.last[Answer.VIOLATED])
-    return NodeVerdict("unknown", node_results.last.get(Answer.UNKNOWN, node_results.reason))
+        reason_at_deadline = None if had_forbidden_event else (window.failing_at_deadline or {}).get(node)
+        return NodeVerdict("violated", reason_at_deadline or latest_reasons[Answer.VIOLATED])
+    return NodeVerdict("unknown", latest_reasons.get(Answer.UNKNOWN, node_results.reason))
 
 
 def _replay_hold(frame: Frame, node_results: NodeResults, *, allows_gaps: bool) -> Hold:
-    """Feed one node's results to a new ``Hold``, which tracks since when a condition has stayed true.
+    """Find since when one node's condition has stayed true, by replaying its results into a new ``Hold``.
 
-    A long gap in the results interrupts the hold, unless ``allows_gaps`` is set.
+    A long gap in the results counts as an unknown result, which restarts an incomplete hold. With
+    ``allows_gaps``, such gaps are ignored.
     """
     hold = frame.new_hold()
+    # A pass that is based on an average is backdated, and the backdated time must not count as held.
     hold.length_s += node_results.hold_extension_s
     previous_answer = None
     for start, end, answer in _known_periods(node_results, frame.sample_s):
-        # Periods with the same result are joined across short gaps, so this gap is a long one.
+        # Two periods with the same result are separate only if there was a long gap between them.
         if answer is previous_answer and not allows_gaps:
             hold.feed(start, _RESULTS[Answer.UNKNOWN])
         hold.feed(start, _RESULTS[answer])
@@ -180,7 +193,12 @@ def _node_result(finding: Finding, node: str) -> Answer:
 
 
 def _known_periods(node_results: NodeResults, sample_s: float) -> list[tuple[float, float, Answer]]:
-    """Return the periods with a known result, joined across gaps that are shorter than the resolution."""
+    """Return (start, end, result) for each period in which a node's result was held or violated.
+
+    Periods with an unknown result are dropped, which leaves gaps. A gap that is no longer than the resolution
+    is bridged if the result is the same on both sides. ``sample_s`` is the sampling interval, which
+    determines the resolution.
+    """
     periods: list[tuple[float, float, Answer]] = []
     for start, end, answer in node_results.periods():
         if periods:
@@ -216,14 +234,20 @@ def _faulted_nodes(occurrence: str, proofs: Mapping[str, Proof]) -> frozenset[st
 
 
 def _median_and_max(times: Mapping[str, float]) -> dict[str, Any] | None:
-    """Return the median and maximum; a figure that depends on a node without a recovery is None."""
+    """Summarize the nodes' recovery times as their median and maximum. Return None if there are no nodes.
+
+    A node that did not recover has an infinite time, and is listed under ``not_recovered``. An infinite
+    median or maximum is reported as None.
+    """
     if not times:
         return None
-    # A node that did not recover has an infinite time.
-    figures = {"median_s": statistics.median(times.values()), "max_s": max(times.values())}
-    statistics_s = {
-        **{key: None if value == inf else value for key, value in figures.items()},
+    median_s, max_s = statistics.median(times.values()), max(times.values())
+    figures: dict[str, Any] = {
+        "median_s": None if median_s == inf else median_s,
+        "max_s": None if max_s == inf else max_s,
         "nodes": len(times),
     }
     not_recovered = [node for node, seconds in times.items() if seconds == inf]
-    return {**statistics_s, "not_recovered": not_recovered} if not_recovered else statistics_s
+    if not_recovered:
+        figures["not_recovered"] = not_recovered
+    return figures

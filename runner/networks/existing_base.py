@@ -107,7 +107,7 @@ class FoundDriver(abc.ABC):
         self._complaints = folder.resolve() / "logs" / "agent.log"  # the stderr of agents and relays
         self._complaints.touch()
         self._lease_s, self._directory = lease_s, folder.resolve()
-        self._run = f"{run}.{secrets.token_hex(3)}"  # run names are not unique
+        self._run = f"{run}.{secrets.token_hex(3)}"  # a unique ID, as run names may repeat
         self._owner = owner_label(_user(), os.getpid(), socket.gethostname(), str(folder.resolve()))
 
         def track_log_and_forward(event: Mapping[str, Any]) -> None:
@@ -121,15 +121,16 @@ class FoundDriver(abc.ABC):
         self.link = self._fleet(track_log_and_forward)
         try:
             transports = self._ways()  # host → transport
+            # Assign each node to its host, so that requests about it go to that host's agent.
             self.nodes = tuple(replace(node, host=self._host_of(node)) for node in self.nodes)
             self.link.place({node.name: node.host for node in self.nodes})
-            specs = [self._described(node) for node in self.nodes]
+            node_descriptions = [self._described(node) for node in self.nodes]
             self._join_hosts(transports, lease_s)
         except (LinkError, OSError) as error:
             raise self._unreached(error) from None
         except command_variables.UnknownVariable as error:
             raise NetworkError(str(error)) from None
-        locations = self._attach(specs)
+        locations = self._attach(node_descriptions)
         self._share_node_addresses(locations)
         self._emit_node_locations(locations, track_log_and_forward)
         fingerprints.emit_programs([*self._programs(locations), *self.later_programs], on_event)
@@ -287,6 +288,7 @@ class FoundDriver(abc.ABC):
 
         The transport is kept in ``_reached``, so that ``close`` can clean up the host.
         """
+        # The PID and start time identify this runner. An agent on the same host can then tell if it has died.
         process = [os.getpid(), start_ticks(os.getpid())]
         greeting = {"run": self._run, "owner": self._owner, "process": process}
 

@@ -24,26 +24,32 @@ def counts_epochs(view: View, fact: str) -> bool:
 
 
 def longest_gap(view: View, targets: Sequence[str]) -> int:
-    """Return the most slots between two blocks that the active faults explain; 0 outside ``during``.
+    """Return how many slots may pass between two blocks by chance, given the active faults.
 
-    Each slot's proposer is chosen at random, weighted by stake. A target sees a block only if the proposer is
-    running on its side of a partition, so the side with the least stake has the longest gaps.
+    Each slot's proposer is chosen at random, weighted by stake. The targets miss the slot if its proposer is
+    down, or is on the other side of a partition. For example, if they miss half of all slots, then 14 misses
+    in a row are less likely than ``RARE``, and the result is 15.
+
+    Return 0 if no slots are missed, or outside a ``during`` window.
     """
     layers = view.memory.layers
     if view.phase != "during" or not layers.proposers:
         return 0
     filled_fraction = _least_filled_fraction(view, targets)
-    # A run of n missed slots has the probability (1 - filled_fraction) ** n. Take the shortest run for which
-    # that is at most ``RARE``, plus the slot of the next block.
     misses_slots = filled_fraction < 1 - 1e-9  # allows for floating-point error
-    return 1 + ceil(log(RARE) / log(1 - filled_fraction)) if misses_slots else 0
+    if not misses_slots:
+        return 0
+    # Find the smallest n for which n misses in a row are rare: (1 - filled_fraction) ** n <= RARE.
+    rare_miss_count = ceil(log(RARE) / log(1 - filled_fraction))
+    return rare_miss_count + 1  # the slot of the next block counts too
 
 
 def _least_filled_fraction(view: View, targets: Sequence[str]) -> float:
-    """Return the fraction of slots that get a block on the targets' weakest side of a partition.
+    """Return the fraction of slots in which the worst-placed target can still get a block.
 
-    That is the side's fraction of all stake, counting only the proposers that are running. Sides without such
-    a proposer are ignored. If no side has a target, all sides are considered.
+    A side of a partition gets blocks in proportion to the stake of its running proposers. For example, if the
+    targets are on two sides with 70% and 30% of the stake, the result is 0.3. If no target is on a side with
+    proposers, all sides are considered. Return 1 if no side can propose.
     """
     layers = view.memory.layers
     stakes = layers.proposers  # proposer → its stake
@@ -53,9 +59,10 @@ def _least_filled_fraction(view: View, targets: Sequence[str]) -> float:
     # The targets and their partners, which are the other clients of the same participants.
     clients = {client for node in targets for client in (node, *layers.partners(node))}
     sides_with_targets = [side for side in sides if side & clients]
-    # The stake that can propose on each side. A proposer needs all clients of its participant.
-    active_stakes = (
-        sum(stakes[node] for node in side if all(map(view.is_running, layers.partners(node))))
-        for side in sides_with_targets or sides
-    )
-    return min((stake / sum(stakes.values()) for stake in active_stakes if stake), default=1.0)
+    fractions: list[float] = []
+    for side in sides_with_targets or sides:
+        # A node can propose only while its partners are running too.
+        side_stake = sum(stakes[node] for node in side if all(map(view.is_running, layers.partners(node))))
+        if side_stake:
+            fractions.append(side_stake / sum(stakes.values()))
+    return min(fractions, default=1.0)

@@ -66,8 +66,9 @@ def _check_driver_settings(
 def _check_variables(settings: Mapping[str, Any], deploy_loc: Loc, context: Context) -> None:
     """Report each setting of ``deploy`` that uses a variable other than ``$deployment``."""
     for key, value in settings.items():
-        # Any variable that remains after removing ``$deployment`` and ``$$`` is unavailable here.
-        if variable := re.search(r"\$[a-z][a-z0-9_]*", str(expand(value, "", dollar=""))):
+        # Remove ``$deployment`` and the escape ``$$``. Any variable that remains is unavailable here.
+        remaining_text = str(expand(value, name="", dollar=""))
+        if variable := re.search(r"\$[a-z][a-z0-9_]*", remaining_text):
             text = f"'{variable[0]}' is not available in 'deploy': use parameters and ${VARIABLE}"
             context.report.add((*deploy_loc, key), text)
 
@@ -83,26 +84,35 @@ def _record_commands(deploy: Deploy, deploy_loc: Loc, context: Context) -> None:
 
 
 def generated_settings(network: Mapping[str, Any]) -> set[str]:
-    """Return the keys of the driver settings that the back end in ``network.deploy`` sets for each trial."""
-    raw = network.get("deploy")
-    return {
-        key
-        for kind, backend in BACKENDS.items()
-        if isinstance(raw, dict) and kind in raw
-        for key in backend.generated
-    }
+    """Return the driver settings that a deployment generates for each trial, so that the user omits them.
+
+    ``network`` is the unvalidated YAML. A key of its ``deploy``, such as ``compose``, selects the back end.
+    """
+    deploy = network.get("deploy")
+    if not isinstance(deploy, dict):
+        return set()
+    selected_backends = [backend for kind, backend in BACKENDS.items() if kind in deploy]
+    return {key for backend in selected_backends for key in backend.generated}
 
 
 def replaces_nodes(network: Mapping[str, Any]) -> bool:
-    """Return whether the network's back end supports wipes, upgrades and late starts."""
-    raw = network.get("deploy")
-    return isinstance(raw, dict) and all(
-        backend.replaces_nodes for kind, backend in BACKENDS.items() if kind in raw
-    )
+    """Return whether the network's deployment can replace nodes, as wipes, upgrades and late starts need.
+
+    ``network`` is the unvalidated YAML. A key of its ``deploy``, such as ``compose``, selects the back end.
+    """
+    deploy = network.get("deploy")
+    if not isinstance(deploy, dict):
+        return False
+    selected_backends = [backend for kind, backend in BACKENDS.items() if kind in deploy]
+    return all(backend.replaces_nodes for backend in selected_backends)
 
 
 def _check_setup(raw: Any, loc: Loc, context: Context) -> None:
-    """Report set-up steps that a deployed network cannot run: copies, and steps before the start."""
+    """Report the set-up steps that are not supported with ``deploy``.
+
+    A step cannot copy files, and must run after the nodes have started. ``raw`` is one step or a list of
+    steps.
+    """
     for index, step in enumerate(ensure_list(raw)):
         step_loc = (*loc, index) if isinstance(raw, list) else loc
         if isinstance(step, dict) and "copy" in step:

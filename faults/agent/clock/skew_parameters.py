@@ -53,10 +53,13 @@ class Line:
         return asdict(self)
 
     def correction(self, elapsed: int) -> int:
-        """Return the ns added by drift and strobe, ``elapsed`` (signed) ns after ``ref_ns``."""
+        """Return the part of the skew that varies with time, in ns: the drift plus the strobe.
+
+        ``elapsed`` is the real time in ns since ``ref_ns``, and may be negative. A strobe makes the clock
+        jump back and forth: it adds ``strobe_ns`` during every second interval of ``strobe_half_ns``.
+        """
         added_ns = (elapsed * self.rate_q32) >> 32  # the drift rate is in units of 2^-32
-        # The strobe applies in odd half periods.
-        if self.strobe_half_ns and (abs(elapsed) // self.strobe_half_ns) & 1:
+        if self.strobe_half_ns and (abs(elapsed) // self.strobe_half_ns) % 2 == 1:
             added_ns += self.strobe_ns
         return added_ns
 

@@ -86,30 +86,32 @@ class NodeTracker:
         self._nodes.audit.attached(node)  # read its supervisor's restart counter, as a baseline
 
     def rediscover(self, wanted: Mapping[str, Description | None]) -> None:
-        """Give nodes new discovery descriptions (None: no replacement yet).
+        """Change how nodes are found, such as after their containers were replaced, and look for them again.
 
-        A description is a discovery method and its argument. The nodes' previous processes and namespaces are
-        restored and released. All nodes are then polled, and those that have lost their namespace are
-        reported as gone.
+        ``wanted`` maps each node to its new description: a discovery method and its argument. None means that
+        the node has no replacement yet. A node that had a network namespace, and is not found again at once,
+        is reported as gone.
         """
-        released = []
+        had_namespace = []
         for name, description in wanted.items():
             node, location = self._nodes[name], _location(self._nodes[name])
             # Skip an unchanged description. While discovery is suspended, the node has none.
             current_description = None if location.is_discovery_suspended else location.what
             if description == current_description:
                 continue
+            # Restore and release the node's previous processes and namespace.
             self._clocks.leave(node)
             self._nodes.leave(node)
             if not location.has_no_namespace:
-                released.append(node)
+                had_namespace.append(node)
             location.reset(description)
             node.known = {}
             self._checked_at.pop(name, None)
             if node.restart_record:  # an open undo record for a kill must use the new description
                 node.restart_record.follow()
+
         self.poll()
-        absent = [node for node in released if node.location.has_no_namespace]
+        absent = [node for node in had_namespace if node.location.has_no_namespace]
         if absent:
             self._timeline.follow_locations()
             self.moved()
@@ -117,10 +119,10 @@ class NodeTracker:
             self._apply(node, new_members=[], reason="it is gone", moved=True, is_faulted=False)
 
     def leave(self, names: Sequence[str], done: Callable[[list[str]], None]) -> None:
-        """Hand these nodes over to another host, removing all their local faults.
+        """Stop managing nodes that have moved to another host, and remove their faults on this host.
 
-        They become peers and keep their old addresses until new ones are reported. ``done`` receives any
-        error messages.
+        They become peers, which are the nodes of other hosts. They keep their old addresses until new ones
+        are reported. ``done`` receives any error messages.
         """
         nodes = [self._nodes[name] for name in names]
         for node in nodes:
@@ -140,9 +142,11 @@ class NodeTracker:
             self.moved()
             done(problems)
 
-        self._timeline.exclude_nodes(
-            names, lambda problems: self._nodes.when_quiet(partial(make_peers, problems))
-        )
+        def on_faults_removed(problems: list[str]) -> None:
+            """Make the nodes peers once the pending operations on processes have finished."""
+            self._nodes.when_quiet(partial(make_peers, problems))
+
+        self._timeline.exclude_nodes(names, on_faults_removed)
 
     def _tick(self) -> None:
         """Poll the nodes and schedule the next poll, backing off if polling uses too much CPU time."""
@@ -196,17 +200,25 @@ class NodeTracker:
     # --- namespaces and addresses
 
     def _check_location(self, node: Node) -> _Change | None:
-        """Refresh the node's location and return the change, or None."""
+        """Look for a node again, and return how its location has changed, or None.
+
+        A change is a different network namespace, different addresses, or a different main process. The first
+        two count as a move. If the lookup fails, the result is None too.
+        """
         location = _location(node)
         previous_main = location.main
         if node.starting:
             return None  # the agent is starting it, and it may not be in its namespace yet
         try:
             processes = self._attached.rediscover(location)
-            # A new cgroup under the same container name means that the container was recreated.
-            if processes and processes.group != location.group and location.named:
-                self._attached.renew(node)
-            moved = location.update(processes) if processes else self._release_namespace(node)
+            if processes:
+                # A new cgroup under the same container name means that the container was recreated.
+                has_new_cgroup = processes.group != location.group
+                if has_new_cgroup and location.named:
+                    self._attached.renew(node)  # update the path of its log
+                namespace_changed = location.update(processes)
+            else:
+                namespace_changed = self._release_namespace(node)
         except (FileNotFoundError, ProcessLookupError):
             return None  # its process exited during the poll
         except (ValueError, OSError) as problem:
@@ -214,7 +226,7 @@ class NodeTracker:
             return None
         self._reported_problems.pop(node.name, None)
         addresses_changed = location.refresh_addresses()
-        if moved:
+        if namespace_changed:
             reason = (
                 "it has left its network namespace"
                 if location.has_no_namespace
@@ -232,11 +244,16 @@ class NodeTracker:
         return None
 
     def _release_namespace(self, node: Node) -> bool:
-        """Release a vanished node's namespace if only the agent keeps it alive; return True if so."""
+        """Release the network namespace of a node that was not found; return whether it was released.
+
+        The agent holds the namespace open, which would keep it alive after the node has gone. It is released
+        only if nothing else uses it.
+        """
         location = _location(node)
         # Do nothing if it is already released, if the agent starts the node in it, or if it has processes.
         if location.has_no_namespace or node.forked or self._nodes.members([node])[node.name]:
             return False
+        # The host's own namespace and a bind-mounted one exist with or without the agent.
         if self._attached.in_host_namespace(location) or location.is_bind_mounted():
             return False
         location.leave()
@@ -253,17 +270,18 @@ class NodeTracker:
     # --- processes
 
     def _check_processes(self, node: Node, members: list[Member], change: _Change | None) -> None:
-        """Record a node's current processes, and reapply its faults if it has moved or has new ones.
+        """Record a node's current processes, and reapply its faults if it has moved or has new processes.
 
-        ``members`` are all its processes, and ``change`` is the change of location that this poll found, if
-        any. A new process is external unless the agent or one of the node's known processes is its parent.
+        ``members`` are all its processes. ``change`` is the change of location that this poll found, if any.
+
+        A new process may lack the node's faults if it is external, such as one that a supervisor started. A
+        child of the agent, or of one of the node's known processes, is not external.
         """
         reason, moved = change or (None, False)
         new_members = [member for member in members if self._nodes.is_new(node, member)]
-        external_members = [
-            member for member in new_members if member.parent not in (*node.known, self._own_pid)
-        ]
-        # While the node's container is being replaced, new processes are of the old one, and are killed.
+        known_parents = {*node.known, self._own_pid}
+        external_members = [member for member in new_members if member.parent not in known_parents]
+        # This kills only during a container's replacement, if a restart policy has revived the old container.
         kill_obsolete(node, (member.pid for member in new_members))
         had_no_processes = not node.known
         node.known = {member.pid: member.started for member in members}
@@ -286,69 +304,84 @@ class NodeTracker:
         )
 
     def _update_main(self, node: Node, main: Member | None) -> None:
-        """Watch the node's main process, and record its supervisor and identity for a later restart."""
-        if main is not None:
-            self._nodes.watch_main(node.name, main.pid)
-            # A parent other than init or the agent is taken as the supervisor. Nothing is recorded while the
-            # node must be down or is being terminated.
-            if main.parent not in (0, 1, self._own_pid) and main.pid == node.pid and not node.must_stop:
-                node.supervisor, node.command = main.parent, command_line(main.pid)
-            if node.restart_record and not node.must_stop:
-                node.restart_record.capture_identity(main)
+        """Watch the node's main process for its exit, and remember what is needed to restart it.
+
+        That is the process's supervisor, its command line and, if there is an undo record for a restart, its
+        identity. Nothing is remembered while the node must be down or is being terminated.
+        """
+        if main is None:
+            return
+        self._nodes.watch_main(node.name, main.pid)
+        if node.must_stop:
+            return
+        # Any parent counts as a supervisor, except for none (0), init (1) and the agent itself.
+        has_supervisor = main.parent not in (0, 1, self._own_pid)
+        if has_supervisor and main.pid == node.pid:
+            node.supervisor, node.command = main.parent, command_line(main.pid)
+        if node.restart_record:
+            node.restart_record.capture_identity(main)
 
     def _detect_supervisor(self, node: Node, new_members: list[Member], members: list[Member]) -> None:
-        """Detect that a supervisor has restarted a killed node, and update ``node.supervisor_s``.
+        """Notice when a supervisor restarts a node that the agent would otherwise restart itself.
 
-        If the node is down or has exited, the supervisor's measured restart delay is stored. If the agent has
-        restarted the node too, the constant ``_SLOW_SUPERVISOR_S`` is stored instead, and the agent's
-        instance is killed. ``new_members`` are the node's externally started processes, and ``members`` all
-        its processes.
+        The supervisor's restart delay is stored in ``node.supervisor_s``, so that the agent waits for the
+        supervisor the next time. If both have restarted the node, the agent's instance is killed. ``members``
+        are all of the node's processes, and ``new_members`` those that were just started externally.
         """
-        # This concerns only nodes that the agent starts itself (``forked``).
-        if not new_members or not node.forked:
+        is_started_by_agent = node.forked
+        if not new_members or not is_started_by_agent:
             return
         started_at = min(map(start_time, new_members))
-        # The node is down or has exited, so the new process shows the supervisor's restart delay.
         if node.must_stop or node.ended_at is not None:
+            # The supervisor came first, so its delay can be measured.
             node.supervisor_s = max(0.0, started_at - (node.ended_at or started_at))
-        elif any(
+            return
+        # The supervisor may also run unrelated programs, so compare the command line too.
+        has_second_instance = any(
             member.parent == node.supervisor and command_line(member.pid) == node.command
             for member in new_members
-        ):
-            # The supervisor restarted the node after the agent did. Two instances would harm the node and the
-            # supervisor would keep retrying, so kill the agent's instance. The command line is compared
-            # because the supervisor may also run unrelated programs.
-            node.supervisor_s = _SLOW_SUPERVISOR_S
-            agent_instance_pids = [
-                member.pid for member in members if (member.pid, member.parent) == (node.pid, self._own_pid)
-            ]
-            for own_pid in agent_instance_pids:
+        )
+        if has_second_instance:
+            node.supervisor_s = _SLOW_SUPERVISOR_S  # it came after the agent, so assume a long delay
+            self._kill_agent_instance(node, members)
+
+    def _kill_agent_instance(self, node: Node, members: list[Member]) -> None:
+        """Kill the instance of a node that the agent started, if it is among the processes ``members``.
+
+        This is for a node that its supervisor has started too. Two instances would harm the node, and the
+        supervisor would keep retrying if its own instance failed.
+        """
+        for member in members:
+            if member.pid == node.pid and member.parent == self._own_pid:
                 node.is_exit_expected = True
                 node.released_at = now()  # so that the exit does not count as a crash
                 with contextlib.suppress(ProcessLookupError):
-                    os.killpg(own_pid, signal.SIGKILL)
+                    os.killpg(member.pid, signal.SIGKILL)
 
     def _apply(
         self, node: Node, new_members: list[Member], reason: str, *, moved: bool, is_faulted: bool
     ) -> None:
-        """Apply the active faults to new processes or namespaces, then emit a ``place`` event.
+        """Apply a node's active faults to its new processes or namespace, then report its location.
 
-        ``moved`` means that the node's namespace or addresses have changed, and ``reason`` describes the
-        change in the event. If the node ``is_faulted``, the event also reports how long it ran unfaulted.
+        ``moved`` means that the node's namespace or addresses have changed. ``reason`` describes the change
+        in the ``place`` event. ``is_faulted`` means that an active fault should affect the node. The event
+        then also reports how long the node ran without that fault.
         """
         polled_at = self._checked_at.get(node.name)
         start_times = [start_time(member) for member in new_members]
         unfaulted_since = min(start_times, default=polled_at or now())
         if moved and polled_at:  # a move cannot predate the last poll, even if the process is older
             unfaulted_since = max(polled_at, unfaulted_since)
-        # Count the unfinished steps, including this call. The last one emits the event.
+        # Some of the steps below finish later, and the event must wait for all of them. ``pending`` counts
+        # the unfinished steps. It starts at 1 for this method itself, which finishes on its last line.
         pending = 1
 
         def step_done(_: object = None) -> None:
             nonlocal pending
             pending -= 1
             if not pending:
-                self._emit_location(node, reason, max(0.0, now() - unfaulted_since) if is_faulted else 0.0)
+                unfaulted_s = max(0.0, now() - unfaulted_since) if is_faulted else 0.0
+                self._emit_location(node, reason, unfaulted_s)
 
         # Kill or pause the new processes, unless the node is already being signalled or started.
         is_busy = node.task is not None or node.starting

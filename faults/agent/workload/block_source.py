@@ -41,20 +41,25 @@ class BlockSource:
     def __init__(
         self, loop: MonitorLoop, asker: QueryRouter, described: Mapping[str, Any], timeout: float
     ) -> None:
-        """Prepare the block query in the settings ``described``, to be sent through the router ``asker``."""
+        """Prepare the queries that fetch a node's blocks, which the router ``asker`` will send.
+
+        ``described`` has the settings of the block query. For a node that serves blocks only by hash, its
+        ``hash`` is a second request, which returns the hash for a height.
+        """
         self._loop, self._router, self._timeout = loop, asker, max(timeout, _MIN_TIMEOUT_S)
-        # A block as a whole is not compared with an expected ``value``.
+        # Clear ``value``, because a whole block is fetched, and not compared with an expected value.
         described = {**described, "key": described.get("node"), "value": None}
         self._entry = Entry(described)
         hash_request = described.get("hash")
         self._hash_entry = Entry({**described, "post": hash_request}) if hash_request is not None else None
         """The request for a block's hash, if blocks are fetched by hash."""
         self.node = self._entry.node
-        if not (self._entry.by_height and (self._hash_entry is None or self._hash_entry.by_height)):
+        all_use_height = self._entry.by_height and (self._hash_entry is None or self._hash_entry.by_height)
+        if not all_use_height:
             raise Refused(f"node {self.node}: the query that reads blocks must contain $height")
-        parts = [described.get(part) for part in ("path", "post", "body", "command")]
+        query_parts = [described.get(part) for part in ("path", "post", "body", "command")]
         # A query that contains ``0x$height`` needs the height in hexadecimal.
-        self._in_hex = f"0x{HEIGHT}" in json.dumps(parts)
+        self._in_hex = f"0x{HEIGHT}" in json.dumps(query_parts)
         # ``finding`` marks the requests as lookups, for which a refusal means "not found".
         self._classifier = ResponseClassifier(described, finding=True)
         self._hash_classifier = ResponseClassifier({"rpc": True}, finding=True)
@@ -118,15 +123,18 @@ class BlockSource:
 
 
 def _to_reply(result: QueryResult, classifier: ResponseClassifier, sent_at: float) -> Reply:
-    """Classify the result of a block query as present, absent, an ambiguous error, or failed."""
+    """Classify the result of a block query.
+
+    - ``PRESENT``: the node returned the block.
+    - ``ABSENT``: the node says that it has no such block.
+    - ``ERROR``: the node returned an error that may mean either "no such block" or that it is unhealthy.
+    - ``FAILED``: the request failed, which says nothing about the block.
+    """
     # Without an HTTP status, the request or command failed. Exit code 1 may also mean "no such block".
     if not result.status:
         return Reply(ERROR if result.code == 1 else FAILED, sent_at, why=result.why)
-    if (
-        result.status // 100 == 2
-        and len(result.body) < _MAX_NULL_BYTES
-        and result.body.strip() in (b"", b"null")
-    ):
+    is_success = result.status // 100 == 2
+    if is_success and len(result.body) < _MAX_NULL_BYTES and result.body.strip() in (b"", b"null"):
         return Reply(ABSENT, sent_at)
     kind, reason = classifier.judge(result.status, result.body)
     if kind == ACKED:
@@ -134,7 +142,7 @@ def _to_reply(result: QueryResult, classifier: ResponseClassifier, sent_at: floa
     # For a lookup, a refusal means "not found".
     if kind == REFUSED:
         return Reply(ABSENT, sent_at, why=reason)
-    if result.status // 100 != 2 and result.status not in _AMBIGUOUS_STATUSES:
+    if not is_success and result.status not in _AMBIGUOUS_STATUSES:
         return Reply(FAILED, sent_at, why=reason)
     # An error counts as an absent block only if its message says so.
     return Reply(ABSENT if _NO_BLOCK.search(reason) else ERROR, sent_at, why=reason)

@@ -31,7 +31,7 @@ def error_lines(run: Path) -> dict[str, list[str]]:
     nodes_with_fatal: dict[str, list[str]] = {}
     nodes_with_errors: dict[str, list[str]] = {}
     nodes_with_warnings: dict[str, list[str]] = {}
-    nodes, _ = _header(run)
+    nodes, _ = _nodes_and_programs(run)
     for node in nodes:
         fatal_lines, last_errors, warnings = _notable_lines(run / "logs" / f"{node}.log")
         if fatal_lines:
@@ -76,8 +76,11 @@ def _lines(log: Path) -> Iterator[str]:
         yield from (_UNPRINTABLE.sub("", line.rstrip()[:MAX_LINE_CHARS]) for line in stream)
 
 
-def _header(run: Path) -> tuple[list[str], list[str]]:
-    """Return a run's nodes, and a description of each of their programs."""
+def _nodes_and_programs(run: Path) -> tuple[list[str], list[str]]:
+    """Read a run's node names and one description per program from its journal.
+
+    Both lists are empty if the journal cannot be read.
+    """
     nodes: list[str] = []
     with suppress(JournalError, OSError):
         for event in Reader(run / "journal.jsonl"):
@@ -102,7 +105,7 @@ def upstream_report(finding: Counterexample, scenario_text: str, run: Path | Non
     ]
     programs: list[str] = []
     if run:
-        _, programs = _header(run)
+        _, programs = _nodes_and_programs(run)
     if programs:
         parts += ["## Versions", _fenced("\n".join(programs))]
         parts.append("If these are wrappers, add the version of the program that they start.")

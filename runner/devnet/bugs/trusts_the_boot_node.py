@@ -19,5 +19,7 @@ class TrustsTheBootNode(Core):
 
         The boot node itself still learns all addresses.
         """
-        if peers == dict(self.config.peers) or not self.config.peers:
+        are_configured_peers = peers == dict(self.config.peers)
+        is_boot_node = not self.config.peers  # only the boot node has no configured peers
+        if are_configured_peers or is_boot_node:
             super().learn(peers, first_hand=first_hand, store=store)

@@ -78,10 +78,11 @@ class TimelineRequests:
         }
 
     def _inject(self, message: Mapping[str, Any], reply: Reply) -> None:
-        """Add a client's steps to the timeline, and reply with the targets and end of the first one.
+        """Add a client's steps to the running timeline, and reply with the targets and end of the first one.
 
-        A step without ``at`` starts, or awaits its condition, from now. The client's times count from the
-        timeline time ``since_s``. Raises RequestRefused for a duplicate name or a start in the past.
+        The times in the steps count from the timeline time ``since_s``. A step without ``at`` starts as soon
+        as possible or, if it has ``when``, waits for that condition from now on. Raises RequestRefused for a
+        duplicate name or a start in the past.
         """
         live = self._live
         now, earliest_start = self._now(), self._earliest_start()
@@ -89,12 +90,14 @@ class TimelineRequests:
         since_s = float(message.get("since_s") or 0.0)
         used_names = {step.name for step in plan.scenario.timeline}
         used_names |= {occurrence.step for occurrence in live.watch.history.occurrences.values()}
-        steps = [_parse_step(raw_step) for raw_step in message.get("steps") or [message.get("step") or {}]]
+        raw_steps = message.get("steps") or [message.get("step") or {}]
+        steps = [_parse_step(raw_step) for raw_step in raw_steps]
         session_steps = self._session_steps(message)
         for step in steps:
             default_start = now if "when" in step else earliest_start
             step.setdefault("at", f"{default_start - since_s:.3f}s")
             _reserve_name(step, used_names)
+
         extended_plan = edits.with_steps(
             plan,
             steps,
@@ -106,9 +109,10 @@ class TimelineRequests:
         new_step_names = {step["name"] for step in steps}
         require_injectable(extended_plan, new_step_names, live.driver.network)
         _refuse_past_starts(extended_plan, new_step_names, now)
+
         live.switch_plan(extended_plan)
         session_steps |= new_step_names  # in place, so that the session records its new steps
-        live.scheduler.send_ahead()
+        live.scheduler.send_ahead()  # send the upcoming changes to the agents
         reply(_injection_reply(extended_plan, steps[0]["name"]))
 
     def _session_steps(self, message: Mapping[str, Any]) -> set[str]:
@@ -162,15 +166,16 @@ class TimelineRequests:
         self._defer(try_reply, reply)
 
     def _await(self, message: Mapping[str, Any], reply: Reply) -> None:
-        """Make the client wait: reply once the time ``at`` has come and the condition ``when`` holds.
+        """Make the client wait until a time has come and a condition holds, and then reply.
 
-        Both are optional keys of the message's ``step``. The client's times count from the timeline time
-        ``since_s``. Reply with an error if the condition is not met within the step's ``within``.
+        The message's ``step`` has the time in ``at`` (default: now), and the optional condition in ``when``.
+        ``at`` counts from the timeline time ``since_s``. Reply with an error if the condition is not met
+        within the step's ``within``.
         """
         live, name = self._live, "awaited"
         since_s = float(message.get("since_s") or 0.0)
         current_time = f"{self._now() - since_s:.3f}s"
-        # The wait is expressed as a step that does nothing, so that it is parsed like any other step.
+        # To parse these keys, put them in a step that does nothing. That step is never run.
         step = {"at": current_time, **message["step"], "name": name, "activity": IDLE}
         scenario = edits.scenario_with_steps(live.scheduler.plan, [step], since_s)
         awaited_step = scenario.timeline[-1]
@@ -181,11 +186,8 @@ class TimelineRequests:
             opens_s = opens_at(plan, name, live.triggers.genesis_s())
             if opens_s is None or now < opens_s:
                 return False
-            result = (
-                live.watch.evaluate(awaited_step.when, since=opens_s)
-                if awaited_step.when is not None
-                else None
-            )
+            condition = awaited_step.when
+            result = None if condition is None else live.watch.evaluate(condition, since=opens_s)
             if result is None or result.answer is Answer.HELD:
                 reply({"now_s": round(now, 3), "reason": result.reason if result else ""})
                 return True
@@ -197,22 +199,19 @@ class TimelineRequests:
         self._defer(try_reply, reply)
 
     def _heal(self, message: Mapping[str, Any], reply: Reply) -> None:
-        """End all active faults, and cancel the pending steps of the client session ``whose``.
+        """End all active faults, and reply once they have ended.
 
-        If the message lists ``steps``, cancel only those.
+        The pending steps of the client's session, whose ID is the message's ``whose``, are cancelled too. If
+        the message lists ``steps``, only those steps are ended or cancelled.
         """
         live, at = self._live, self._earliest_start()
+        plan = live.scheduler.plan
         if "steps" in message:
-            self._end_faults_and_reply(
-                edits.cancel_steps(live.scheduler.plan, message["steps"], at), at, reply
-            )
+            self._end_faults_and_reply(edits.cancel_steps(plan, message["steps"], at), at, reply)
             return
         session_steps = live.run_control.steps_by_session.get(str(message.get("whose")), set())
-        plan = (
-            edits.cancel_steps(live.scheduler.plan, session_steps, at)
-            if session_steps
-            else live.scheduler.plan
-        )
+        if session_steps:
+            plan = edits.cancel_steps(plan, session_steps, at)
         self._end_faults_and_reply(edits.end_faults(plan, at), at, reply)
 
     def _withdraw(self, message: Mapping[str, Any], reply: Reply) -> None:
@@ -243,7 +242,8 @@ class TimelineRequests:
             history = live.watch.history
             ends = [end for name in ended_names if (end := history.occurrences[name].end) is not None]
             # A fault has ended once the agents have reported a state change at its end time.
-            if all(history.model_timeline.near(end, TIME_TOLERANCE_S) for end in ends):
+            applied_changes = history.model_timeline
+            if all(applied_changes.near(end, TIME_TOLERANCE_S) for end in ends):
                 reply({"healed": ended_names})
                 return True
             return False
@@ -251,14 +251,15 @@ class TimelineRequests:
         self._defer(try_reply, reply)
 
     def _expect(self, message: Mapping[str, Any], reply: Reply) -> None:
-        """Reply with a scenario that has only the client's expectation, and when it can be judged.
+        """Tell a client how and when to judge its expectation; nothing is judged here.
 
-        If the message has no expectation, the scenario has none either, and the time applies to the faults.
-        ``closes_s`` is that time on the timeline, or None if it is not known yet.
+        The reply's ``scenario`` is the running scenario, with the message's ``expect`` as its only
+        expectation. ``closes_s`` is the timeline time from which it can be judged, or None if that is not
+        known yet. If the message has no expectation, ``closes_s`` is when the faults can be judged.
         """
         live = self._live
         plan = live.scheduler.plan
-        # Keeping the network clears the scheduler's faults, but the run's client still asks about them.
+        # After the run, the scheduler's plan no longer has the run's faults, which this client asks about.
         if live.run_control.is_externally_controlled and live.finished_plan is not None:
             plan = live.finished_plan
         expectations = [message["expect"]] if message.get("expect") else []
@@ -266,7 +267,7 @@ class TimelineRequests:
             {**plan.scenario.resolved, "abort": [], "expect": expectations}, "the expectation"
         )
         now = self._now()
-        # A kept network outlives its run, so only an externally controlled run is over for its client.
+        # The end of the run matters only to a client that controls it. Others go on using the network.
         is_over = live.has_ended and live.run_control.is_externally_controlled
         closes_s = now if is_over else judged_at(plan, scenario.expect, live.expected)
         reply({"scenario": scenario.resolved, "closes_s": closes_s, "now_s": now, "over": is_over})
@@ -274,7 +275,8 @@ class TimelineRequests:
     def _steady(self, message: Mapping[str, Any], reply: Reply) -> None:
         """Reply once the network is in its steady state.
 
-        The scenario defines that state before the timeline starts; afterwards the request's ``expect`` does.
+        Before the timeline starts, that is the scenario's own steady state. Afterwards, the client defines it
+        with the expectation in the message's ``expect``.
         """
         live = self._live
         requested_at = live.clock.now()
@@ -289,6 +291,7 @@ class TimelineRequests:
 
             self._defer(try_reply, reply)
             return
+        # To parse the client's expectation, load the scenario again with that as its only expectation.
         resolved = live.scheduler.plan.scenario.resolved
         scenario = edits.load_document(
             {**resolved, "abort": [], "expect": [message.get("expect")]}, "the expectation"
@@ -338,8 +341,11 @@ class TimelineRequests:
     def _begin(self, message: Mapping[str, Any], reply: Reply) -> None:
         """Allow the timeline to start, and reply once it has.
 
-        The reply's ``since_s`` is the timeline time from which the client's times count: 0 if the client
-        controls the whole run, and the current time if it joins a running network.
+        If the message has ``whose``, also open a client session with that ID. A session records the steps
+        that its client injects.
+
+        The reply's ``since_s`` is the timeline time from which the client's times count. It is 0 if the
+        client controls the whole run, and the current time if the client joins a running network.
         """
         live = self._live
         live.run_control.begin(live.clock.now())
@@ -348,10 +354,9 @@ class TimelineRequests:
             if live.clock.zero is None:  # the timeline has not started
                 self._refuse_if_over()
                 return False
-            # On a network that was kept after its run, earlier sessions may have left steps.
-            if live.finished_plan is not None:
-                self._forget_finished_steps()
-            # A message with ``whose`` opens a client session with that ID.
+            is_kept_after_run = live.finished_plan is not None
+            if is_kept_after_run:
+                self._forget_finished_steps()  # those of earlier sessions
             session = {}
             if "whose" in message:
                 session["whose"] = message["whose"]
@@ -363,33 +368,40 @@ class TimelineRequests:
         self._defer(try_reply, reply)
 
     def _forget_finished_steps(self) -> None:
-        """Drop finished steps when a new client session starts on a long-lived network."""
+        """Drop the finished steps of earlier client sessions from a long-lived network's plan.
+
+        A new session can then reuse their names. An ``anew`` event tells the judge to ignore their
+        occurrences.
+        """
         live = self._live
         old_plan = live.scheduler.plan
         # A step counts as finished only once the agents have applied its last change.
-        until_s = min(live.scheduler.begun_until, live.clock.timeline())
+        applied_until_s = live.scheduler.begun_until
+        until_s = min(applied_until_s, live.clock.timeline())
         pruned_plan = edits.prune_finished(old_plan, until_s)
-        dropped_steps = {step.name for step in old_plan.scenario.timeline} - {
-            step.name for step in pruned_plan.scenario.timeline
-        }
+        old_steps = {step.name for step in old_plan.scenario.timeline}
+        kept_steps = {step.name for step in pruned_plan.scenario.timeline}
         step_by_occurrence = {
             occurrence.name: occurrence.step for occurrence in live.watch.history.occurrences.values()
         }
-        remaining_steps = {occurrence.step for occurrence in pruned_plan.occurrences}
+        steps_with_occurrences = {occurrence.step for occurrence in pruned_plan.occurrences}
         dropped_occurrences = [
-            name for name, step in step_by_occurrence.items() if step not in remaining_steps
+            name for name, step in step_by_occurrence.items() if step not in steps_with_occurrences
         ]
         live.scheduler.set_plan(pruned_plan)
-        live.triggers.forget(dropped_steps)
+        live.triggers.forget(old_steps - kept_steps)
         live.reachability.forget(dropped_occurrences)
         emit(live.write, AnewEvent, forgotten=dropped_occurrences)
 
     def _finish(self, message: Mapping[str, Any], reply: Reply) -> None:
         """End an externally controlled run, and reply once it is healed and judged. Its network stays up.
 
-        The message's keys are all optional. ``why`` marks the run as interrupted, with that reason.
-        ``failed`` lists the reasons why the run is inconclusive. ``expect`` lists the expectations added
-        during the run, and ``skipped`` omits the scenario's own expectations.
+        The message may have these keys:
+
+        - ``why``: the reason for which the client was interrupted.
+        - ``failed``: the client's failures, which make the run inconclusive.
+        - ``expect``: the expectations that the client added during the run.
+        - ``skipped``: if true, the scenario's own expectations are not judged.
         """
         live = self._live
         if not live.run_control.is_externally_controlled:
@@ -399,6 +411,7 @@ class TimelineRequests:
         interrupt_reason = str(message.get("why") or "")
         failure_reasons = "; ".join(map(str, message.get("failed") or ()))
         if not live.has_ended:
+            # Judge what really ran: the steps with their actual durations, and the added expectations.
             scenario = edits.with_actual_durations(live.scheduler.plan)
             added_expectations = message.get("expect") or ()
             live.scenario_to_judge = edits.with_expectations(
@@ -412,7 +425,7 @@ class TimelineRequests:
         elif failure_reasons:
             live.end("abort", failure_reasons)
         else:
-            live.end("plan", "")
+            live.end("plan", "")  # a regular end
 
         def try_reply() -> bool:
             is_finished = live.finished_plan is not None
@@ -490,7 +503,11 @@ def _refuse_past_starts(plan: Plan, step_names: Collection[str], now: float) -> 
 
 
 def _injection_reply(plan: Plan, step: str) -> dict[str, Any]:
-    """Describe a newly injected step."""
+    """Build the reply to ``inject``: the name, targets and end time of the step's first occurrence.
+
+    The name has the key ``trial``. A step that is not scheduled yet has no occurrence. The reply then names
+    the step itself, and ``waits`` says what it is waiting for.
+    """
     occurrence = next((occurrence for occurrence in plan.occurrences if occurrence.step == step), None)
     if occurrence is None:
         return {"trial": step, "targets": [], "ends_s": None, "waits": why_open(plan, step)}

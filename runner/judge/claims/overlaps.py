@@ -34,30 +34,33 @@ def overtaken_upgrade(
 def _data_changes(
     index: JournalIndex, node: str, version: str, span: tuple[float, float]
 ) -> Iterator[tuple[AppliedState, str]]:
-    """Yield each change that wipes the node or switches it away from ``version``, with a description.
+    """Yield each change within ``span`` that wipes the node or switches it away from ``version``.
 
-    Only changes in the time range ``span`` count.
+    Each change comes with a phrase for messages, such as "be wiped" or "switch to v3".
     """
     start, end = span
-    was_wiped = False
+    previous_state_wipes = False
     previous_version = None
     for change in index.model_timeline.changes:
         current_version = change.state.get("versions", {}).get(node)
         if start - _SAME_INSTANT_S <= change.scheduled_at <= end + _SAME_INSTANT_S:
-            if node in change.wiped() and not was_wiped:
+            if node in change.wiped() and not previous_state_wipes:
                 yield change, "be wiped"
             elif previous_version == version and current_version not in (None, version):
                 yield change, f"switch to {current_version}"
-        # Every state during a kill repeats its wipe, but only the first one removes data.
-        was_wiped = bool(change.state.get("status", {}).get(node, {}).get("wipe"))
+        # After a kill with a wipe, each state has the ``wipe`` flag for as long as the node stays down. Only
+        # the first of those states removes data.
+        node_status = change.state.get("status", {}).get(node, {})
+        previous_state_wipes = bool(node_status.get("wipe"))
         previous_version = current_version
 
 
 def early_restart(index: JournalIndex, node: str, due: float) -> str:
-    """Explain that a node's restart was ``due`` while its container was still being replaced.
+    """Explain that a restart came too early, while the node's container was being replaced; or return "".
 
-    A wipe or an upgrade can replace the container. Return an empty string if no replacement had begun by
-    ``due`` (run clock), or if the node had started again since the latest one began.
+    A wipe or an upgrade can replace the container. For example, a wipe begins at 10 s and the node starts
+    again at 15 s. A restart that is ``due`` at 12 s then has no process to restart. ``due`` is on the run
+    clock.
     """
     # An event that is not ``done`` marks the beginning of a replacement.
     begun_replacements = [
@@ -70,10 +73,11 @@ def early_restart(index: JournalIndex, node: str, due: float) -> str:
         for event in index.lifecycle_events
         if event["event"] == "started" and event.get("node") == node
     ]
-    # A node that had never started is exempt: the first start of a node that waits for a step is also
-    # journaled as a replacement.
     last_process_start = max((t for t in process_start_times if t <= due), default=None)
-    if not begun_replacements or last_process_start is None:
+    if not begun_replacements:
+        return ""
+    # If the node had never run, the replacement is only its first start, which a step requested.
+    if last_process_start is None:
         return ""
     replacement = begun_replacements[-1]
     if last_process_start >= replacement["t"]:  # the node is already back from it

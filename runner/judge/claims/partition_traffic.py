@@ -49,10 +49,11 @@ class PartitionTraffic:
         unix: Iterable[Sequence[str]] = (),
         together: Iterable[Sequence[str]] = (),
     ) -> None:
-        """Record the sample taken at ``at``.
+        """Add the sample taken at ``at``, and note which connections carried data since the previous one.
 
-        ``unix`` lists node pairs connected by a Unix socket, and ``together`` those that share a network
-        namespace.
+        Each item of ``streams`` is a connection across the partition: [node, node, connection ID, bytes
+        acknowledged so far]. ``unix`` lists the node pairs that are connected by a Unix socket, and
+        ``together`` those that share a network namespace.
         """
         self._connected_before |= {(a, b) for a, b, _ in self._last_acked_bytes}
         self._unix_socket_pairs |= {(a, b) for a, b in unix}
@@ -64,7 +65,8 @@ class PartitionTraffic:
             else:
                 self._idle.add(key)
         self._last_acked_bytes = acked_bytes
-        self._first_sample_at = at if self._first_sample_at is None else self._first_sample_at
+        if self._first_sample_at is None:
+            self._first_sample_at = at
         self._last_sample_at = at
 
     def journal_fields(self, through_nat: Sequence[tuple[str, str, str]] = ()) -> dict[str, Any]:
@@ -82,14 +84,17 @@ class PartitionTraffic:
         }
 
     def _bypasses(self) -> list[tuple[str, str, str]]:
-        """Return the pairs whose traffic may bypass the partition, with the reasons.
+        """Return (node, node, reason) for each pair whose traffic may bypass the partition.
 
-        In a shared network namespace, a packet may use any local address. Only a stalled connection shows
-        that the partition affects the nodes themselves.
+        A partition cannot block a Unix socket. It may also miss two nodes that share a network namespace,
+        because they can use any local address. Such a pair is listed unless a connection between its nodes
+        was sampled, since the samples then show whether the partition stopped its traffic.
         """
         never_connected = {
-            (a, b) for a, b in self._same_namespace_pairs if not {(a, b), (b, a)} & self._connected_before
+            (a, b)
+            for a, b in self._same_namespace_pairs
+            if (a, b) not in self._connected_before and (b, a) not in self._connected_before
         }
-        return [(a, b, UNIX) for a, b in sorted(self._unix_socket_pairs)] + [
-            (a, b, SHARED_NAMESPACE) for a, b in sorted(never_connected - self._unix_socket_pairs)
-        ]
+        bypasses = [(a, b, UNIX) for a, b in sorted(self._unix_socket_pairs)]
+        bypasses += [(a, b, SHARED_NAMESPACE) for a, b in sorted(never_connected - self._unix_socket_pairs)]
+        return bypasses

@@ -58,19 +58,15 @@ class Outages:
     def hides(self, host: str, t: float) -> Outage | None:
         """Return the outage that makes a host's nodes unobservable at ``t``, if any.
 
-        Iterating over ``self`` skips temporary losses of the agent connection. They hide nothing, because the
-        agent's events are delivered later.
+        A temporary loss of the connection to the agent does not count, because the agent's events are
+        delivered later.
         """
-        return next(
-            (
-                outage
-                for outage in self
-                if outage.host == host
-                and outage.since <= t
-                and (outage.reconnected_at is None or t < outage.reconnected_at)
-            ),
-            None,
-        )
+        for outage in self:  # this iteration skips temporary connection losses
+            if outage.host != host:
+                continue
+            if outage.since <= t and (outage.reconnected_at is None or t < outage.reconnected_at):
+                return outage
+        return None
 
     def excuses(self, t: float) -> Outage | None:
         """Return a host loss up to ``t``, if any. It may affect the network for the rest of the run."""
@@ -87,16 +83,20 @@ class UnlocatedNodes:
         self._missing: dict[str, tuple[float, str, str]] = {}
 
     def record(self, event: ProblemEvent | PlaceEvent) -> None:
-        """Mark a node as missing on an ``unseen`` problem event, and as found on a ``place`` event."""
+        """Update the missing nodes from one event.
+
+        A ``problem`` event with the flag ``unseen`` reports that a node is missing. Only the first such
+        report is kept. A ``place`` event reports a node's location, and may show that the node has been
+        found.
+        """
         node = event.get("node")
         if event["event"] == "problem":
             if node and event.get("unseen"):
-                self._missing.setdefault(
-                    node, (float(event["t"]), str(event.get("host")), str(event["text"]))
-                )
+                since, host, reason = float(event["t"]), str(event.get("host")), str(event["text"])
+                self._missing.setdefault(node, (since, host, reason))
         elif node in self._missing:
             _, missing_on_host, _ = self._missing[node]
-            # The node is found once it has processes, or is reported by the host that had lost it.
+            # The node is found once it has processes, or once the host that missed it reports its location.
             if event.get("pids") or event.get("host") == missing_on_host:
                 del self._missing[node]
 

@@ -121,21 +121,21 @@ class JournalIndex(Timeline):
         )
 
     def settle(self) -> None:
-        """Finalize the index after the last event.
-
-        Observations of unreachable nodes are cut off at the outage, so that they are not extrapolated.
-        """
+        """Complete the index after the last event, with the results that need the whole journal."""
+        # Do not assume that a lost node stayed as it was last seen.
         self._drop_unobservable_samples()
         self._end_unobservable_heartbeats()
-        problems = (event for event in self.problems if self.end is None or event["t"] <= self.end["t"])
         # Find the stop and start commands that failed before the run ended.
+        problems = (event for event in self.problems if self.end is None or event["t"] <= self.end["t"])
         self.commands = list(
             failed_commands(problems, self.lifecycle_events, self.model_timeline, self.processes)
         )
+        # The results of probes count only until observation ended.
         for replies in self.replies.values():
             replies.until = self.closed
-        # Give the workloads the faults' periods, and the periods in which each node need not serve reads.
+        # Tell the workloads when the faults were active.
         workload_writes.finalize(self.loads, self.occurrences.values(), self.begun, self.closed)
+        # Tell them when each node need not serve reads, such as while it was stopped.
         workload_writes.excuse(
             self.loads, self.model_timeline, self.header, self.lifecycle_events, self.ready_times
         )
@@ -171,14 +171,15 @@ class JournalIndex(Timeline):
                 transitions[:] = [*before_loss, (lost_at, None)]
 
     def waits_for_no_node(self) -> bool:
-        """Return whether no restarted node still has to confirm its version.
+        """Return whether no restarted node has yet to confirm its version.
 
-        If True, the index needs a sample's node entries only if they contain a version, so the journal reader
-        may skip the others.
+        The journal reader uses this to save time. While it is True, the reader may skip the node entries of
+        samples that contain no version. Otherwise the index needs all entries, because any response of a
+        restarted node confirms its version.
         """
-        # ``_version_due`` has the nodes that started and have not reported a version since. Only those that
-        # reported one earlier (``reports``) have a version to confirm.
-        return self.reports.keys().isdisjoint(self._version_due)
+        nodes_with_known_version = self.reports.keys()
+        started_but_unconfirmed = self._version_due
+        return nodes_with_known_version.isdisjoint(started_but_unconfirmed)
 
     def feed(self, event: Event) -> None:
         """Index one event: add it to the collections for its kind, and call the method ``_KIND``, if any."""
@@ -275,17 +276,20 @@ class JournalIndex(Timeline):
         self.samples.append(t)
         for node, entry in (event.get("nodes") or {}).items():
             facts = entry.get("facts") or {}
+            # A node in ``_version_due`` has started, and has not confirmed its version since.
             if "version" in facts or node in self._version_due:
                 self._record_version(t, node, facts)
         self._record_processes(t, event)
         self._record_reachability_scan(t, event)
 
     def _record_reachability_scan(self, t: float, event: SampleEvent) -> None:
-        """Record the reachability scan to which the sample at ``t`` refers, unless it is already known."""
-        # ``swept`` is the time of the latest reachability scan, which probes all pairs of nodes.
+        """Record the reachability scan that belongs to the sample at ``t``, unless it is already recorded.
+
+        Only a small network on one host is scanned with each sample. In other networks, a sample's
+        reachability is inferred from heartbeats. It is then ignored here, because the heartbeats are evidence
+        themselves.
+        """
         scan_time = float(event.get("swept", t))
-        # A large or multi-host network is not scanned with each sample. Its reachability is inferred from
-        # heartbeats, which already count as evidence.
         if len(self.nodes) > MAX_NODES_SCANNED_PER_SAMPLE or len({node.host for node in self.nodes}) > 1:
             return
         # A sample has the scan's result (``reach``) only if it changed.
@@ -299,19 +303,20 @@ class JournalIndex(Timeline):
     def _record_processes(self, t: float, event: SampleEvent) -> None:
         """Record the nodes' process states from the sample at ``t``.
 
-        A sample that names a ``host`` covers only that host's nodes. ``born`` is the start time of a node's
-        oldest process.
+        A sample lists only the nodes whose process state or start time (``born``) has changed. The sample
+        times are therefore stored once per host, and a node's ``ProcessSamples`` stores only its changes. A
+        sample that names a ``host`` covers only that host, and any other sample covers all hosts.
         """
         states, start_times = event.get("processes") or {}, event.get("born") or {}
+        sampled_host = event.get("host")
         for host, times in self._process_sample_times.items():
-            if event.get("host") in (None, host):
+            if sampled_host in (None, host):
                 times.append(t)
-        # A sample lists only the nodes whose process state or start time changed.
         changed = states.keys() | start_times.keys()
         if not changed:
             return
         for node in self.nodes:
-            if node.name not in changed or event.get("host") not in (None, node.host):
+            if node.name not in changed or sampled_host not in (None, node.host):
                 continue
             samples = self.sampled_processes.get(node.name)
             if samples is None:
@@ -320,21 +325,24 @@ class JournalIndex(Timeline):
                 samples = self.sampled_processes[node.name] = ProcessSamples(
                     self._process_sample_times[node.host]
                 )
-            samples.add(states.get(node.name), start_times.get(node.name, samples.born))
+            previous_start_time = samples.born
+            samples.add(states.get(node.name), start_times.get(node.name, previous_start_time))
 
     def _record_version(self, t: float, node: str, facts: Mapping[str, Any]) -> None:
-        """Append a node's version to ``reports`` if it has changed, or is the first since the node started.
+        """Record the version that a node reports at ``t``, if it is new or is the first since a start.
 
-        ``facts`` are the node's changed facts in the sample at ``t``. If they lack the version, any other
-        fact shows that the node responded, and so confirms the previous version. ``_version_due`` has, for
-        each started node, the time from which its responses come from the new process.
+        ``facts`` has only the facts that changed in this sample. A node that restarts with the same version
+        therefore lists no version. Any other fact shows that the node has responded, and so confirms its
+        previous version.
         """
         reports = self.reports.get(node)
         _, last_version = reports[-1] if reports else (None, None)
         version = facts.get("version", last_version if facts else None)
         if version is None:
             return
-        is_first_since_start = t >= self._version_due.get(node, float("inf"))
+        # After a start, responses are known to come from the new process only from this time on.
+        new_process_responds_from = self._version_due.get(node, float("inf"))
+        is_first_since_start = t >= new_process_responds_from
         if str(version) != last_version or is_first_since_start:
             self.reports.setdefault(node, []).append((t, str(version)))
             if is_first_since_start:
@@ -428,7 +436,11 @@ class JournalIndex(Timeline):
 
     @property
     def closed(self) -> float:
-        """The end of observation: an unplanned heal, else the end of the run or of the journal."""
+        """The time until which observations count as evidence.
+
+        That is normally the end of the run. If the faults were healed ahead of the plan, it is the time of
+        that heal.
+        """
         for event in self.heals:
             if event.get("why") != "plan":
                 return float(event["t"])

@@ -32,7 +32,11 @@ class ReportedGraphTracker:
     def update(
         self, nodes: Mapping[str, NodeView], facts: Iterable[str], t: float = 0.0
     ) -> Mapping[str, ReportedGraph]:
-        """Return the graphs of the sample at ``t``. ``facts`` names all facts that any node has reported."""
+        """Rebuild the peer graphs from the peer lists in the sample at ``t``, and return them by name.
+
+        ``facts`` names all facts that any node has reported. A fact for a peer list, or for the error of its
+        query, has the name of its graph after a colon.
+        """
         graph_names = sorted(
             {fact.partition(":")[2] for fact in facts if fact.startswith((PREFIX, ERROR_PREFIX))}
         )
@@ -46,6 +50,7 @@ class ReportedGraphTracker:
                 # A pair is one-sided if only one of its nodes lists the other. Keep the time when that began.
                 one_sided_since = previous_graph.one_sided if previous_graph else {}
                 one_sided = {pair: one_sided_since.get(pair, t) for pair in _one_sided_pairs(graph)}
+                # Build a new dict, so that the results of earlier calls do not change.
                 self._graphs = {**self._graphs, name: replace(graph, one_sided=one_sided)}
         return self._graphs
 
@@ -67,8 +72,9 @@ class ReportedGraphTracker:
     def _graph(self, graph: str, live: list[NodeView]) -> ReportedGraph:
         """Build the peer graph named ``graph`` from the peer lists that the ``live`` nodes report.
 
-        Until some entry of this graph has matched a node, Seatrial may be unable to map its peer IDs at all.
-        A list of only unmatched peers then counts as unknown rather than empty.
+        A list may contain only peers that match no node. If an entry of this graph has ever matched a node,
+        those peers are taken to be outside the network, and the list counts as empty. Otherwise Seatrial may
+        not understand the peer IDs at all, so the node's peers count as unknown.
         """
         # Node → the set of its peers, or a string that says why they are unknown.
         peers_by_node = {node.name: self._peers(graph, node) for node in live}
@@ -77,10 +83,9 @@ class ReportedGraphTracker:
                 if not peers_by_node[node.name] and (text := node.facts[list_fact(graph)]):
                     example = text.split()[0][:80]
                     peers_by_node[node.name] = f"lists only peers that match no node, such as {example!r}"
-        return ReportedGraph(
-            {node: peers for node, peers in peers_by_node.items() if not isinstance(peers, str)},
-            {node: reason for node, reason in peers_by_node.items() if isinstance(reason, str)},
-        )
+        known_peers = {name: peers for name, peers in peers_by_node.items() if not isinstance(peers, str)}
+        unknown_reasons = {name: reason for name, reason in peers_by_node.items() if isinstance(reason, str)}
+        return ReportedGraph(known_peers, unknown_reasons)
 
     def _peers(self, graph: str, node: NodeView) -> frozenset[str] | str:
         """Return the nodes that a node lists, or the reason why they are unknown."""

@@ -119,9 +119,14 @@ class ComposeStorage:
             mount["bind"] = {**mount.get("bind", {}), "create_host_path": False}
 
     def wipe(self, removed: Container, others: Iterable[Container]) -> Replacement:
-        """Reset the storage of a removed container, unless other containers mount it. Raises OSError."""
+        """Wipe the writable mounts of a removed container, and report whether all its data is gone.
+
+        A mount is left alone if it belongs to the host, or if a container in ``others`` uses it. The result's
+        ``wiped`` is then None, because the node may still have data there. Raises OSError.
+        """
         other_sources = [Path(mount.source) for other in others for mount in other.mounts]
-        wiped, shared = ["its container"], []
+        wiped = ["its container"]  # for the message: the container's own files are always gone
+        shared = []
         for mount in removed.mounts:
             source = Path(mount.source)
             # The deployment owns its volumes and its copies of bind mounts. Other paths are the host's.
@@ -137,7 +142,7 @@ class ComposeStorage:
                 wiped.append(mount.target)
         if shared:
             return Replacement(
-                wiped=None,  # unknown
+                wiped=None,
                 why=f"{', '.join(shared)} is shared with another container or the host, and was not wiped",
             )
         return Replacement(wiped=True, why=f"{' and '.join(wiped)} replaced")

@@ -40,15 +40,19 @@ def with_name(network: Network, name: str) -> Network:
 
 
 def is_isolated(network: Network) -> bool:
-    """Return whether each trial deploys nodes that no other trial can select."""
+    """Return whether each trial deploys its own nodes, which no other trial can select.
+
+    That is so if the back end generates a project or namespace for each trial. It is also so if the driver
+    settings, or the selectors of all groups, contain ``$deployment``, which differs between trials.
+    """
     if network.deploy is None:
         return False
-    # A setting or selector (``find``) that changes on expansion refers to ``$deployment``. Any name will do.
+    # A value contains ``$deployment`` if expanding that variable changes it. Any name will do for this test.
     expanded = with_name(network, "")
-    selectors_differ = all(
+    all_selectors_use_name = all(
         expanded_group.find != group.find
         for expanded_group, group in zip(expanded.groups, network.groups, strict=True)
     )
-    # Either the back end generates a project or namespace for each trial, or the driver settings (``place``)
-    # or all groups' selectors contain the deployment's name.
-    return bool(network.deploy.backend.generated) or expanded.place != network.place or selectors_differ
+    driver_settings_use_name = expanded.place != network.place
+    backend_isolates_trials = bool(network.deploy.backend.generated)
+    return backend_isolates_trials or driver_settings_use_name or all_selectors_use_name

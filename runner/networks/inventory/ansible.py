@@ -42,10 +42,13 @@ def read(text: str) -> list[Host]:
 
 
 def parse(text: str, files: VariableFiles) -> tuple[list[Host], dict[str, str]]:
-    """Parse an inventory; return all hosts, and the reason for each host whose settings are unusable.
+    """Parse an inventory in any of the three formats.
 
-    ``files`` provides ``group_vars`` and ``host_vars``. Raises InventoryError; for a script or a plugin
-    configuration, UnsafeInventory.
+    Return all hosts, and a mapping from each host whose settings are unusable to the reason. ``files``
+    provides ``group_vars`` and ``host_vars``.
+
+    Raises InventoryError. A dynamic inventory, which is a script or a plugin configuration, raises
+    UnsafeInventory.
     """
     inventory = _Inventory()
     if text.startswith("#!"):
@@ -59,14 +62,19 @@ def parse(text: str, files: VariableFiles) -> tuple[list[Host], dict[str, str]]:
     if isinstance(data.get("plugin"), str):
         raise UnsafeInventory(_DYNAMIC)
     if "_meta" in data:  # the output of ``ansible-inventory --list``
-        data, files = _from_listing(data), VariableFiles(None)  # Ansible has applied the variable files
+        data = _from_listing(data)
+        files = VariableFiles(None)  # read no variable files: Ansible has already applied them
     for name, group in data.items():
         _read_yaml(str(name), group, inventory)
     return resolve_hosts(inventory.groups, inventory.host_variables, files)
 
 
 def _from_listing(data: dict[str, Any]) -> dict[str, Any]:
-    """Convert the output of ``ansible-inventory --list`` to the YAML format."""
+    """Convert the output of ``ansible-inventory --list`` to the structure of a YAML inventory.
+
+    The listing has lists of names, and keeps all host variables under ``_meta``. In a YAML inventory, a
+    group's ``hosts`` maps each name to its variables, and ``children`` is a mapping too.
+    """
 
     def unwrap(value: Any) -> Any:
         """Remove the wrapper with which Ansible marks a string that must not be treated as a template."""
@@ -77,27 +85,31 @@ def _from_listing(data: dict[str, Any]) -> dict[str, Any]:
             host_name: {key: unwrap(raw_value) for key, raw_value in variables.items()}
             for host_name, variables in data["_meta"]["hostvars"].items()
         }
-        return {
-            name: {
-                "hosts": {unwrap(host): hostvars.get(unwrap(host)) for host in group.get("hosts", ())},
-                "children": dict.fromkeys(map(unwrap, group.get("children", ()))),
+        groups: dict[str, Any] = {}
+        for name in sorted(data, key=lambda group_name: group_name != ALL):  # the group ``all`` first
+            if name == "_meta":
+                continue
+            group = data[name]
+            hosts = [unwrap(host) for host in group.get("hosts", ())]
+            children = [unwrap(child) for child in group.get("children", ())]
+            groups[name] = {
+                "hosts": {host: hostvars.get(host) for host in hosts},
+                "children": dict.fromkeys(children),
                 "vars": group.get("vars"),
             }
-            for name, group in sorted(data.items(), key=lambda item: item[0] != ALL)  # ``all`` first
-            if name != "_meta"
-        }
+        return groups
     except (AttributeError, KeyError, TypeError):
         raise InventoryError("it has '_meta', but is not the output of 'ansible-inventory --list'") from None
 
 
 def _is_ini(text: str) -> bool:
-    """Return whether an inventory is INI, judging by its first line that is neither empty nor a comment.
-
-    YAML and JSON begin with ``group:``, a document marker, a directive or a brace.
-    """
+    """Return whether an inventory is INI, judging by its first line that is neither empty nor a comment."""
     lines = (line.strip() for line in text.splitlines())
     first = next((line for line in lines if line and line[0] not in "#;"), "")
-    return not (first.startswith(("---", "{", "%")) or re.fullmatch(r"[^\s\[=]+:(?:\s.*)?", first))
+    if first.startswith(("---", "{", "%")):  # a YAML document marker, a JSON object or a YAML directive
+        return False
+    yaml_key = re.fullmatch(r"[^\s\[=]+:(?:\s.*)?", first)  # such as "all:", but not "host:22"
+    return yaml_key is None
 
 
 def _read_ini(text: str, inventory: _Inventory) -> None:
@@ -203,38 +215,46 @@ class _Inventory:
             raise UnsafeInventory(f"its {len(self.host_variables):,} hosts exceed the limit of {MAX_HOSTS:,}")
 
     def _expand(self, pattern: str) -> Iterator[str]:
-        """Expand ``chain-[01:20]`` to twenty names, ``db-[a:c]`` to three. Raises InventoryError."""
+        """Expand a host pattern: ``chain-[01:20]`` gives twenty names, and ``db-[a:c]`` gives three.
+
+        The names are counted before they are built, so that a huge pattern cannot exhaust the memory. Raises
+        InventoryError.
+        """
         if len(pattern) > _MAX_PATTERN:
             raise UnsafeInventory(f"'{pattern[:40]}…' is too long for a host name")
-        # ``parts`` alternates between literal text and a range's values. ``count`` is the size of their
-        # product, which is checked before any name is built.
+        # The alternatives for each part of a name, such as [["db-"], ["a", "b", "c"]].
         parts: list[list[str]] = []
-        count = 1
-        consumed = 0
+        name_count = 1
+        consumed = 0  # the length of the pattern that is already in ``parts``
         for match in _RANGE.finditer(pattern):
             literal = pattern[consumed : match.start()]
             values = list(islice(_expand_range(match), MAX_HOSTS + 1))
             parts += [[literal], values]
-            count *= len(values)
+            name_count *= len(values)
             consumed = match.end()
-            if count > MAX_HOSTS:
+            if name_count > MAX_HOSTS:
                 raise UnsafeInventory(
                     f"'{pattern}' exceeds the limit of {MAX_HOSTS:,} hosts: narrow the range"
                 )
-        # An empty range makes the product zero, but the other ranges were expanded and still count.
-        self._entries += max(count, *map(len, parts), 1)
+        # Add this pattern to the inventory's total. With an empty range it has no names, but expanding its
+        # other ranges still took work, so count at least the longest range.
+        self._entries += max(name_count, *map(len, parts), 1)
         if self._entries > MAX_ENTRIES:
             raise UnsafeInventory(f"its groups exceed the limit of {MAX_ENTRIES:,} entries at '{pattern}'")
-        return map("".join, product(*parts, [pattern[consumed:]]))
+        suffix = pattern[consumed:]
+        return map("".join, product(*parts, [suffix]))
 
 
 def _expand_range(match: re.Match[str]) -> Iterable[str]:
-    """Expand a range such as ``[01:20]``, ``[1:9:2]`` or ``[a:f]``. Raises InventoryError."""
+    """Expand a matched range ``[FIRST:LAST:STEP]``, such as ``[01:20]``, ``[1:9:2]`` or ``[a:f]``.
+
+    FIRST defaults to 0, and STEP to 1. Raises InventoryError.
+    """
     first, last, step = match[1] or "0", match[2], int(match[3] or 1)
     # A step of 0 falls through to the error.
     if step and first.isdecimal() and last.isdecimal():
         width = len(first) if first.startswith("0") else 0  # a leading zero asks for padding
         return (str(i).zfill(width) for i in range(int(first), int(last) + 1, step))
-    if step and len(first) == len(last) == 1:
+    if step and len(first) == len(last) == 1:  # a range of letters
         return map(chr, range(ord(first), ord(last) + 1, step))
     raise InventoryError(f"'{match.string}' is not a valid host range: write [1:20] or [a:f]")

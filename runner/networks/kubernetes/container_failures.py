@@ -90,26 +90,22 @@ class ContainerFailures:
         self._signalled[pod_uid, container] |= {identity}
 
     def update_pod(self, item: Json, is_deleted: bool) -> None:
-        """Record the new failures of a pod's containers, other than nodes, from its latest status.
+        """Process a pod's latest status: record the new failures of its containers that are not nodes.
 
-        The status is kept until the pod is deleted, and its timestamps are passed to the teardown clock.
+        ``item`` is the pod's JSON. It is kept until the pod is deleted, for later queries such as
+        ``unfinished``.
         """
         pod = pods.read(item)
         if pod.name.startswith(PULL_POD_PREFIX):
             return
         self._pods[pod.uid] = item
-        self._teardown.observe(item)
+        self._teardown.observe(item)  # it tracks the timestamps in the status
         self._record_creation(item["metadata"])
         non_nodes = list(self._non_node_containers(item))
         for container, spec, status in non_nodes:
             self._update_container(item, pod, container, spec, status)
-        # An eviction or other disruption fails the pod's unfinished containers, once for each pod.
-        cause = "" if self._teardown.has_begun else self._disruption_cause(item)
-        if cause and pod.uid not in self._disrupted:
-            self._disrupted.add(pod.uid)
-            for container, _, status in non_nodes:
-                if container.kind != "init" and not _has_succeeded(status):
-                    self._record_failure(container, code=None, text=cause)
+        if not self._teardown.has_begun:
+            self._record_disruption(item, pod.uid, non_nodes)
         job_uid = _job_uid(item)
         has_succeeded = item.get("status", {}).get("phase") == "Succeeded" and not self._teardown.has_begun
         # Without the permission to watch Jobs, a pod's success stands for its Job's.
@@ -118,37 +114,57 @@ class ContainerFailures:
         if is_deleted:
             del self._pods[pod.uid]
 
+    def _record_disruption(
+        self, item: Json, pod_uid: str, non_nodes: Sequence[tuple[Container, Json, Json]]
+    ) -> None:
+        """If the pod ``item`` was disrupted, such as by an eviction, record its containers as failed.
+
+        This is done once per pod. ``non_nodes`` has (container, spec, status) for each container that is not
+        a node. Init containers, and containers that have already succeeded, are skipped.
+        """
+        cause = self._disruption_cause(item)
+        if not cause or pod_uid in self._disrupted:
+            return
+        self._disrupted.add(pod_uid)
+        for container, _, status in non_nodes:
+            if container.kind != "init" and not _has_succeeded(status):
+                self._record_failure(container, code=None, text=cause)
+
     def _update_container(
         self, item: Json, pod: pods.Pod, container: Container, spec: Json, status: Json
     ) -> None:
-        """Record a container's new failures, and track which of its instances an image upgrade stops.
+        """Process one container's latest status, and record its new failures.
 
-        ``item`` is the JSON of ``pod``. ``spec`` and ``status`` are those of the container. Each restart
-        creates a new instance, and the exits of those in ``history.stopped`` are no failures.
+        Each restart creates a new instance of the container. After an upgrade has changed the image, the
+        kubelet stops the instance that has the old image. That exit is not a failure, so such instances are
+        collected in ``history.stopped``.
+
+        ``item`` is the JSON of ``pod``. ``spec`` and ``status`` are those of the container.
         """
         history = self._histories.setdefault((pod.uid, container.name), _History(spec["image"]))
-        # The kubelet will stop an instance that still has the image from before an upgrade.
-        is_outdated = _is_outdated(status, history)
-        if is_outdated:
+        has_old_image = _is_outdated(status, history)
+        if has_old_image:
             history.stopped.add(_container_id(status))
         self._examine_exits(item, container, status, history)
-        if not is_outdated:  # forget the old image's digest only now, because ``_examine_exits`` reads it
+        # Forget the old image's digest (``outdated``) only now, because ``_examine_exits`` reads it.
+        if not has_old_image:
             history.outdated = None
         self._examine_image(pod, spec, status, history)
 
     def update_job(self, item: Json, is_deleted: bool) -> None:
-        """Record a Job's failure or completion from its latest status, or else track it as active.
+        """Process a Job's latest status: record its failure or completion, or else track it as active.
 
-        Its result may arrive before the statuses of its pods.
+        ``item`` is the Job's JSON. Its result may arrive before the statuses of its pods. A Job's result is
+        recorded only once, and not during the teardown.
         """
         uid = item["metadata"]["uid"]
         self._record_creation(item["metadata"])
-        conditions = {
+        true_conditions = {
             condition["type"]: condition
             for condition in item.get("status", {}).get("conditions", ())
             if condition["status"] == "True"
         }
-        failure = conditions.get("Failed") or conditions.get("FailureTarget")
+        failure = true_conditions.get("Failed") or true_conditions.get("FailureTarget")
         if uid in self._finished_jobs or self._teardown.has_begun:
             return
         first_container_name = item["spec"]["template"]["spec"]["containers"][0]["name"]
@@ -156,14 +172,14 @@ class ContainerFailures:
         job = Container(first_container_name, kind="job", instance=uid, owner=owner)
         self._active_jobs.pop(uid, None)
         if failure:
-            self._finished_jobs[uid] = False  # finished, but not completed
+            self._finished_jobs[uid] = False  # the value is whether the Job succeeded
             # Blame the Job's containers that are known to have failed, or else its first container.
             failed_containers = [container for container in self._failed[uid] if container.kind == "job"]
             for container in failed_containers or [job]:
                 self._record_failure(
                     container, code=None, text=failure.get("message") or failure.get("reason", "")
                 )
-        elif conditions.keys() & {"Complete", "SuccessCriteriaMet"}:
+        elif "Complete" in true_conditions or "SuccessCriteriaMet" in true_conditions:
             self._finished_jobs[uid] = True
             self._record_job_success(uid)
         elif not (is_deleted or item["spec"].get("suspend")):
@@ -209,16 +225,18 @@ class ContainerFailures:
         ``item`` is the JSON of ``pod``, and ``warning`` its latest warning event, or empty if it has none.
         """
         group = self._group_of(pod)
-        # An idle pod has no node, and none of its containers has ever started.
-        is_idle = not (pod.containers or pod.init_images or group)
-        # If the node's container is ambiguous, any container of the pod may be the node.
+        # Both attributes list only the containers that have started at least once.
+        has_started_any = bool(pod.containers or pod.init_images)
+        is_unstarted_pod_without_node = not has_started_any and not group
+        # If the pod has a node whose container cannot be identified, any of its containers may be that node.
         may_be_node = group is not None and node_container.identify(group, pod) is None
+        main_container_names = pod.declared_images.keys()
         for container, spec, status in self._non_node_containers(item):
             if cause := _start_error(spec, status):
                 yield container, cause
-            elif is_idle and spec["name"] in pod.declared_images:  # not an init container
-                # Without a warning, give the pod's phase or waiting reasons (``wrong``).
-                reason = warning.get("message", pod.wrong)
+            elif is_unstarted_pod_without_node and spec["name"] in main_container_names:
+                phase_or_waiting_reasons = pod.wrong
+                reason = warning.get("message", phase_or_waiting_reasons)
                 yield container, f"it has not started: {reason}"
             elif container.kind not in TASKS and not may_be_node and _fails_its_probe(spec, status):
                 yield container, "it is not ready: its readiness or startup probe does not pass"
@@ -259,7 +277,15 @@ class ContainerFailures:
         return next((group for group in self._groups if pods.matching([pod], group.find)), None)
 
     def _non_node_containers(self, item: Json) -> Iterator[tuple[Container, Json, Json]]:
-        """Yield (container, spec, status) for each container of a pod that is not known to be a node."""
+        """Yield (container, spec, status) for each container of the pod ``item`` that is not a known node.
+
+        Each container is given one of these kinds:
+
+        - ``init``: an init container that runs once.
+        - ``sidecar``: an init container that keeps running, or a container beside a node's container.
+        - ``job`` or ``one_shot``: it runs to completion in a pod without a node, with or without a Job.
+        - ``service``: any other container.
+        """
         pod = pods.read(item)
         job_uid = _job_uid(item)
         group = self._group_of(pod)
@@ -268,13 +294,14 @@ class ContainerFailures:
         # A Job that a CronJob created is reported under the CronJob's name.
         owner = _SCHEDULE_SUFFIX.sub("", controller_name) if job_uid else pod.workload_name
         statuses = _statuses_by_name(item)
+        restarts_containers = pod.comes_back
         for spec in pods.containers_of(item):
             name = spec["name"]
             kind: ContainerKind
             is_init_container = name not in pod.declared_images
-            if is_init_container:  # one that always restarts is a native sidecar
+            if is_init_container:
                 kind = "sidecar" if spec.get("restartPolicy") == "Always" else "init"
-            elif not pod.comes_back and group is None:  # a pod without a node that runs to completion
+            elif not restarts_containers and group is None:
                 kind = "job" if job_uid else "one_shot"
             else:
                 kind = "sidecar" if node_container_name else "service"
@@ -283,13 +310,14 @@ class ContainerFailures:
                 yield container, spec, statuses.get(name, {})
 
     def _examine_exits(self, item: Json, container: Container, status: Json, history: _History) -> None:
-        """Record the failures among the new exits of a container in the pod ``item``.
+        """Record the failures among a container's new exits, or the success of an init or one-shot container.
 
-        Each restart creates a new instance of the container. An exit is no failure if a fault or an upgrade
-        stopped the instance. The success of an init or one-shot container is recorded too.
+        Each restart creates a new instance of the container, with its own ID. An exit is not a failure if
+        Seatrial caused it, in one of two ways: a fault signalled the instance (``_signalled``), or an upgrade
+        made the kubelet stop it (``history.stopped``). ``item`` is the container's pod.
         """
         current_exit = status.get("state", {}).get("terminated")
-        # A status shows only the last two instances. The restart count reveals the exits that it skips.
+        # A status shows only the last two instances. ``skipped`` counts the exits that were never shown.
         new_exits, skipped = _take_exits(status, history)
         failures = self._unexpected_exits(item, container, new_exits, current_exit)
         pod_and_container = item["metadata"]["uid"], container.name
@@ -298,7 +326,8 @@ class ContainerFailures:
             self._flush()
         stopped_by_seatrial = self._signalled[pod_and_container] | history.stopped
 
-        self._examine_skipped_exits(container, skipped, stopped_by_seatrial - history.seen, status)
+        unseen_stops = stopped_by_seatrial - history.seen
+        self._examine_skipped_exits(container, skipped, unseen_stops, status)
         for record in failures:
             is_current = record is current_exit
             is_upgrade_stop = _is_upgrade_stop(record, history, is_current=is_current)
@@ -307,9 +336,10 @@ class ContainerFailures:
                     container, record["exitCode"], self._exit_cause(item, container, record, is_current)
                 )
 
-        # The kubelet stops only one instance for each upgrade, so the old image is then no longer expected.
+        # The kubelet stops one instance per upgrade. Once that has exited, forget the old image's digest.
         stopped_by_kubelet = history.stopped - self._signalled[pod_and_container]
-        if {_container_id(record) for record in new_exits} & stopped_by_kubelet:
+        exited_ids = {_container_id(record) for record in new_exits}
+        if exited_ids & stopped_by_kubelet:
             history.outdated = None
 
         has_succeeded = new_exits and not new_exits[-1]["exitCode"] and not self._teardown.has_begun
@@ -333,37 +363,41 @@ class ContainerFailures:
     def _unexpected_exits(
         self, item: Json, container: Container, exits: Sequence[Json], current_exit: Json | None
     ) -> list[Json]:
-        """Return the termination records in ``exits`` that are failures, unless Seatrial caused them.
+        """Return the termination records in ``exits`` that look like failures.
 
-        Exits during the teardown or the regular shutdown of the pod ``item`` are expected. ``current_exit``
-        is the record of the container's latest instance, if that has exited.
+        An exit is expected if the container ended successfully, if the deployment's teardown had begun, or if
+        the pod ``item`` was shutting down. The caller must still exclude the exits that Seatrial caused.
+        ``current_exit`` is the record of the container's latest instance, if that has exited.
         """
         # Exit code 0 can be a failure too: many programs exit with it when a liveness probe stops them.
         must_keep_running = container.kind not in TASKS and _always_restarts(item, container)
-        # Delete hooks run during the teardown, and Helm does not report the failures of their sidecars.
+        # The sidecar of a delete hook counts even during the teardown: Helm does not report its failure.
         is_hook_sidecar = container.kind == "sidecar" and self._is_delete_hook(item)
-        return [
-            record
-            for record in exits
-            if (record["exitCode"] or must_keep_running)
-            and (is_hook_sidecar or self._teardown.precedes(item, record.get("finishedAt")))
-            and not _was_shut_down(item, container, record, is_current=record is current_exit)
-        ]
+        unexpected = []
+        for record in exits:
+            if not record["exitCode"] and not must_keep_running:
+                continue
+            if not is_hook_sidecar and not self._teardown.precedes(item, record.get("finishedAt")):
+                continue
+            if not _was_shut_down(item, container, record, is_current=record is current_exit):
+                unexpected.append(record)
+        return unexpected
 
     def _examine_image(self, pod: pods.Pod, spec: Json, status: Json, history: _History) -> None:
-        """If an upgrade changed a container's image, expect the kubelet to stop its current instance.
+        """Detect an upgrade of a container's image, so that the resulting restart is not taken for a failure.
 
-        The instance is added to ``history.stopped``, so that its exit is no failure. ``history.outdated``
-        gets the old image's digest if another instance with that image may follow.
+        The kubelet stops the container's current instance, whose ID is therefore added to
+        ``history.stopped``. If that instance has already ended, the kubelet may first start one more with the
+        old image. To recognize that instance, the old image's digest is kept in ``history.outdated``.
         """
         previous_image, history.image = history.image, spec["image"]
         # Removing the ``HELD`` suffix starts a pod that was held back, which is not an upgrade.
         if previous_image != spec["image"] and not previous_image.endswith(pods.HELD):
             self._flush()  # wait for the agents' reports of signalled containers
-            history.stopped.add(_container_id(status))
-            # If that instance has already been stopped, the kubelet may start one more with the old image.
-            is_gone = _container_id(status) in history.seen | self._signalled[pod.uid, spec["name"]]
-            history.outdated = status.get("imageID", "") if is_gone else None
+            instance_id = _container_id(status)
+            history.stopped.add(instance_id)
+            ended_ids = history.seen | self._signalled[pod.uid, spec["name"]]
+            history.outdated = status.get("imageID", "") if instance_id in ended_ids else None
 
     def _exit_cause(self, item: Json, container: Container, record: Json, is_current: bool) -> str:
         """Explain a container's exit: by the runtime's reason or message, or else by its last output.
@@ -397,8 +431,8 @@ class ContainerFailures:
     def _record_failure(self, container: Container, code: int | None, text: str) -> None:
         """Enter a container's failure in the ledger.
 
-        If its Job has already completed, the failure was only an attempt, so the Job's success is entered
-        too.
+        A Job retries its failed pods, and its success may be reported before such a failure. In that case the
+        success is entered again after the failure, so that the failure counts only as an attempt.
         """
         self._failed[container.instance].add(container)
         # True if its Job has completed, False if that has failed, and None if there is no Job result.
@@ -420,20 +454,25 @@ def _container_id(record: Json) -> str:
 
 
 def _is_outdated(status: Json, history: _History) -> bool:
-    """Check whether a container's latest instance still has the image from before an upgrade."""
-    # ``outdated`` is the old image's digest. The new image may have that digest too, under another name.
-    has_new_image_name = status.get("image", "").endswith(history.image)
-    return status.get("imageID", "") == history.outdated and not has_new_image_name
+    """Check whether a container's latest instance still has the image from before an upgrade.
+
+    The digest alone does not show this, because an upgrade may change only the image's name.
+    """
+    old_digest, new_image_name = history.outdated, history.image
+    has_new_image_name = status.get("image", "").endswith(new_image_name)
+    return status.get("imageID", "") == old_digest and not has_new_image_name
 
 
 def _is_upgrade_stop(record: Json, history: _History, *, is_current: bool) -> bool:
-    """Check whether a termination record shows the kubelet stopping an instance with the pre-upgrade image.
+    """Check whether an exit is the kubelet stopping a container in order to apply an upgrade.
 
-    That instance may never have been seen running, so only its exit code shows that it did not fail.
-    ``is_current`` means that the record is of the container's latest instance, which does not qualify.
+    During an upgrade, the kubelet may restart the container once more with the old image, and then stop it.
+    That instance may never be seen running, so its ID is unknown. Instead it is recognized from its
+    termination ``record``: it exited cleanly or by a signal, and is no longer the container's latest instance
+    (``is_current``).
     """
     was_stopped = record["exitCode"] in (0, *SIGNALLED) and record.get("reason") != "OOMKilled"
-    is_upgrade_pending = history.outdated is not None
+    is_upgrade_pending = history.outdated is not None  # the old image's digest is still remembered
     return is_upgrade_pending and was_stopped and not is_current
 
 
@@ -483,17 +522,19 @@ def _has_succeeded(status: Json) -> bool:
 
 
 def _take_exits(status: Json, history: _History) -> tuple[list[Json], int]:
-    """Add a container's new exits to ``history``; return their records, and the number of skipped exits.
+    """Mark a container's new exits as seen; return their records and the number of skipped exits.
 
-    A skipped exit is one that the restart count implies, but that no status has shown.
+    A status has records of at most two exits, so others may be skipped. For example, if the container has
+    exited 3 times since the previous status, and this one has 2 new records, 1 exit was skipped.
     """
     new_exits = _new_exits(status, history)
     history.seen |= set(map(_container_id, new_exits))
-    exit_count = history.exits
+    previous_exit_count = history.exits
+    exit_count = previous_exit_count
     if new_exits:
         exit_count, _ = pods.exits_of(status)
-    skipped = exit_count - history.exits - len(new_exits)
-    history.exits = max(exit_count, history.exits)
+    skipped = exit_count - previous_exit_count - len(new_exits)
+    history.exits = max(exit_count, previous_exit_count)
     return new_exits, skipped
 
 
@@ -530,13 +571,15 @@ def _was_shut_down(item: Json, container: Container, record: Json, is_current: b
 def _is_sidecar_of_finished_pod(item: Json, container: Container) -> bool:
     """Check whether a container is a native sidecar, and the main containers of its pod ``item`` are done.
 
-    A native sidecar is an init container that keeps running until then, when the kubelet stops it.
+    A native sidecar is an init container that runs beside the main containers. The kubelet stops it once they
+    are done, so its exit is then expected.
     """
     pod, status = pods.read(item), item.get("status", {})
-    is_native_sidecar = container.kind == "sidecar" and container.name not in pod.declared_images
+    main_container_names, restarts_containers = pod.declared_images.keys(), pod.comes_back
+    is_native_sidecar = container.kind == "sidecar" and container.name not in main_container_names
     main_exited = [
         "terminated" in container_status["state"] for container_status in status.get("containerStatuses", ())
     ]
-    all_exited_for_good = bool(main_exited) and all(main_exited) and not pod.comes_back
+    all_exited_for_good = bool(main_exited) and all(main_exited) and not restarts_containers
     has_finished = status.get("phase") in pods.TERMINAL_PHASES or all_exited_for_good
     return is_native_sidecar and has_finished

@@ -51,17 +51,21 @@ class UserRegisters(Registers):
 
 
 def _build_hook(image: bytes, layout: HookLayout) -> FunctionHook:
-    """Build the patch and trampoline that redirect a vDSO function to its stub.
+    """Build the machine code that redirects a vDSO function to Seatrial's replacement, the stub.
 
-    The patch overwrites the function's first instructions (its prologue) with a jump to the stub, the
-    injected replacement. The trampoline lets the stub call the original function: it is a copy of the
-    prologue or, if that cannot be relocated, the equivalent system call. ``image`` is the vDSO's content.
+    It has two parts. The *patch* overwrites the function's first instructions (its prologue) with a jump to
+    the stub. The *trampoline* lets the stub still call the original function. It is a copy of the prologue
+    or, if that cannot be relocated, the equivalent system call.
+
+    A thread may be inside the prologue when it is overwritten. ``relocated_boundaries`` maps each such
+    position to the matching one in the trampoline. ``image`` is the vDSO's content.
     """
     patch = build_patch(image, layout.entry, jump(layout.entry, layout.stub))
     try:
         prologue = move(image, layout.entry, layout.trampoline)
-    except RelocationError:  # mov eax, number; syscall; ret
-        code = b"\xb8" + struct.pack("<I", layout.call) + b"\x0f\x05\xc3"
+    except RelocationError:
+        syscall_number = struct.pack("<I", layout.call)
+        code = b"\xb8" + syscall_number + b"\x0f\x05\xc3"  # mov eax, number; syscall; ret
         # None: a thread inside the overwritten bytes cannot be moved, and must run past them first.
         relocated_offsets: dict[int, int | None] = {layout.entry + i: None for i in range(1, JUMP)}
     else:

@@ -281,14 +281,18 @@ def _owner_comment(owner: str) -> str:
 
 
 def _ruleset(hosts: Iterable[str]) -> list[bytes]:
-    """Build the commands that create the sets, chains and rules that drop responses for these hosts."""
+    """Build the nftables commands that drop the DNS responses for these hosts and their subdomains.
+
+    A rule can compare bytes only at a fixed offset. A subdomain shifts the host's name, as "www." does in
+    "www.example.com". There is therefore one rule for each offset at which the name can start.
+    """
     register = nft.REG32_00
     rules = [
         alive_set(TABLE),
         *_failed_chain(),
         nft.plain_chain(TABLE, _NAMES, family=FAMILY),
         nft.chain(TABLE, _CHAIN, nft.HOOK_INPUT, _PRIORITY, family=FAMILY),
-        _rule(_CHAIN, *unless_alive()),
+        _rule(_CHAIN, *unless_alive()),  # accept all packets once the lease has expired
     ]
     # Send DNS responses (source port 53) to the chain that matches host names.
     for protocol in (_UDP, _TCP):
@@ -297,7 +301,7 @@ def _ruleset(hosts: Iterable[str]) -> list[bytes]:
         rules.append(_rule(_CHAIN, *match_protocol, *match_source_port, nft.go_to(_NAMES)))
     for host in hosts:
         name, mask = encode_name(host)
-        # The name may follow subdomain labels, and over TCP also the 2-byte length prefix.
+        # Over TCP, a 2-byte length prefix comes before the DNS header.
         last_offset = _HEADER_BYTES + 2 + _MAX_NAME_BYTES - len(name)
         for offset in range(_HEADER_BYTES, last_offset + 1):
             rules.append(_rule(_NAMES, *_match(offset, name + _NAME_SUFFIX, mask + _NAME_SUFFIX_MASK)))
@@ -305,14 +309,19 @@ def _ruleset(hosts: Iterable[str]) -> list[bytes]:
 
 
 def _failed_chain() -> list[bytes]:
-    """Build the chain that drops a response, and records it unless it is for one of Seatrial's probes."""
+    """Build the nftables chain that drops a matching DNS response, and the set that records such drops.
+
+    A recorded drop is evidence that the fault affected the node's own lookups. Responses to Seatrial's probes
+    are therefore dropped without being recorded.
+    """
     register, drop = nft.REG32_00, nft.verdict(nft.DROP)
-    # Match the IPv4 source address 127.x.y.53 (bytes 12 to 15 of the header), where x is not 0.
+    # The probes' server has the address 127.x.y.53, where x is not 0. An IPv4 header has the source address
+    # in bytes 12 to 15. Each line below loads one field and compares it.
     from_probe_server = (
         *(nft.load_protocol(register), nft.same(register, bytes([nft.NFPROTO_IPV4]))),
-        *(nft.load_network(12, 1, register), nft.same(register, b"\x7f")),
-        *(nft.load_network(13, 1, register), nft.differs(register, b"\0")),  # not systemd-resolved
-        *(nft.load_network(15, 1, register), nft.same(register, b"\x35")),
+        *(nft.load_network(12, 1, register), nft.same(register, bytes([127]))),
+        *(nft.load_network(13, 1, register), nft.differs(register, bytes([0]))),  # not systemd-resolved
+        *(nft.load_network(15, 1, register), nft.same(register, bytes([53]))),
     )
     flags = nft.SET_TIMEOUT | nft.SET_DYNAMIC
     # A drop is recorded in a dynamic set, whose key is the packet's one-byte protocol family.

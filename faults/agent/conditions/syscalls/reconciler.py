@@ -153,21 +153,23 @@ class SyscallReconciler:
         return []
 
     def _on_lines(self, name: str, lines: bytes) -> None:
-        """Count a node's new log lines that match its log rules, and crash it at a rule's nth match."""
+        """Count a node's new log lines that contain a rule's text, and crash it at the nth such line."""
         node, counts = self._nodes[name], self._match_counts.get(name, {})
         for rule in counts:
             text = rule.text.encode(errors="replace")
+            is_pending_log_rule = rule.call == "log" and counts[rule] < rule.nth
             # Crash points ignore a node that is down or already being terminated.
-            if rule.call == "log" and counts[rule] < rule.nth and not node.must_stop and text in lines:
+            if is_pending_log_rule and not node.must_stop and text in lines:
                 counts[rule] += sum(text in line for line in lines.split(b"\n"))
                 if counts[rule] >= rule.nth:
                     self._crash(node, rule, f"after log line {rule.nth} with {rule.text!r}")
 
     def _on_call(self, name: str, call: Call) -> None:
-        """Count an intercepted call against the node's rules, then crash, impair or allow it.
+        """Decide what happens to a node's intercepted system call, which blocks until it gets a reply.
 
-        A crash point (``_CRASHES``) acts once, at its nth matching call. An fsync fault (``_EFFECTS``)
-        delays, stalls or fails every matching call from the nth on. The call blocks until it gets a reply.
+        Each of the node's rules counts the calls that it matches. A crash point (``_CRASHES``) kills or
+        pauses the node at its nth call. An fsync fault (``_EFFECTS``) delays, stalls or fails every call from
+        the nth on. If no rule acts, the call proceeds.
         """
         # The caller is being killed at a crash point, so its calls must stay blocked.
         if call.listener in self._crashed_listeners:
@@ -183,21 +185,24 @@ class SyscallReconciler:
                 continue
             counts[rule] += 1
             if rule.do == "pause" and counts[rule] == rule.nth:
-                # A thread that waits for a reply cannot stop, so the call proceeds and stops on return.
+                # A thread cannot be paused while it awaits the reply. Let its call proceed; it stops after.
                 self._crash(node, rule, f"in {rule.call} call {rule.nth}, on {file}", file=file)
                 break
             if rule.do in _CRASHES and counts[rule] == rule.nth:
                 self._crashed_listeners.add(call.listener)
                 self._crash(node, rule, f"before {rule.call} call {rule.nth}, on {file}", file=file)
-                return
+                return  # without a reply, so that the call is never executed
             if rule.do in _EFFECTS and counts[rule] >= rule.nth:
                 self._bypasses[name, rule].affected.add(file)
                 self._impair(name, rule, call, file)
                 return
-        call.reply()
+        call.reply()  # let the call proceed
 
     def _crash(self, node: Node, rule: _Rule, point: str, **details: str) -> None:
-        """Pause the node, or kill and restart it (with a power loss if the rule says so), and report that.
+        """Carry out a crash point's action on a node, and report it in a ``storage`` event.
+
+        The action ``pause`` suspends the node, and ``kill`` kills and restarts it. A power loss is a kill
+        that also discards the node's unsynced writes.
 
         ``point`` describes where the rule matched, such as "before fsync call 3, on wal". ``details`` are
         further fields of the event.
@@ -213,12 +218,18 @@ class SyscallReconciler:
         self._emit("storage", node=node.name, what="crash_point", verified=True, why=detail, **details)
 
     def _impair(self, name: str, rule: _Rule, call: Call, file: str) -> None:
-        """Fail a sync call with EIO, or hold it back. Report the first call that the rule affects."""
-        if rule.do != "fail":
+        """Apply an fsync fault to one sync call on ``file``, and report the first call that it affects.
+
+        ``fail`` makes the call return EIO. ``delay`` holds the call back for ``delay_s``, and ``stall`` holds
+        it until the fault ends.
+        """
+        if rule.do == "fail":
+            was_delivered = call.reply(errno.EIO)
+            if not was_delivered:
+                self._match_counts[name][rule] -= 1  # the caller has gone, so the call does not count
+                return
+        else:
             self._held_calls[call] = name, rule
-        elif not call.reply(errno.EIO):
-            self._match_counts[name][rule] -= 1  # the error was not delivered, so the call does not count
-            return
         if rule.do == "delay":
             self._loop.after(rule.delay_s, partial(self._release, call))
         if self._match_counts[name][rule] == rule.nth:  # the rule affects calls from the nth on
@@ -260,35 +271,41 @@ class SyscallReconciler:
 
 
 def _check_node_supports(node: Node, name: str, raw: Mapping[str, Any]) -> None:
-    """Raise ValueError unless the agent can watch what the rule ``raw`` matches: the node's log or calls."""
-    # Both kinds of rule need a node that the agent started, not a discovered one.
+    """Raise ValueError if the rule ``raw`` cannot work on this node.
+
+    A log rule needs the node's log file. Any other rule needs the agent to intercept the node's system calls.
+    Both work only for a node that the agent started, not for a discovered one.
+    """
     is_local = not node.location.is_discovered
     if raw.get("call") == "log":
         is_valid = is_local and node.spec.log and raw.get("text") and raw["do"] in _CRASHES
         if not is_valid:
             raise ValueError(f"a log rule needs 'text', a crash, and a local node with a log: {raw!r}")
     else:
-        # Calls are intercepted only on request, for a node with a data folder that no fork server starts.
+        # The node must request interception and have a data folder. A fork server (``spawner``) rules it out.
         is_intercepted = is_local and node.spec.intercept and node.spec.data and not node.spec.spawner
         if not is_intercepted:
             raise ValueError(f"{name} was not started with system call interception")
 
 
 def _initial_counts(rules: Iterable[_Rule], previous: Mapping[_Rule, int]) -> dict[_Rule, int]:
-    """Return each rule's match count, with crash points before fsync faults (``_EFFECTS``).
+    """Return the match count with which each of a node's rules starts: its ``previous`` count, or 0.
 
-    A rule that was already active keeps its ``previous`` count.
+    Rules are later checked in the order of the result. Crash points come first, because checking stops at an
+    fsync fault (``_EFFECTS``) that acts on the call.
     """
-    crash_points_first = sorted(rules, key=lambda rule: rule.do in _EFFECTS)
+    crash_points_first = sorted(rules, key=lambda rule: rule.do in _EFFECTS)  # False sorts first
     return {rule: previous.get(rule, 0) for rule in crash_points_first}
 
 
 def _matching_file(node: Node, rule: _Rule, call: Call) -> str | None:
-    """Return the name of the data file on which a call matches the rule, or None.
+    """Return the name of the data file on which a call matches the rule, or None if it does not match.
 
-    A call that syncs the whole file system gives ``"."``.
+    The rule's ``files`` pattern selects files in the node's data folder. A call that syncs the whole file
+    system matches any pattern, and gives ``"."``.
     """
-    # A crash point counts one system call. An fsync fault stands for the disk, so it affects all sync calls.
+    # An fsync fault simulates a bad disk, so it affects every kind of sync call. A crash point matches only
+    # the call that it names and its variants, such as ``rename`` and ``renameat``.
     is_fsync_fault = rule.do in _EFFECTS
     applies = (call.name in SYNC_CALLS) if is_fsync_fault else call.name.startswith(rule.call)
     if not applies or not node.spec.data:
@@ -298,8 +315,11 @@ def _matching_file(node: Node, rule: _Rule, call: Call) -> str | None:
         return None if rule.do == "fail" else "."  # sync(2) cannot fail
     if call.name == "syncfs":
         return "." if any(_same_file_system(path, data_folder) for path in call.paths()) else None
-    names = (matching_name(path, data_folder, rule.files) for path in call.paths())
-    return next(filter(None, names), None)
+    for path in call.paths():
+        name = matching_name(path, data_folder, rule.files)
+        if name:
+            return name
+    return None
 
 
 def _same_file_system(path: str, data_folder: str) -> bool:

@@ -95,13 +95,15 @@ class Pair:
         return beat
 
     def expect(self, own: float, period: float) -> None:
-        """Add the heartbeats that a remote sender should have sent by now.
+        """Queue the heartbeats that a sender on another host should have sent by now.
 
-        ``own`` is the current time, excluding the monitor process's stalls. The next heartbeat is ``due`` on
-        that clock, and at ``next_sent`` on the sender's. ``cut`` means that a fault is dropping them.
+        This host does not see them being sent. It predicts one every ``period`` seconds, so that it can
+        notice those that do not arrive. ``own`` is the current local time, excluding the monitor process's
+        stalls.
         """
+        # The next heartbeat is expected at the local time ``due``, or ``next_sent`` on the sender's clock.
         while self.due <= own:
-            self.waiting.append(Heartbeat(self.next_sent, self.due, self.cut))
+            self.waiting.append(Heartbeat(sent=self.next_sent, own=self.due, cut=self.cut))
             self.sequence += 1
             self._expect_next(self.due, self.next_sent, period)
 
@@ -117,44 +119,52 @@ class Pair:
             self.waiting[offset].arrived = True
 
     def arrive_remote(self, number: int, sent: float, own: float, period: float) -> None:
-        """Record the arrival of a remote heartbeat and resynchronise the expected schedule.
+        """Record the arrival of a heartbeat from another host, and predict the next ones from it.
 
-        ``number`` is its sequence number, and ``sent`` its send time on the sender's clock. ``own`` is the
-        local time, excluding the monitor process's stalls. The sender sends every ``period`` seconds.
+        This host does not see remote heartbeats being sent. Instead it predicts one every ``period`` seconds,
+        and queues them in ``waiting``. Each arrival shows the sender's real schedule.
+
+        ``number`` is the heartbeat's sequence number, and ``sent`` its send time on the sender's clock.
+        ``own`` is the local time, excluding the monitor process's stalls.
         """
         if sent == self.latest:
-            return  # a copy that took another path
+            return  # a copy of the previous arrival, which took another path
         self.latest = sent
-        # The position in the queue of pending heartbeats, which starts at sequence number ``first``.
-        offset = number - self.first
-        if self.next_sent is None or offset < 0:
-            # This is the first arrival, or its number was already evaluated.
-            if self.next_sent is not None and sent < self.next_sent - LOST_AFTER_S - self.slack:
-                return  # sent long before the next expected one: it was delayed, and is counted as lost
-            # Nothing is expected yet, or the sender stalled. Start the queue again at this heartbeat.
-            self.first, offset = number, 0
+        position = number - self.first  # in the queue, which starts at the sequence number ``first``
+        was_already_evaluated = position < 0
+        expected_sent = self.next_sent  # the predicted send time of the next heartbeat; None at first
+        if expected_sent is None or was_already_evaluated:
+            if expected_sent is not None and sent < expected_sent - LOST_AFTER_S - self.slack:
+                return  # it was sent on time but arrived too late, so it stays lost
+            # This is the first arrival, or the sender has stalled. Start the queue again at this heartbeat.
+            self.first, position = number, 0
             self.waiting.clear()
-        is_newest = all(not beat.arrived for i, beat in enumerate(self.waiting) if i > offset)
+        is_newest = all(not beat.arrived for i, beat in enumerate(self.waiting) if i > position)
         # Extend the queue up to this heartbeat, with estimated send times one ``period`` apart.
-        while len(self.waiting) <= offset:
-            self.waiting.append(Heartbeat(sent - (offset - len(self.waiting)) * period, own))
-        self.waiting[offset].arrived, self.waiting[offset].sent = True, sent
-        # Drop the heartbeats expected after this one, and extrapolate again from its arrival.
+        while len(self.waiting) <= position:
+            periods_earlier = position - len(self.waiting)
+            self.waiting.append(Heartbeat(sent - periods_earlier * period, own))
+        self.waiting[position].arrived, self.waiting[position].sent = True, sent
         if is_newest:
-            while len(self.waiting) > offset + 1:
+            # Discard the predictions after this heartbeat, and predict again from its arrival.
+            while len(self.waiting) > position + 1:
                 self.waiting.pop()
             self.sequence = number + 1
             self._expect_next(own, sent, period)
 
     def judge(self, own: float, look: Callable[[], None]) -> Iterator[tuple[bool, float | None]]:
-        """Yield each reachability change as (reachable, send time of the first affected heartbeat).
+        """Evaluate the pending heartbeats, and yield (reachable, since) whenever the reachability changes.
 
-        Heartbeats that have arrived or are overdue are removed from the queue, in send order. ``own`` is the
-        current time, excluding the monitor process's stalls. ``look`` is called for each overdue heartbeat,
-        and may mark pending heartbeats as uncertain: possibly lost to local overload, and so not counted.
+        Heartbeats are evaluated in send order, once they have arrived or are overdue. One arrival makes the
+        pair reachable. Several losses in a row make it unreachable, or a single loss while a fault is
+        dropping its heartbeats. ``since`` is the send time of that arrival, or of the first of those losses.
+
+        ``own`` is the current time, excluding the monitor process's stalls. ``look`` is called before a
+        heartbeat counts as lost. It may mark heartbeats as uncertain if this host was overloaded, and those
+        are ignored.
         """
-        # ``slack`` is this pair's extra allowance for delay, and ``_EARLY_S`` absorbs timer jitter.
-        overdue_before = own - LOST_AFTER_S - self.slack + _EARLY_S
+        extra_delay_s = self.slack
+        overdue_before = own - LOST_AFTER_S - extra_delay_s + _EARLY_S  # ``_EARLY_S`` absorbs timer jitter
         while self.waiting:
             beat = self.waiting[0]
             if not beat.arrived:
@@ -169,12 +179,12 @@ class Pair:
                 continue
             else:
                 self.missing += 1  # consecutive losses
-                if self.missing == 1:  # an outage is dated from its first loss
+                if self.missing == 1:
                     self.since = beat.sent
-                # The pair is unreachable after ``row`` consecutive losses, or after a single loss while a
-                # fault was dropping its heartbeats (``cut``).
-                if self.missing < self.row and not beat.cut:
+                losses_required, was_cut_by_fault = self.row, beat.cut
+                if self.missing < losses_required and not was_cut_by_fault:
                     continue
-            if beat.arrived is not self.through:  # ``through`` is the last reported reachability
+            was_reachable = self.through  # None before the first report
+            if beat.arrived is not was_reachable:
                 self.through = beat.arrived
                 yield beat.arrived, self.since

@@ -53,12 +53,17 @@ class Sender:
     """Sends one number from any of n sockets to the n - 1 others; the message headers are made once."""
 
     def __init__(self, hosts: Sequence[tuple[str, int]]) -> None:
+        """Prepare one sendmmsg message for each (address, port) in ``hosts``.
+
+        All messages point to the same payload, ``_value``. The list of messages is stored twice in a row, so
+        that one contiguous slice addresses all hosts but the sender. For example, with A B C A B C, host B
+        sends the slice C A.
+        """
         self._host_count = count = len(hosts)
         self._value = ctypes.c_uint64()
         self._vector = _Iovec(ctypes.addressof(self._value), SIZE)
         addresses = [_sockaddr(host, port) for host, port in hosts]
         self._sockaddrs = [ctypes.create_string_buffer(address, len(address)) for address in addresses]
-        # The list is stored twice, so that all hosts except i form one contiguous slice.
         self._messages = (_Message * (2 * count))()
         for index in range(2 * count):
             header = self._messages[index].header

@@ -58,8 +58,8 @@ class _Group:
     def __init__(self, nodes: list[WatchedNode], socks: list[socket.socket | None]) -> None:
         """Prepare a scan of these nodes. ``socks`` has None for remote nodes and those without an address."""
         self.names = [node.name for node in nodes]
-        # The positions of the nodes on other hosts, which have negative indexes.
-        self.remote_indexes = {i for i, node in enumerate(nodes) if node.index < 0}
+        # The positions in ``nodes`` of the nodes on other hosts. A negative ``node.index`` marks such a node.
+        self.remote_indexes = {position for position, node in enumerate(nodes) if node.index < 0}
         # Hosts do not share their node order, so a scan across hosts derives the IDs from the names.
         self.numbers = (
             [zlib.crc32(name.encode()) for name in self.names] if self.remote_indexes else range(len(nodes))
@@ -149,13 +149,18 @@ class ReachabilityScanner:
             self._socks.pop(name).close()
 
     def _group(self, names: list[str] | None) -> _Group:
-        """Return the cached group of these nodes (None: all), or build it and open its missing sockets."""
+        """Return the nodes with these names (None: all) as a group that is ready to be scanned.
+
+        Groups are cached. A group is rebuilt while one of its local nodes has no socket, because opening that
+        socket may succeed now.
+        """
         remote = self._nodes.remote
-        nodes = self._nodes.select(None if names is None else [name for name in names if name not in remote])
+        local_names = None if names is None else [name for name in names if name not in remote]
+        nodes = self._nodes.select(local_names)
         nodes += [member for member in remote.values() if names is None or member.name in names]
         key = tuple(member.name for member in nodes)
         group = self._groups.get(key)
-        # Only remote nodes should lack a socket. If a local one does, try to open it again.
+        # Remote nodes never have a socket, so any further None in ``socks`` belongs to a local node.
         if group is None or group.socks.count(None) > len(group.remote_indexes):
             for node in nodes:
                 if node.name not in self._socks and node.name not in remote:
@@ -244,13 +249,15 @@ class ReachabilityScanner:
     def _retries(
         self, group: _Group, arrivals: _Arrivals, local_loss: bool
     ) -> list[tuple[tuple[int, int], int]]:
-        """Return ((sender index, receiver index), number of copies) for each missing datagram to resend.
+        """Decide which datagrams to resend. Return ((sender index, receiver index), copies) for each.
 
-        Nothing is resent unless this host was overloaded (``local_loss``) or delay or loss is being injected.
+        A missing datagram normally means that the pair is unreachable. It is resent only if there may be
+        another cause: an overload of this host (``local_loss``), or injected delay or packet loss
+        (``tolerances``).
         """
         if not local_loss and not self.tolerances:
             return []
-        # Arrivals at remote receivers cannot be seen here (``unseen``), so those pairs count as missing.
+        # This host cannot see what has arrived on other hosts, so those pairs (``unseen``) count as missing.
         missing = [*arrivals.missing(), *group.unseen()]
         return [(pair, copies) for pair in missing if (copies := self._retry_count(group, pair, local_loss))]
 
@@ -317,18 +324,20 @@ class _Arrivals:
     """The senders (``numbers``) still missing at each receiver, except the receivers in ``remote``."""
 
     def __init__(self, numbers: Sequence[int], remote: Container[int], mark: int) -> None:
-        """Expect a datagram from every other node at each receiver whose index is not in ``remote``.
+        """Begin a scan, in which each local node awaits a datagram from every other node.
 
-        ``numbers`` are the nodes' sender IDs, and ``mark`` identifies the scan.
+        ``numbers`` are the nodes' sender IDs, ``remote`` has the indexes of the nodes on other hosts, and
+        ``mark`` identifies the scan. A datagram is one 64-bit value: the scan's ID in the upper half, and the
+        sender's ID in the lower half. A late datagram of another scan therefore does not count.
         """
-        # A datagram has the scan's non-zero ID in its upper 32 bits, and the sender's ID in the lower.
-        self._mark = ((mark & 0x7FFFFFFF) + 1) << 32
+        scan_id = (mark & 0x7FFFFFFF) + 1  # never 0, and fits in 32 bits
+        self._mark = scan_id << 32
         self._positions = {number: i for i, number in enumerate(numbers)}
         self._numbers = [self._mark | number for number in numbers]
-        all_senders = set(self._numbers)
+        all_datagrams = set(self._numbers)
         self._missing_senders = [
-            set() if receiver in remote else all_senders - {own_number}
-            for receiver, own_number in enumerate(self._numbers)
+            set() if receiver in remote else all_datagrams - {own_datagram}
+            for receiver, own_datagram in enumerate(self._numbers)
         ]
 
     def number(self, i: int) -> int:

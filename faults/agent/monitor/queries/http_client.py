@@ -79,29 +79,38 @@ class Connection:
         self._http_client.loop.watch(sock.fileno(), select.EPOLLOUT, self._ready)
 
     def _ready(self, events: int) -> None:
-        """Handle socket readiness: complete the TCP and TLS handshakes, then receive or send."""
+        """Handle the socket's epoll ``events``: continue to connect, to receive or to send."""
         if self.sock is None:
             return
         if not self._connected:
-            # Without TLS, only writability or an error shows that the TCP handshake has ended.
-            if not self._handshake and not events & (select.EPOLLOUT | select.EPOLLERR | select.EPOLLHUP):
-                return
-            code = self.sock.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR)
-            if code:
-                self.fail(REASONS.get(code, "unreachable"))
-                return
-            try:
-                awaited_events = self._handshake() if self._handshake else 0
-            except OSError as error:
-                self.fail(reason_of(error))
-                return
-            self._connected = not awaited_events  # a finished TLS handshake waits for no further event
-            self._http_client.loop.change(self.sock.fileno(), awaited_events or select.EPOLLIN)
-            self._send()  # does nothing while the TLS handshake continues
-        elif events & ~select.EPOLLOUT:  # readable, closed or failed
+            self._continue_connecting(self.sock, events)
+        elif events & ~select.EPOLLOUT:  # any event other than writability: readable, closed or failed
             self._receive()
         elif self._unsent:
             self._send()
+
+    def _continue_connecting(self, sock: socket.socket, events: int) -> None:
+        """Advance the TCP and TLS handshakes after the epoll ``events``, and send the request once done.
+
+        An error in either handshake fails the request.
+        """
+        # Without TLS, only writability or an error shows that the TCP handshake has ended.
+        is_writable_or_failed = events & (select.EPOLLOUT | select.EPOLLERR | select.EPOLLHUP)
+        if not self._handshake and not is_writable_or_failed:
+            return
+        code = sock.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR)
+        if code:
+            self.fail(REASONS.get(code, "unreachable"))
+            return
+        try:
+            # ``_handshake`` advances TLS. It returns the epoll events that it needs next, or 0 when done.
+            awaited_events = self._handshake() if self._handshake else 0
+        except OSError as error:
+            self.fail(reason_of(error))
+            return
+        self._connected = not awaited_events
+        self._http_client.loop.change(sock.fileno(), awaited_events or select.EPOLLIN)
+        self._send()  # does nothing while the TLS handshake continues
 
     def _send(self) -> None:
         """Send as much of the request as possible, and watch for writability while any remains."""
@@ -114,9 +123,10 @@ class Connection:
         except OSError as error:
             self._broken(reason_of(error))
             return
-        if bool(self._unsent) != self._blocked:
-            self._blocked = bool(self._unsent)
-            write_event = select.EPOLLOUT if self._unsent else 0
+        was_blocked = self._blocked
+        self._blocked = bool(self._unsent)  # the socket did not take the whole request
+        if self._blocked != was_blocked:
+            write_event = select.EPOLLOUT if self._blocked else 0
             self._http_client.loop.change(self.sock.fileno(), select.EPOLLIN | write_event)
 
     def _receive(self) -> None:
