@@ -34,10 +34,11 @@ class Reset(LinkSetFault, kind="reset", momentary=True):
         return self.harmed(chosen)
 
     def event(self, chosen: Chosen) -> dict[str, Any]:
-        """Build the event that resets the connections between the two node sets.
+        """Build the agent event that resets the connections between the two node sets.
 
-        The nodes form three blocks: only in the smaller set, in both sets, and only in the larger set. The
-        event lists the non-empty blocks, and the pairs of them to disconnect.
+        The event lists groups of nodes (``blocks``), and the index pairs of the groups to disconnect. The
+        sets may overlap, so there are three groups: only in the smaller set, in both, and only in the larger
+        set. For example, the sets [n1] and [n2, n3] give the blocks [[n1], [n2, n3]] and the pairs [[0, 1]].
         """
         # On a tie the first set counts as the smaller one, as it does in ``harmed``.
         smaller, larger = sorted(chosen.sides.values(), key=chosen.participants.count)
@@ -68,10 +69,11 @@ class Reset(LinkSetFault, kind="reset", momentary=True):
 
 
 def _block_pairs(nonempty: Sequence[int], *, has_shared_pair: bool) -> list[tuple[int, int]]:
-    """Return the pairs of node blocks whose connections are reset, given the indexes of the non-empty blocks.
+    """Return the index pairs of the node blocks whose connections a reset between two node sets destroys.
 
-    Block 1 has the nodes that are in both sets. Its connections to itself are reset only if it has at least
-    two nodes (``has_shared_pair``).
+    Block 0 has the nodes that are only in the first set, block 1 those in both sets, and block 2 those only
+    in the second. ``nonempty`` lists the blocks that have nodes. The pair (1, 1) stands for the connections
+    within block 1, which needs at least two nodes (``has_shared_pair``).
     """
     pairs = [(i, j) for i, j in _RESET_BLOCK_PAIRS if i in nonempty and j in nonempty]
     return pairs if has_shared_pair else [pair for pair in pairs if pair != (1, 1)]
@@ -80,10 +82,11 @@ def _block_pairs(nonempty: Sequence[int], *, has_shared_pair: bool) -> list[tupl
 def _between_participants(
     blocks: Sequence[Sequence[str]], participants: Participants
 ) -> tuple[list[list[str]], list[tuple[int, int]]]:
-    """Split a reset's node blocks by participant, so that connections inside a participant are spared.
+    """Split a reset's groups of nodes by participant, so that connections inside a participant are spared.
 
-    ``blocks`` has the nodes only in the first set, in both sets, and only in the second. Returns the smaller
-    blocks, and the index pairs of those whose connections are reset.
+    ``blocks`` has three groups: the nodes only in the first set, in both sets, and only in the second. Return
+    the smaller groups (parts), and the index pairs of the parts to disconnect. Two parts are disconnected if
+    their original groups would be, and if they belong to different participants.
     """
     # Each part is (index of the block that it came from, that block's nodes of one participant).
     parts = [

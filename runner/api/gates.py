@@ -140,8 +140,8 @@ def _run(gate: model.Gate, scheduler: CampaignScheduler, folder: GateFolder) -> 
         scheduler.run()
         # Decide from the trials in the folder, which may have changed while the gate ran.
         final = state.load(folder.path)
-        # ``ended_by`` is why the gate stopped early; a gate with such a reason can be resumed. Clear it if it
-        # is the reason why the gate is invalid: more trials cannot repair that, so the gate is over.
+        # ``ended_by`` is why the gate stopped early, and marks the gate as resumable. A gate that stopped
+        # because it is invalid cannot be repaired by more trials, so it is stored as over instead.
         stopped_as_invalid = scheduler.ended_by == scheduler.decision().invalid
         ended_by = "" if stopped_as_invalid else scheduler.ended_by
         data = to_json(gate, final.decision, final.history.results, is_over=not ended_by, ended_by=ended_by)

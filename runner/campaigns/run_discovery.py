@@ -139,9 +139,13 @@ def _search_folder(
 def _read_run_or_list(
     folder: Path, discovered: FoundRuns, visited: set[Path], campaign_results: Mapping[str, Result] | None
 ) -> tuple[Sequence[Path], Mapping[str, Result] | None]:
-    """Return the subfolders to search next, and the campaign results that apply to them. Raises OSError.
+    """Visit one folder in the search for runs, and return what to search next. Raises OSError.
 
-    A run folder is added to ``discovered`` instead, and has nothing more to search.
+    A run's folder is added to ``discovered``, and has no subfolders to search. For any other folder, return
+    its subfolders and the campaign results that apply to them.
+
+    ``campaign_results`` has the results of the enclosing gate or sweep by run name, or is None outside a
+    campaign. A run that is missing from them has not finished.
     """
     run = RunDirectory(folder)
     if run.has_journal or run.verdict.exists():

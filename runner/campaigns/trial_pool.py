@@ -6,7 +6,6 @@ them, waits for the lease of a killed trial, and records each trial before it st
 
 from __future__ import annotations
 
-import itertools
 import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
@@ -58,8 +57,8 @@ class TrialPool:
     _started: list[Attempt] = field(default_factory=list)
     _resetting: dict[str, tuple[GateTrial, str]] = field(default_factory=dict)
     """Networks that are being reset, each with the trial that waits for it and the name of its folder."""
-    _used: set[str] = field(default_factory=set)
-    _fresh: set[str] = field(default_factory=set)
+    _used_networks: set[str] = field(default_factory=set)
+    _freshly_reset: set[str] = field(default_factory=set)
     """Networks that no trial has used since they were reset."""
     _locked_until: dict[str, float] = field(default_factory=dict)
 
@@ -77,7 +76,7 @@ class TrialPool:
         # ``never`` names the predicates that no trial may violate.
         self.history = read_history(self.folder, never=self.never, listed=listed)
         self._started = [entry.attempt for entry in self.history.entries.values()]
-        self._used = {attempt.network for attempt in self._started}
+        self._used_networks = {attempt.network for attempt in self._started}
         trial_records.create(self.folder, self._started)
         last_by_network = {entry.attempt.network: entry for entry in self.history.entries.values()}
         for entry in last_by_network.values():
@@ -104,10 +103,10 @@ class TrialPool:
         if not self.has_room(network):
             return False
         # Records imported from earlier versions name no network, so any network may have been used.
-        is_used = network and (network in self._used or any(a.imported for a in self._started))
+        is_used = network and (network in self._used_networks or any(a.imported for a in self._started))
         if self.sources and (changed := self.sources.changed(resume.first_sources(self._started))):
             self.failure = f"{short_list(changed)} changed after the first trial; restore it to resume"
-        elif self.reset and is_used and network not in self._fresh:  # not reset since its last trial
+        elif self.reset and is_used and network not in self._freshly_reset:  # not reset since its last trial
             self._begin_reset(self.reset, network, trial, request)
         else:
             self._begin(trial, request, network)
@@ -155,40 +154,43 @@ class TrialPool:
             raise DirectoryError(f"{trial} cannot be started: {error}") from None
 
     def _record(self, trial: GateTrial, name: str, network: str) -> Attempt:
-        """Record a trial that is about to start, under a folder name that no other trial has.
+        """Create the record of a trial that is about to start, and mark its network as used.
 
-        The record is written only if the pool has a ``folder``. It includes the hashes of the campaign's
-        input files (``sources``). The network then counts as used, and no longer as freshly reset.
+        If the pool has a ``folder``, the record is written there, so that the campaign can be resumed. It
+        then includes the hashes of the campaign's input files (``sources``), and a unique folder name for the
+        trial: ``name``, or ``name-2`` and so on if that is taken.
         """
         attempt = Attempt(len(self._started) + 1, trial, name)
         if self.folder:
             taken = {earlier.run for earlier in self._started}
-            names = (name if number == 1 else f"{name}-{number}" for number in itertools.count(1))
-            free_name = next(candidate for candidate in names if candidate not in taken)
+            free_name, number = name, 1
+            while free_name in taken:
+                number += 1
+                free_name = f"{name}-{number}"
             attempt = replace(attempt, run=free_name, sources=self.sources.hashes() if self.sources else {})
             # With ``blames``, this trial is held responsible if the next one finds the network unhealthy.
             # That requires the network's name in the record.
             if self.blames:
-                attempt = replace(attempt, network=network, after_reset=network in self._fresh)
+                attempt = replace(attempt, network=network, after_reset=network in self._freshly_reset)
             trial_records.write(self.folder / trial_records.FOLDER, attempt)
             self._started.append(attempt)
-        self._used.add(network)
-        self._fresh.discard(network)
+        self._used_networks.add(network)
+        self._freshly_reset.discard(network)
         return attempt
 
     def _end_reset(self, ended: ProcessExit[str], *, cancelled: bool) -> None:
         """Mark a network as reset. If the reset failed, stop the pool and record an inconclusive trial."""
-        trial, name = self._resetting.pop(ended.key)
+        network = ended.key
+        trial, name = self._resetting.pop(network)
         if not ended.code:
-            self._fresh.add(ended.key)
+            self._freshly_reset.add(network)
         elif self.reset and not cancelled:
             # The release under test may be the cause, if it does not start. Record a trial, so that the
             # failure still counts when the campaign is resumed.
             reason = network_reset.describe_failure(self.reset, ended.code, ended.last_error_line)
             self.failure = f"the network could not be reset: {reason}"
-            self._close(
-                self._record(trial, name, ended.key), TrialExit(ABORTED, "inconclusive", self.failure)
-            )
+            attempt = self._record(trial, name, network)
+            self._close(attempt, TrialExit(ABORTED, "inconclusive", self.failure))
 
     def _end_trial(self, ended: ProcessExit[GateTrial], *, cancelled: bool) -> None:
         """Record how a trial ended, and handle a lease or fault that it left behind.
@@ -230,7 +232,11 @@ class TrialPool:
         return any(result.run and result.trial.series == series for result in self.history.results)
 
     def _close(self, attempt: Attempt, ending: TrialExit) -> None:
-        """Complete a trial's record, and read its result as any later session would."""
+        """Write a trial's ending to its record, add its result to ``history``, and call ``on_result``.
+
+        The result is read back from the folder, so that it is the same as when the campaign is resumed. A
+        pool without a ``folder`` keeps no records.
+        """
         if self.folder:
             attempt = replace(attempt, ending=ending)
             trial_records.write(self.folder / trial_records.FOLDER, attempt)

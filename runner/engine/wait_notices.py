@@ -23,11 +23,17 @@ class WaitNotices:
         self._last: dict[str, tuple[float, str | None]] = {}
 
     def is_due(self, wait: str, reason: str, now: float) -> bool:
-        """Return whether to announce the wait called ``wait`` now; its first call starts the wait."""
+        """Return whether to print now that the run is still waiting, and if so, record the announcement.
+
+        ``wait`` names the wait, which starts with the first call. A new ``reason`` is due
+        ``ANNOUNCE_AFTER_S`` after that start, or after the previous announcement. An unchanged reason is due
+        only after ``REPEAT_S``, and never again if repeats are turned off.
+        """
         # Strip numbers and hashes, so that a reason that differs only in those counts as unchanged.
         subject = _VALUES.sub("", reason)
         last_at, last_subject = self._last.setdefault(wait, (now, None))
-        if now - last_at < (REPEAT_S if subject == last_subject else ANNOUNCE_AFTER_S):
+        min_interval_s = REPEAT_S if subject == last_subject else ANNOUNCE_AFTER_S
+        if now - last_at < min_interval_s:
             return False
         if not self._repeat:
             if (wait, subject) in self._announced:

@@ -56,8 +56,9 @@ def unknown(reason: str, remedy: str) -> Resolution:
 def append(marks: list[SampleResult], t: float, found: Finding) -> None:
     """Append the result ``found`` at ``t`` to the sample results (``marks``), without its per-node details.
 
-    If the result is due to a node that has been silent for too long, it also replaces the gaps since the node
-    stopped responding (``silent_since``).
+    The result may also settle earlier gaps. For example, a node stops responding at 10 s (``silent_since``),
+    and the samples that follow are gaps. Once its silence has lasted long enough to decide the result, the
+    latest gaps, back to 10 s, get that result too.
     """
     if found.nodes:
         found = found._replace(nodes={})
@@ -79,11 +80,14 @@ def runs(
 def without_excused_gaps(
     marks: Sequence[SampleResult], spans: Sequence[Span], missing: float, sample_s: float
 ) -> list[SampleResult]:
-    """Drop tolerated observation gaps from the sample results.
+    """Return a window's sample results without the observation gaps that may be ignored.
 
-    Only samples within ``spans``, the (start, end) periods of the window, are returned. Gaps shorter than the
-    time resolution are always dropped. Longer gaps are dropped if together they take at most the fraction
-    ``missing`` of the window. ``sample_s`` is the sampling interval.
+    A gap that remains can make the expectation's result unknown. Gaps shorter than the time resolution are
+    always dropped. Longer gaps are dropped only if together they take at most the fraction ``missing`` of the
+    window: with 0.1 and a window of 60 s, up to 6 s. Otherwise they all remain.
+
+    ``marks`` are the sample results, ``spans`` the (start, end) periods of the window, and ``sample_s`` is
+    the sampling interval.
     """
     counted: list[SampleResult] = []
     gaps_s = 0.0

@@ -62,7 +62,9 @@ def participants_at(plan: Plan, at_s: float) -> Participants:
 def departed_nodes(occurrences: Sequence[PlannedOccurrence], at_s: float) -> frozenset[str]:
     """Return the nodes that have left the network permanently before ``at_s``.
 
-    Only faults with their own schedule (``timed``), such as churn, remove nodes: by a span without an end.
+    Only faults that schedule their own nodes (``timed``), such as churn, make a node leave. The node has left
+    if its span, the period in which the fault keeps it down, has begun and has no end. Takeovers are resolved
+    first, because a later fault may bring the node back, which ends that span.
     """
     return frozenset(
         node
@@ -75,10 +77,11 @@ def departed_nodes(occurrences: Sequence[PlannedOccurrence], at_s: float) -> fro
 
 
 def resolve_takeovers(occurrences: Sequence[PlannedOccurrence]) -> tuple[PlannedOccurrence, ...]:
-    """Suspend a fault's lasting effect while a later fault of the same kind targets the same node.
+    """Return the occurrences with their lasting effects interrupted wherever a later fault takes over.
 
-    This concerns effects that outlast their step. The earlier effect resumes when the later fault ends. An
-    instantaneous event (a node joining) ends it permanently.
+    Some effects outlast their step: churn, for example, can leave a node down. A later fault of the same kind
+    on that node takes over. If that fault lasts from 30 s to 40 s, the earlier effect is suspended for that
+    period. If it is instantaneous, such as the node joining again, the earlier effect ends for good.
     """
     outlasting_kinds = {occurrence.kind for occurrence in occurrences if _outlasts(occurrence)}
     if not outlasting_kinds:
@@ -123,11 +126,13 @@ def _split_spans(
     occurrence: PlannedOccurrence,
     intervals_by_unit: Mapping[tuple[str, Unit], Sequence[tuple[float, float, PlannedOccurrence]]],
 ) -> tuple[Span, ...]:
-    """Return a fault's spans, with its endless ones interrupted wherever a later fault takes over a unit.
+    """Return a fault's spans, with its endless ones interrupted wherever a later fault takes over.
 
-    A unit is a node or a link, and a span is a period in which the fault is active on some units. Only faults
-    of the same kind take over. ``intervals_by_unit`` maps (fault kind, unit) to sorted (start, end,
-    occurrence) entries. An end of -1 means permanent.
+    A span is a period in which the fault is active on some *units*, which are nodes or links. For example, an
+    endless span covers n1 and n2 from 10 s. A later fault of the same kind has n1 from 30 s to 40 s. Then n2
+    keeps its span, and n1 gets two: from 10 s to 30 s, and from 40 s on.
+
+    ``intervals_by_unit`` has the periods of all faults, by (fault kind, unit).
     """
     all_units = frozenset(occurrence.fault.units(occurrence.chosen))
     units_by_span: dict[tuple[float, float | None], set[Unit]] = {}
@@ -152,10 +157,13 @@ def _split_spans(
 def _active_periods(
     occurrence: PlannedOccurrence, start_s: float, intervals: Sequence[tuple[float, float, PlannedOccurrence]]
 ) -> Iterator[tuple[float, float | None]]:
-    """Yield the (start, end) periods in which an endless effect from ``start_s`` on is not taken over.
+    """Yield the (start, end) periods in which a fault's endless effect on one node or link stays active.
 
-    ``intervals`` has the sorted (start, end, occurrence) of all faults of this kind on one node or link. Only
-    those whose occurrence starts after this one's end take over. A yielded end of None means endless.
+    The effect begins at ``start_s``. It pauses during each fault of the same kind that begins after
+    ``occurrence`` has ended. For example, with a start at 10 s and such a fault from 30 s to 40 s, the
+    periods are (10, 30) and (40, None), where None means endless.
+
+    ``intervals`` has the sorted (start, end, occurrence) of all faults of this kind on the node or link.
     """
     active_since = start_s
     first_later = bisect_right(intervals, start_s, key=itemgetter(0))

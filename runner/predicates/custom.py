@@ -170,7 +170,8 @@ class NetworkCheck(CustomPredicate):
         """Call ``check`` if the facts of every target are current: any target could change the result."""
         facts_by_node, gaps = self._observe(view)
         descriptions = {node: f"has {facts}" for node, facts in facts_by_node.items()}
-        # ``check`` is not called. The observed targets count as matches, so that only the gaps decide.
+        # With a target unobserved, ``check`` cannot decide. Report the observed targets as passing, so that
+        # the result depends only on the gaps.
         if gaps or not facts_by_node:
             return Evidence(nodes={node: observed(True, text) for node, text in descriptions.items()} | gaps)
         try:

@@ -47,26 +47,26 @@ class _Rewind(NamedTuple):
     """A restart below the former tip. The node may replay its chain, or replace it."""
 
     t: float
-    tip: int
-    replayed: int
-    """The greatest height that is known to be unchanged, as of ``checked``."""
-    checked: float
+    former_tip: int
+    replayed_to: int
+    """The greatest height that is known to be unchanged, as of ``checked_at``."""
+    checked_at: float
 
 
 @dataclass
 class _Reorg:
-    after: float
-    """The reorg happened between this time and ``noticed``."""
-    noticed: float
-    lowest: int
-    highest: int
-    """The heights from ``lowest`` to ``highest`` were certainly replaced."""
-    top: int
+    happened_after: float
+    """The reorg happened between this time and ``noticed_at``."""
+    noticed_at: float
+    lowest_replaced: int
+    highest_replaced: int
+    """The heights from ``lowest_replaced`` to ``highest_replaced`` were certainly replaced."""
+    max_old_tip: int
     """The old chain ended at this height or below."""
-    intact: int = -1
+    highest_kept: int = -1
     """The greatest height that was certainly kept."""
-    is_buried: bool = True
-    """Whether the block at ``lowest`` had a descendant."""
+    lowest_is_buried: bool = True
+    """Whether the block at ``lowest_replaced`` had a descendant."""
 
 
 class _NodeReorgs:
@@ -74,11 +74,11 @@ class _NodeReorgs:
         self.reorgs: list[_Reorg] = []
         self.tip = -1
         """The node's current height."""
-        self.verified = -1
+        self.highest_reread = -1
         """The greatest height whose block was read a second time, to see whether it was replaced."""
         self.unverified_since = inf
         """When the tip first advanced past an unverified block; infinite again once any block is reread."""
-        self.jumps: list[tuple[float, int]] = []
+        self.unverified_advances: list[tuple[float, int]] = []
         """The time and former height of each advance after which no earlier block was read again."""
         self.rewind: _Rewind | None = None
         """A restart below the former tip, until the node regains that height or replaces a block."""
@@ -91,25 +91,25 @@ class _NodeReorgs:
         self._tip_seen_at = -inf
 
     def take(self, t: float, points: Sequence[Point], tip: Point | None, restarts: Sequence[float]) -> None:
-        """Process the blocks of one report, and detect a tip that fell because of a restart or a reorg.
+        """Update the node's chain from one report at the time ``t``, and record the reorgs that it reveals.
 
-        ``points`` are the blocks reported at the time ``t``, and ``tip`` is the head block if it was
-        reported, each as (height, hash). ``restarts`` are the times of the node's restarts. ``self.tip`` is
-        the node's previous height.
+        ``points`` are the reported blocks, and ``tip`` is the head block if it was reported. Each is (height,
+        hash). ``restarts`` are the times of the node's restarts.
         """
+        # ``self.tip`` is still the node's height from before this report.
         tip_height = tip[0] if tip else self.tip
         if tip_height < self.tip:
             self._record_fall(t, tip_height, restarts)
         for height, digest in points:
             self._store_block(t, height, digest, tip_height)
         if tip:
-            if self.rewind and tip_height >= self.rewind.tip:
+            if self.rewind and tip_height >= self.rewind.former_tip:
                 self.rewind = None  # the node has regained the height that it had before its restart
-            # The node advanced, and its former tip has not been read a second time (``verified``). Until it
-            # is, the advance could hide a reorg to a longer chain.
-            if self.verified < self.tip < tip_height:
+            # A higher tip may belong to a longer chain that replaced the old one. Only reading the former
+            # tip again can rule that out, so remember the advance until then.
+            if self.highest_reread < self.tip < tip_height:
                 self.unverified_since = min(self.unverified_since, t)
-                self.jumps.append((t, self.tip))
+                self.unverified_advances.append((t, self.tip))
             self.tip = tip_height
             self._top = max(self._top, self.tip)
             self._tip_seen_at = t
@@ -117,32 +117,37 @@ class _NodeReorgs:
     def _record_fall(self, t: float, new_height: int, restarts: Sequence[float]) -> None:
         """Record that the node's height fell from ``self.tip`` to ``new_height`` in the report at ``t``.
 
-        A fall after one of the node's ``restarts`` is a rewind: the node may just replay its chain. Any other
-        fall is a reorg, which abandons the blocks above the new height.
+        If the node has just restarted, it may only be replaying its chain. That is recorded as a *rewind*.
+        Any other fall is a reorg: a fall from 12 to 9, for example, abandons the blocks 10 to 12.
         """
         # The restart may be recorded up to a second after this report.
         if any(self._tip_seen_at < restart <= t + 1 for restart in restarts):
-            former_tip = max(self.tip, self.rewind.tip if self.rewind else 0)
-            self.rewind = _Rewind(t, former_tip, replayed=-1, checked=t)
+            former_tip = max(self.tip, self.rewind.former_tip if self.rewind else 0)
+            self.rewind = _Rewind(t, former_tip, replayed_to=-1, checked_at=t)
             return
         reorg = _Reorg(
-            after=self._tip_seen_at, noticed=t, lowest=new_height + 1, highest=self.tip, top=self.tip
+            happened_after=self._tip_seen_at,
+            noticed_at=t,
+            lowest_replaced=new_height + 1,
+            highest_replaced=self.tip,
+            max_old_tip=self.tip,
         )
         self.reorgs.append(reorg)
         self._blocks = {height: block for height, block in self._blocks.items() if height <= new_height}
         self._top = self.tip = new_height
 
     def bounds(self, reorg: _Reorg) -> tuple[int, int]:
-        """Return the least and the greatest number of blocks that a reorg replaced.
+        """Return the least and the greatest number of blocks that a reorg can have replaced.
 
-        The heights ``lowest`` to ``highest`` were certainly replaced. At most those above ``intact``, up to
-        ``top``, were.
+        Only some heights are read, so the exact number may be unknown. For example, if the old chain ended at
+        10, block 10 was replaced and block 7 was kept, the result is (1, 3). Empty slots do not count as
+        blocks.
         """
-        min_depth = reorg.highest - reorg.lowest + 1
-        max_depth = reorg.top - reorg.intact
+        min_depth = reorg.highest_replaced - reorg.lowest_replaced + 1
+        max_depth = reorg.max_old_tip - reorg.highest_kept
         if not self._first_seen_empty:
             return min_depth, max_depth
-        possibly_replaced = range(reorg.intact + 1, reorg.top + 1)
+        possibly_replaced = range(reorg.highest_kept + 1, reorg.max_old_tip + 1)
 
         def seen_before_reorg(first_seen: Mapping[int, float]) -> set[int]:
             """Return the possibly replaced heights that were first seen before the reorg was noticed."""
@@ -151,13 +156,15 @@ class _NodeReorgs:
             return {
                 height
                 for height in candidates
-                if height in possibly_replaced and first_seen.get(height, inf) < reorg.noticed
+                if height in possibly_replaced and first_seen.get(height, inf) < reorg.noticed_at
             }
 
-        # Some heights are empty slots, which do not count as blocks. The lower bound counts only the heights
-        # that were seen filled, and the upper bound omits those that were only ever seen empty.
+        # The lower bound counts only the heights that were seen with a block. The upper bound omits the
+        # heights that were only ever seen empty.
         filled, empty = seen_before_reorg(self._first_seen_filled), seen_before_reorg(self._first_seen_empty)
-        min_depth = max(1, sum(reorg.lowest <= height <= reorg.highest for height in filled))
+        min_depth = max(
+            1, sum(reorg.lowest_replaced <= height <= reorg.highest_replaced for height in filled)
+        )
         return min_depth, max(min_depth, max_depth - len(empty - filled))
 
     def _store_block(self, t: float, height: int, digest: str, tip: int) -> None:
@@ -169,11 +176,15 @@ class _NodeReorgs:
         first_seen_by_height = self._first_seen_empty if digest == EMPTY else self._first_seen_filled
         first_seen_by_height.setdefault(height, t)
         if old is not None and old.first_seen < t:
-            # Reading an earlier block again also checks the advances of the tip (``jumps``) since it was
-            # first seen.
-            self.verified, self.unverified_since = max(self.verified, height), inf
-            while self.jumps and old.first_seen < self.jumps[-1][0]:
-                self.jumps.pop()
+            # This block is read again, which reveals a reorg that an advance of the tip could have hidden.
+            # So the advances since the block was first seen count as verified.
+            self.highest_reread = max(self.highest_reread, height)
+            self.unverified_since = inf
+            while self.unverified_advances:
+                advanced_at, _ = self.unverified_advances[-1]
+                if advanced_at <= old.first_seen:
+                    break
+                self.unverified_advances.pop()
             if old.digest != digest:
                 self._record_replaced(t, height, old)
             elif digest != EMPTY:
@@ -189,21 +200,22 @@ class _NodeReorgs:
         return self.reorgs[first:]
 
     def _record_replaced(self, t: float, height: int, old: _Block) -> None:
-        """Record that the block ``old`` at ``height`` was found replaced at ``t``: widen a reorg, or add one.
+        """Record that the block ``old`` at ``height`` was found replaced at the time ``t``.
 
-        A reorg happened between the times ``after`` and ``noticed``. It certainly replaced the heights
-        ``lowest`` to ``highest``, and at most those above ``intact``, up to ``top``.
+        One reorg can replace many blocks, which are discovered one by one. So the block is added to a known
+        reorg if one explains it. Otherwise a new reorg is recorded.
         """
-        # The node restarted below its former tip (a rewind), and has now replaced a block from before that.
+        # The node restarted below its former tip (a rewind). Instead of replaying its chain, it has now
+        # replaced a block from before the restart, and thus all blocks up to the former tip.
         if (rewind := self.rewind) and old.last_seen < rewind.t:
             self.reorgs.append(
                 _Reorg(
-                    after=rewind.t,
-                    noticed=t,
-                    lowest=height,
-                    highest=max(height, rewind.tip),
-                    top=self._top,
-                    intact=rewind.replayed,
+                    happened_after=rewind.t,
+                    noticed_at=t,
+                    lowest_replaced=height,
+                    highest_replaced=max(height, rewind.former_tip),
+                    max_old_tip=self._top,
+                    highest_kept=rewind.replayed_to,
                 )
             )
             self.rewind = None
@@ -213,72 +225,76 @@ class _NodeReorgs:
         top = max(self._top, height)
         self.reorgs.append(
             _Reorg(
-                after=old.last_seen,
-                noticed=t,
-                lowest=height,
-                highest=height,
-                top=top,
-                is_buried=old.is_buried,
+                happened_after=old.last_seen,
+                noticed_at=t,
+                lowest_replaced=height,
+                highest_replaced=height,
+                max_old_tip=top,
+                lowest_is_buried=old.is_buried,
             )
         )
 
     def _widen_reorg(self, height: int, old: _Block) -> bool:
         """Add the replaced block ``old`` at ``height`` to a known reorg; return False if none explains it.
 
-        The reorg must have been noticed after the block was last seen, and may have replaced only the heights
-        above ``intact``, up to ``top``. ``lowest`` to ``highest`` are those that it certainly replaced.
+        A reorg can explain the block if it was noticed after the block was last seen, and if the height is
+        among those that it may have replaced.
         """
         for reorg in self._reorgs_since(old):
-            is_inside = old.last_seen < reorg.noticed and reorg.intact < height <= reorg.top
-            if is_inside and not self._is_separate(reorg, height, old):
-                if height < reorg.lowest:  # ``is_buried`` is whether the lowest block had a descendant
-                    reorg.is_buried = old.is_buried
-                reorg.lowest, reorg.highest = min(reorg.lowest, height), max(reorg.highest, height)
+            is_noticed_later = old.last_seen < reorg.noticed_at
+            may_cover_height = reorg.highest_kept < height <= reorg.max_old_tip
+            if is_noticed_later and may_cover_height and not self._is_separate(reorg, height, old):
+                if height < reorg.lowest_replaced:
+                    reorg.lowest_is_buried = old.is_buried
+                reorg.lowest_replaced = min(reorg.lowest_replaced, height)
+                reorg.highest_replaced = max(reorg.highest_replaced, height)
                 return True
         return False
 
     def _is_separate(self, reorg: _Reorg, height: int, old: _Block) -> bool:
         """Return whether the replaced block ``old`` at ``height`` may belong to another reorg than ``reorg``.
 
-        This compares two replaced blocks: ``old``, and the block at the nearer end of the reorg's heights.
-        They may be separate if the lower one had no descendant (was not buried), and a block between the two
-        was already known when the higher one was last seen. That block may have orphaned the lower one alone.
+        This keeps two shallow reorgs from counting as one deep reorg. For example, blocks 5 and 9 are both
+        found replaced. Block 5 was only ever seen as the tip, and block 7 was known while the old block 9
+        still existed. Then block 5 may have been orphaned alone, before block 7 was built.
+
+        A block is *buried* if a later block is known to have been built on it.
         """
-        if height < reorg.lowest:
-            low, high = height, reorg.lowest
+        # Compare ``old`` with the nearest block that the reorg certainly replaced.
+        if height < reorg.lowest_replaced:
+            low, high = height, reorg.lowest_replaced
             lower_is_buried = old.is_buried
-            higher_seen_at = reorg.after  # the last time at which the reorg had not happened yet
+            higher_seen_at = reorg.happened_after  # the last time at which the reorg had not happened yet
         else:
-            low, high = reorg.highest, height
-            lower_is_buried = reorg.is_buried or reorg.lowest < reorg.highest
+            low, high = reorg.highest_replaced, height
+            lower_is_buried = reorg.lowest_is_buried or reorg.lowest_replaced < reorg.highest_replaced
             higher_seen_at = old.last_seen
-        between = (block for h, block in self._blocks.items() if low < h < high)
-        return not lower_is_buried and any(
-            block.digest != EMPTY and block.first_seen <= higher_seen_at for block in between
-        )
+        if lower_is_buried:
+            return False
+        between = (block for block_height, block in self._blocks.items() if low < block_height < high)
+        return any(block.digest != EMPTY and block.first_seen <= higher_seen_at for block in between)
 
     def _record_kept(self, t: float, height: int, old: _Block) -> None:
         """Narrow the bounds of recent reorgs, because the block ``old`` was found unchanged at ``t``.
 
-        A reorg certainly replaced the heights ``lowest`` to ``highest``. It kept those up to ``intact``, and
-        the old chain ended at ``top`` or below.
+        For example, a reorg replaced block 10. If block 7 from before the reorg is unchanged, the reorg began
+        above 7. If block 12 is unchanged, it was on the new chain all along, so the old chain ended below 12.
         """
         # After a restart below its former tip (a rewind), the node has replayed its chain up to this block.
-        if (rewind := self.rewind) and old.first_seen < rewind.t and height > rewind.replayed:
-            self.rewind = rewind._replace(replayed=height, checked=t)
+        if (rewind := self.rewind) and old.first_seen < rewind.t and height > rewind.replayed_to:
+            self.rewind = rewind._replace(replayed_to=height, checked_at=t)
         for reorg in self._reorgs_since(old):
-            predates_reorg = old.first_seen <= reorg.after
-            if height < reorg.lowest and predates_reorg:
-                reorg.intact = max(reorg.intact, height)
-            elif reorg.highest < height <= reorg.top:
-                # An unchanged block above a replaced one was on the new chain all along. The old chain
-                # can include only the lower blocks that were seen before it.
+            predates_reorg = old.first_seen <= reorg.happened_after
+            if height < reorg.lowest_replaced and predates_reorg:
+                reorg.highest_kept = max(reorg.highest_kept, height)
+            elif reorg.highest_replaced < height <= reorg.max_old_tip:
+                # The old chain can include only the lower blocks that were seen before this one.
                 earlier_heights = (
                     block_height
                     for block_height, block in self._blocks.items()
                     if block_height < height and block.first_seen < old.first_seen
                 )
-                reorg.top = max(reorg.highest, max(earlier_heights, default=0))
+                reorg.max_old_tip = max(reorg.highest_replaced, max(earlier_heights, default=0))
 
 
 class Reorgs:
@@ -304,35 +320,40 @@ class Reorgs:
         self._queued.append((inf, (node,), (), None))
 
     def depth(self, node: str, since: float, now: float, sample_s: float) -> Depth:
-        """Return the bounds on the node's deepest reorg from the time ``since`` on.
+        """Return the least and the greatest possible depth of the node's deepest reorg since ``since``.
 
-        Where a reorg may have gone unobserved, it adds only to the upper bound.
-
-        ``sample_s`` is the sampling interval. The result is ``searching`` while queries may still narrow it.
+        Observed reorgs raise both bounds. A reorg that may have gone unobserved raises only the upper bound.
+        The result is marked ``searching`` while further queries may still narrow it. ``sample_s`` is the
+        sampling interval.
         """
         self._catch_up()
         node_reorgs = self._nodes.get(node) or _NodeReorgs()
         search_s = SEARCH_SAMPLES * sample_s
         depths = [
-            Depth(*node_reorgs.bounds(reorg), searching=now - reorg.noticed < search_s)
+            Depth(*node_reorgs.bounds(reorg), searching=now - reorg.noticed_at < search_s)
             for reorg in node_reorgs.reorgs
-            if reorg.noticed >= since
+            if reorg.noticed_at >= since
         ]
         # The node restarted below its former tip. Any block that it has not replayed yet may still be
         # replaced.
         if rewind := node_reorgs.rewind:
-            depths.append(Depth(most=rewind.tip - rewind.replayed, searching=now - rewind.checked < search_s))
-        # The node has advanced, but no earlier block has been read again in the time that this should take.
+            depths.append(
+                Depth(
+                    most=rewind.former_tip - rewind.replayed_to, searching=now - rewind.checked_at < search_s
+                )
+            )
+        # An advance of the tip can hide a reorg to a longer chain, until an earlier block is read again.
+        # That normally takes at most ``reread_s``. If it is overdue, any block may have been replaced.
         reread_s = REREAD_SAMPLES * sample_s
         if now - node_reorgs.unverified_since > reread_s:
-            depths.append(Depth(most=node_reorgs.tip))  # any reorg to a longer chain would go unnoticed
-        # A jump is (time, former height) of an advance after which no earlier block was read again. Take the
-        # latest one for which that re-read is overdue.
-        overdue_count = bisect_left(node_reorgs.jumps, (now - reread_s, 0))
+            depths.append(Depth(most=node_reorgs.tip))
+        # The same applies to a single advance, even if blocks from after it were read again.
+        advances = node_reorgs.unverified_advances  # (time, former height), oldest first
+        overdue_count = bisect_left(advances, (now - reread_s, 0))
         if overdue_count:
-            jumped_at, former_height = node_reorgs.jumps[overdue_count - 1]
-            if jumped_at >= since:
-                depths.append(Depth(most=former_height))  # the jump may have replaced the whole chain
+            advanced_at, former_height = advances[overdue_count - 1]  # the latest overdue advance
+            if advanced_at >= since:
+                depths.append(Depth(most=former_height))
         return deepest(*depths)
 
     def _catch_up(self) -> None:

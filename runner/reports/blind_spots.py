@@ -87,10 +87,10 @@ def _phrases(entries: Iterable[Entry]) -> list[tuple[str, str]]:
     A phrase names the defect, its nodes and its periods, such as ``a halt at n1 after crash``.
     """
     by_defect: dict[str, list[Entry]] = {}
-    # Defects with the cause ``unobserved`` come last. Otherwise, those that span the whole run come first.
-    for entry in sorted(
-        entries, key=lambda spot: (spot.get("cause") == "unobserved", spot["period"] != ALWAYS)
-    ):
+    # Defects that would not even show in the journal (``unobserved``) come last. Within each of these two
+    # classes, those that span the whole run come first.
+    ordered = sorted(entries, key=lambda spot: (spot.get("cause") == "unobserved", spot["period"] != ALWAYS))
+    for entry in ordered:
         by_defect.setdefault(entry["defect"], []).append(entry)
     phrases = []
     for defect, defect_spots in by_defect.items():

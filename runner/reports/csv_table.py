@@ -133,7 +133,8 @@ def _expectation_cells(expectation: Mapping[str, Any], outcome: str) -> list[obj
 def _parameter_cell(parameter: Factor, text: str, as_written: bool) -> object:
     """Return the cell for one value of a parameter: a number if the conversion is exact, else text.
 
-    With ``as_written``, a number without a unit keeps its spelling, as text that is exempt from escaping.
+    With ``as_written``, a number without a unit keeps its spelling, such as ``1.10``. It is returned as a
+    ``_Numeral``, so that a value such as ``-1`` is not escaped as a spreadsheet formula.
     """
     number = parameter.numbers.get(text)
     if number is not None and as_written and not parameter.unit:

@@ -201,10 +201,10 @@ def _fault_table(rows: Sequence[Mapping[str, Any]], width: int, max_lines: int, 
     label_width = min(max(len("fault"), *map(len, labels)), width - 55)
     heading = f"  {'fault':<{label_width}}  {'targets':>8}  {'active':<13} {'healed':<13} injection lag"
     lines = ["", paint(heading, "dim")]
-    order = sorted(range(len(rows)), key=lambda i: _went_as_planned(rows[i]))  # False sorts first
-    for shown, i in enumerate(order):
-        entry = [_fault_line(rows[i], truncate(labels[i], label_width), label_width, paint)]
-        if evidence := _contrary_evidence(rows[i]):
+    problems_first = sorted(zip(rows, labels, strict=True), key=lambda pair: _went_as_planned(pair[0]))
+    for shown, (row, label) in enumerate(problems_first):
+        entry = [_fault_line(row, truncate(label, label_width), label_width, paint)]
+        if evidence := _contrary_evidence(row):
             entry += [f"      {part}" for part in wrap(evidence, width - 6)]
         overflow_lines = 1 if shown < len(rows) - 1 else 0  # room for "… and N more"
         if len(lines) + len(entry) + overflow_lines > max_lines and shown:  # the first fault is always shown
@@ -301,10 +301,11 @@ def recovery_by_group(verdict: Verdict) -> dict[str, str]:
 
 
 def format_recovery(value: Any, *, failed: bool = True) -> str:
-    """Format a node group's recovery: seconds, or a mapping with ``median_s`` and ``max_s``.
+    """Format the recovery time of a group of nodes, such as ``median 2.1 s / max 3.4 s``.
 
-    ``failed`` means that an ``after`` expectation was violated. Otherwise, nodes without a recovery time are
-    only "not seen to recover".
+    ``value`` is a number of seconds, or a mapping with ``median_s``, ``max_s`` and the nodes that have no
+    recovery time (``not_recovered``). Those nodes are called "not recovered" only if an ``after`` expectation
+    was violated (``failed``). Otherwise they are "not seen to recover".
     """
     if isinstance(value, Mapping):
         parts = [
@@ -316,9 +317,9 @@ def format_recovery(value: Any, *, failed: bool = True) -> str:
             state = "not recovered" if failed else "not seen to recover"
             return " / ".join([f"{clean(names(not_recovered, 3))} {state}", *parts])
         # If the median and the maximum read the same, show that duration once, without its label.
-        distinct = {part.split(" ", 1)[1] for part in parts}
-        if len(distinct) == 1:
-            return distinct.pop()
+        durations_without_labels = {part.split(" ", 1)[1] for part in parts}
+        if len(durations_without_labels) == 1:
+            return durations_without_labels.pop()
         return " / ".join(parts) or "–"
     return format_duration(value) if isinstance(value, int | float) else "–"
 

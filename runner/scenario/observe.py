@@ -61,11 +61,11 @@ class Preset:
 def read_observe(
     raw: Any, loc: Loc, ports: Mapping[str, int], context: Context
 ) -> tuple[Observe, ...] | None:
-    """Parse the queries at ``loc``. Return None after reporting a problem that makes them unusable.
+    """Parse and validate an ``observe`` section, and return its queries; None if they are unusable.
 
-    ``ports`` are the nodes' declared ports, used by queries that specify none.
-
-    The names of the graphs that the queries report are added to ``context.graphs``.
+    The section is one item or a list of items. Each item is a preset, a query or a set of derived facts.
+    ``ports`` are the nodes' declared ports, for queries that specify none. Problems are added to
+    ``context.report``, and the names of the reported graphs to ``context.graphs``.
     """
     if isinstance(raw, list) and not raw:
         context.report.add(loc, "'observe' is an empty list: add a preset or a query, or remove 'observe'")
@@ -184,8 +184,9 @@ def _read_item(raw: Any, loc: Loc, ports: Mapping[str, int], context: Context) -
 
 
 def _record_program(query: Observe, loc: Loc, context: Context) -> None:
-    """Record an observer query's command as an external program of the kind ``question``."""
-    command_line = " ".join(query.command).replace("$$", "$")
+    """Add a query's command to the scenario's external programs, which need ``--allow-exec``."""
+    command_line = " ".join(query.command).replace("$$", "$")  # "$$" is an escaped "$"
+    # "question" is the stored name of the program kind for observer queries.
     context.programs.append(
         ForeignProgram("question", query.command[0], command_line, context.report.value_position(loc))
     )
@@ -332,15 +333,19 @@ def apply_overrides(query: Observe, preset_queries: Collection[Observe], overrid
 def _overridden_ports(
     query: Observe, preset_queries: Collection[Observe], ports: Mapping[str, int]
 ) -> Mapping[str, int]:
-    """Return the ports of a preset's query, given the ``ports`` that the scenario declares."""
+    """Return the ports for one query of a preset, so that a scenario can override the preset's defaults.
+
+    ``ports`` are the scenario's ports by name. A port with the same name as the query's port replaces it. If
+    the whole preset uses only one port, the name need not match: ``{api: 9000}`` then also replaces a port
+    called ``rpc``. Otherwise the query keeps its own ports.
+    """
     port_name = next(iter(query.ports), None)  # a query is sent to its first port
     if port_name is None:
         return ports
     if port_name in ports:
         return {port_name: ports[port_name]}
-    # A port with another name replaces the preset's only if the preset uses a single port.
-    preset_has_one_port = len({next(iter(other.ports), port_name) for other in preset_queries}) == 1
-    return ports if ports and preset_has_one_port else query.ports
+    preset_port_names = {next(iter(other.ports), port_name) for other in preset_queries}
+    return ports if ports and len(preset_port_names) == 1 else query.ports
 
 
 def _overridden_interval(interval: Duration | None, override: Duration | None) -> Duration | None:

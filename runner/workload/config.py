@@ -81,12 +81,12 @@ class RequestTemplate:
     @property
     def about(self) -> str:
         """A short description of the request."""
-        # ``ask`` is the query to the node: a host command, an RPC method, or an HTTP path with optional data.
-        if argv := self.program or self.ask.command:
+        query = self.ask
+        if argv := self.program or query.command:
             return " ".join(argv)
-        has_body = self.ask.sent or self.body
+        has_body = query.sent or self.body  # ``sent`` is the query's POST data
         method = self.method or ("POST" if has_body else "GET")
-        return self.ask.rpc or f"{method} {self.ask.http}"
+        return query.rpc or f"{method} {query.http}"
 
 
 @dataclass(frozen=True)

@@ -59,20 +59,20 @@ class _Block(NamedTuple):
 
 
 class _Sighting(NamedTuple):
-    """A block with this digest of keys appeared between ``after`` and ``by``; last seen at ``last``."""
+    """The interval in which a block with this digest of keys appeared, and when it was last seen."""
 
     digest: int
-    after: float
-    by: float
-    last: float
+    appeared_after: float
+    appeared_by: float
+    last_seen: float
 
 
 @dataclass
 class _Audit:
     """The state of one pass over a node's whole chain during the final read-back."""
 
-    finds: FoundKeys
-    lowest: int | None = None
+    found_keys: FoundKeys
+    lowest_served: int | None = None
     unconfirmed: deque[_Block] = field(default_factory=deque)
     timings: list[tuple[_Sighting, dict[str, str]]] = field(default_factory=list)
 
@@ -135,10 +135,11 @@ class ChainReader:
             self._source.fetch(request, self.step)
 
     def audit(self, wanted: Mapping[int, Sequence[range]], within: float) -> None:
-        """Request the final re-read of the chain, waiting up to ``within`` seconds for the written keys.
+        """Schedule the final audit, which reads the whole chain again to find the written keys.
 
-        ``wanted`` maps each stream to the numbers of its written keys. The chain is read in repeated passes,
-        until one finds all these keys or the wait is over. This method only sets the schedule.
+        ``wanted`` maps each stream to the numbers of its written keys. Some writes may not be in a block yet,
+        so the chain is read in repeated passes, until a pass finds all keys or ``within`` seconds are over.
+        This method returns at once; poll ``result`` for the outcome.
         """
         self._expected_keys, self._deadline = wanted, monotonic() + within
         # The last pass starts at the deadline, and needs time of its own.
@@ -154,18 +155,19 @@ class ChainReader:
         return self._result
 
     def report(self, now: float) -> list[dict[str, Any]]:
-        """Return the fields of the ``found`` events that report the keys read from this node's blocks.
+        """Return the fields of the ``found`` events, which tell the runner the keys in this node's blocks.
 
-        They cover the keys found since the last call and, once the final re-read of the chain (the audit) is
-        complete, all its keys and the interval in which each block appeared.
+        Normally there is at most one event, with the keys found since the last call. The first call after the
+        final audit has completed adds the audit's keys, and the times at which their blocks appeared.
         """
         update = self._found_keys.report()
         # Only the audit reports duplicates (``twice``), because a reorg can make a key appear again.
-        events = [{k: v for k, v in update.items() if k != "twice"}] if update else []
+        events = [{name: value for name, value in update.items() if name != "twice"}] if update else []
         audit, self._audit = self._audit, None
         if audit is not None:
+            # These keys are in the newest blocks, which have not reached the confirmation depth yet.
             unconfirmed = number_ranges.by_stream(key for block in audit.unconfirmed for key in block.keys)
-            events.append({**(audit.finds.report() or {}), "audit": True, "unconfirmed": unconfirmed})
+            events.append({**(audit.found_keys.report() or {}), "audit": True, "unconfirmed": unconfirmed})
             events += self._block_time_events(audit, now)
         return events
 
@@ -177,8 +179,8 @@ class ChainReader:
         """
         rows = []
         for sighting, keys in audit.timings:
-            max_age_s = None if sighting.after == -inf else round(now - sighting.after, 3)
-            min_age_s = round(now - sighting.by, 3)
+            max_age_s = None if sighting.appeared_after == -inf else round(now - sighting.appeared_after, 3)
+            min_age_s = round(now - sighting.appeared_by, 3)
             rows.append([max_age_s, min_age_s, keys])
         return [
             {"node": self.node, "blocks": rows[start : start + _BLOCKS_PER_EVENT]}
@@ -193,9 +195,10 @@ class ChainReader:
             self._timer.cancel()
 
     def _run(self) -> Steps[None]:
-        """Poll the chain for new blocks and, once it is requested, attempt the final re-read (the audit).
+        """Run the reader's main loop: poll the chain for new blocks until the final audit has a result.
 
-        An unreadable chain is retried until the audit's deadline. After that, its error becomes the result.
+        The audit reads the whole chain again, and is attempted only once it has been requested. Read errors
+        are retried until the audit's deadline. After the deadline, an error becomes the result.
         """
         while self._result is None:
             expected_keys = self._expected_keys  # None until the audit is requested
@@ -211,19 +214,21 @@ class ChainReader:
             yield _Pause(max(0.0, min(_POLL_S, self._deadline - monotonic())))
 
     def _audit_if_due(self, expected_keys: Mapping[int, Sequence[range]], *, expired: bool) -> Steps[None]:
-        """Attempt the final re-read of the chain once all keys have first been seen, or when a retry is due.
+        """Make a pass of the final audit, which reads the whole chain again, if a pass is due.
 
-        ``expired`` means that the wait for missing keys is over, which forces a last attempt.
+        The first pass starts early if polling has already seen all ``expected_keys``. Otherwise a pass starts
+        at the retry time. ``expired`` means that the wait for missing keys is over, which forces a last pass.
         """
-        is_ready = not self._audit_attempts and self._found_keys.has(expected_keys)
-        if is_ready or expired or monotonic() >= self._retry_at:
+        can_start_early = not self._audit_attempts and self._found_keys.has(expected_keys)
+        if can_start_early or expired or monotonic() >= self._retry_at:
             yield from self._try_audit(expected_keys, last=expired)
 
     def _probe_future_block(self) -> Steps[None]:
-        """Request a far-future block, to learn how the node reports a block that does not exist.
+        """Learn how the node says "no such block", by requesting a block far in the future.
 
-        Store the error's signature, or an empty string if the reply is not an unexplained error. Once either
-        is stored, do nothing. Raises _Unreadable if the node returns a block.
+        Some nodes respond with an ordinary error. Its signature is stored, so that the same error can later
+        be recognized as a missing block. For any other reply, "" is stored. Once a value is stored, this
+        method does nothing. Raises _Unreadable if the node returns a block.
         """
         if self._future_block_error is None:
             reply = yield self._first_height + _FAR_FUTURE
@@ -234,11 +239,13 @@ class ChainReader:
                 self._future_block_error = signature(reply.why) if reply.state == ERROR else ""
 
     def _follow(self, *, thorough: bool) -> Steps[None]:
-        """Read up to the tip, and record the keys of the blocks that have reached the confirmation depth.
+        """Read the new blocks up to the tip, and record the keys of those that are deep enough to count.
 
-        A missing block may be an empty slot, so higher blocks are probed too: normally at one further
-        distance, taken in rotation. With ``thorough``, all distances are probed while expected keys are
-        missing.
+        A missing block means either the end of the chain or an empty slot. To tell which, heights further
+        ahead are probed. To save requests, each search probes only the next height and one greater distance,
+        taken in rotation. With ``thorough``, all distances are probed while expected keys are missing.
+
+        Raises _Unreadable if the node has never returned a block.
         """
         while True:
             distances: tuple[int, ...]
@@ -284,23 +291,28 @@ class ChainReader:
         self._retry_at = started_at + _POLL_S
         audit = yield from self._read_again()
         # A reorg during the pass can move a key to a later block, where it is seen again. Rule that out.
-        if audit.finds.has_duplicates:
+        if audit.found_keys.has_duplicates:
             audit = yield from self._read_again()
-        complete = audit.finds.has(expected_keys)
+        complete = audit.found_keys.has(expected_keys)
         if not complete:
             # Back off in proportion to the time that this pass took.
             self._retry_at = monotonic() + _POLL_S + 4 * (monotonic() - started_at)
-            # If the lowest block served is above one seen earlier, or far above the first height, the missing
-            # keys may be in pruned blocks.
-            if audit.lowest is not None:
+            # The missing keys may be in pruned blocks, which would prove no loss. So the node must still
+            # serve the lowest block seen so far, and its chain must begin near the first height.
+            if audit.lowest_served is not None:
                 must_serve_from = min(*self._sightings.keys(), self._first_height + _PRUNED_THRESHOLD)
-                if audit.lowest > must_serve_from:
-                    raise _Unreadable(f"the blocks below height {audit.lowest} are not served (pruned?)")
+                if audit.lowest_served > must_serve_from:
+                    raise _Unreadable(
+                        f"the blocks below height {audit.lowest_served} are not served (pruned?)"
+                    )
         if complete or last:
             self._audit, self._result = audit, True
 
     def _read_again(self) -> Steps[_Audit]:
-        """Read all blocks from the first height to the tip, and collect their keys and arrival times."""
+        """Make one pass of the final audit: read all blocks from the first height to the tip.
+
+        Return the keys that were found, and the times at which their blocks appeared.
+        """
         audit = _Audit(FoundKeys(self.node))
         last_height = self._first_height - 1
         while last_height < self._tip:
@@ -310,14 +322,16 @@ class ChainReader:
             if block is None:  # the chain has become shorter
                 break
             last_height = block.height
-            audit.lowest = last_height if audit.lowest is None else audit.lowest
+            if audit.lowest_served is None:
+                audit.lowest_served = last_height
             # A block's keys count as found only once the block has reached the confirmation depth.
             audit.unconfirmed.append(block)
-            while audit.unconfirmed and audit.unconfirmed[0].height <= last_height - self._confirmation_depth:
-                _record_keys(audit.finds, audit.unconfirmed.popleft())
+            confirmed_height = last_height - self._confirmation_depth
+            while audit.unconfirmed and audit.unconfirmed[0].height <= confirmed_height:
+                _record_keys(audit.found_keys, audit.unconfirmed.popleft())
             if block.keys:
                 audit.timings.append((self._sightings[last_height], number_ranges.by_stream(block.keys)))
-        audit.finds.height = last_height - self._confirmation_depth
+        audit.found_keys.height = last_height - self._confirmation_depth
         return audit
 
     def _next_block(self, height: int, distances: Iterable[int]) -> Steps[_Block | None]:
@@ -345,9 +359,11 @@ class ChainReader:
         raise _Unreadable(f"block {highest} disappeared while it was read")
 
     def _fetch(self, height: int, *, below_tip: bool = False) -> Steps[Reply]:
-        """Request a block, with retries. Raises _Unreadable if all attempts fail.
+        """Request the block at ``height``, with retries. Raises _Unreadable if all attempts fail.
 
-        An unexplained error may mean "no block yet", so it is returned above the tip, and retried below it.
+        A request that ``FAILED`` is always retried. An ``ERROR`` response is ambiguous. Above the tip it may
+        just mean "no block yet", so it is returned. At or below the tip it is retried. ``below_tip`` says
+        that the caller has already seen a block at this height or above.
         """
         for _ in range(_RETRIES):
             reply: Reply = yield height
@@ -367,10 +383,10 @@ class ChainReader:
         raise _Unreadable(reply.why)
 
     def _parse(self, height: int, reply: Reply) -> Steps[_Block]:
-        """Extract a block's keys, and record when this version of the block appeared.
+        """Extract a block's keys from a reply, and record when this version of the block appeared.
 
-        The exact time is unknown, so the record (a sighting) has an interval: the block appeared after it was
-        last known to be absent, and by the time it was first read.
+        Polling gives only an interval for that time. For example, if the block was absent at 10 s and first
+        read at 11 s, it appeared after 10 s and by 11 s.
         """
         block = _Block(height, keys=[], wrong=[])
         appeared_by = monotonic()
@@ -385,11 +401,11 @@ class ChainReader:
         appeared_after = self._absent_at.pop(height, -inf)
         previous = self._sightings.get(height)
         if previous is not None and previous.digest == digest:  # the same block as before
-            appeared_after, appeared_by = previous.after, previous.by
+            appeared_after, appeared_by = previous.appeared_after, previous.appeared_by
         elif previous is not None:  # a reorg replaced the block since it was last seen
-            appeared_after = max(appeared_after, previous.last)
+            appeared_after = max(appeared_after, previous.last_seen)
         elif height > self._tip and self._tip in self._sightings:  # a new block is not older than the tip
-            appeared_after = max(appeared_after, self._sightings[self._tip].after)
+            appeared_after = max(appeared_after, self._sightings[self._tip].appeared_after)
         self._sightings[height] = _Sighting(digest, appeared_after, appeared_by, reply.sent)
         return block
 

@@ -147,10 +147,11 @@ def scan_folder(path: Path, known: Manifest | None = None) -> FolderContent:
 
 
 def _is_covered(subpath: str, known: Manifest | None, *, is_file: bool) -> bool:
-    """Return whether a folder's entry is hashed, for the manifest ``known`` or else for a new one.
+    """Return whether a manifest should have a hash for the folder entry ``subpath``.
 
-    Schema 0 covers only the core files, and later schemas also every regular file that is not hidden. A path
-    that ``known`` lists is always covered.
+    ``known`` is the existing manifest that is being verified, or None when a new one is written. Every
+    manifest covers the core files, such as verdicts and journals, and the paths that it lists itself. All
+    other regular files are covered unless they are hidden, or the manifest has the old schema 0.
     """
     covers_all_files = known is None or known.schema_ > 0
     is_hidden = "/." in f"/{subpath}"
@@ -321,10 +322,12 @@ def _open_regular_file(file: Path) -> BufferedReader | None:
 def _hash_file(
     folder_content: FolderContent, name: str, run_metadata: list[dict[str, Any]] | None = None
 ) -> None:
-    """Store a file's hash in ``folder_content.files``; "" if it is damaged or not a regular file.
+    """Hash the file ``name`` of a folder, and store the hash in ``folder_content.files``.
 
-    ``name`` is the file's path in the folder. A missing file gets no entry. If ``run_metadata`` is given, a
-    journal's metadata is appended to it, and a compressed journal is hashed by its uncompressed content.
+    A missing file gets no entry. A damaged file, or one that is not a regular file, gets "".
+
+    Passing ``run_metadata`` turns on special handling of journals. A journal's scenario, machine and programs
+    are appended to that list. A compressed journal is hashed by its uncompressed content.
     """
     file = folder_content.path / name
     is_journal = run_metadata is not None and file.name == "journal.jsonl"
@@ -386,14 +389,15 @@ def _input_entry(name: Any, sha256: Any) -> dict[str, Any]:
 
 
 def _count_runs(run_metadata: list[dict[str, Any]], key: str) -> list[dict[str, Any]]:
-    """Return each distinct entry under ``key`` with the number of runs that contain it."""
-    runs_by_entry = Counter(
-        entry for metadata in run_metadata for entry in {tuple(row.items()) for row in metadata[key]}
-    )
-    return [
-        {**dict(row), "runs": runs}
-        for row, runs in sorted(runs_by_entry.items(), key=lambda item: str(item[0]))
-    ]
+    """Merge the runs' lists under ``key``, such as "programs", and count the runs that have each entry.
+
+    For example, a program that three runs used is listed once, with the additional field ``"runs": 3``.
+    """
+    runs_by_entry: Counter[tuple[tuple[str, Any], ...]] = Counter()
+    for metadata in run_metadata:
+        # Tuples make the entries hashable, and the set counts each entry only once per run.
+        runs_by_entry.update({tuple(entry.items()) for entry in metadata[key]})
+    return [{**dict(entry), "runs": runs_by_entry[entry]} for entry in sorted(runs_by_entry, key=str)]
 
 
 def _read_json_object(file: Path) -> Mapping[str, Any]:

@@ -71,7 +71,7 @@ class Search(TrialRunner):
     """The latest violated trial of each schedule that failed."""
     _must_not_recover: bool = False
     """Whether the current failure is a failed recovery, which shrinking must not trade for another bug."""
-    _outcomes: dict[str, Schedule | None] = field(default_factory=dict)
+    _shrink_attempts: dict[str, Schedule | None] = field(default_factory=dict)
     """Timeline tried while shrinking the current failure → its failing part, or None if it did not fail."""
     _reruns: list[Schedule] = field(default_factory=list)
     """The beginnings of trials, up to a schedule after which a node lagged."""
@@ -139,10 +139,11 @@ class Search(TrialRunner):
     def _next_failure(
         self, simulated_failures: Iterator[Schedule | None], queue: ScheduleQueue
     ) -> Trial | None:
-        """Run the simulation's candidates, then random schedules, and return the first trial that fails.
+        """Run trials until one fails, and return it. Return None if the schedules run out first.
 
-        A trial runs several schedules, its *rounds*, in sequence on one network. Rounds that were not
-        reached are queued again.
+        Schedules that failed in the simulation are tried first, then random ones from ``queue``. One trial
+        runs several schedules, its *rounds*, in sequence on one network. Trials may end early or run in
+        parallel, so the rounds without a result are put back into the queue.
         """
         unfinished: list[Schedule] = []  # taken from the queue, but without a result so far
 
@@ -164,7 +165,8 @@ class Search(TrialRunner):
                 self._learn_from(trial, rounds_reached, queue)
                 # A failure is "uncounted" if it is not a violation, because a fault was unverified.
                 if trial.failed or trial.uncounted_failure:
-                    queue.put_back([steps for schedule in unfinished for steps in rounds_of(schedule)])
+                    unfinished_rounds = [steps for schedule in unfinished for steps in rounds_of(schedule)]
+                    queue.put_back(unfinished_rounds)
                     return trial
         return None
 
@@ -183,13 +185,18 @@ class Search(TrialRunner):
         self._save()
 
     def _retry_with_verified_faults(self, trial: Trial) -> Trial | None:
-        """Rerun a failed recovery without the unverified faults, and return a violated trial if any."""
+        """Try to reproduce a failed recovery as a violation; return the violated rerun, or None.
+
+        The ``trial`` itself does not count as violated, because some of its faults were unverified. So up to
+        three variants of it are run. If none is violated, the failure is recorded as unresolved. A *round* is
+        one of the schedules that a trial runs in sequence.
+        """
         self.note("the network did not recover, but some faults were unverified; retrying without them")
         last_round = rounds_of(trial.executed_schedule)[-1]
         variants = (
-            self._verified_steps(trial, last_round),
-            self._verified_steps(trial, trial.executed_schedule),
-            in_rounds([last_round]),
+            self._verified_steps(trial, last_round),  # the last round, without the unverified faults
+            self._verified_steps(trial, trial.executed_schedule),  # all rounds, without them
+            in_rounds([last_round]),  # the whole last round, whose faults may be verified this time
         )
         candidates = (variant for variant in dict.fromkeys(variants) if variant and self._can_plan(variant))
         with closing(self._run_schedules(candidates)) as reruns:
@@ -204,32 +211,35 @@ class Search(TrialRunner):
         return in_rounds(rounds_of(tuple(step for step in steps if self.space.name(step) not in unverified)))
 
     def _skip_useless_faults(self, trial: Trial, queue: ScheduleQueue) -> None:
-        """Drop the default faults that a host refuses, and the kinds of fault that have no effect.
+        """Stop generating the faults on which further trials would be wasted, and report each reason once.
 
-        A template is the index of a step from which schedules are generated. The default ones
-        (``space.defaults``) are those that the user did not request. Each reason is reported once.
+        These are the default faults that a host refused in this trial, and the kinds of fault that repeatedly
+        had no effect. Schedules are generated from step templates, so a fault is skipped by excluding the
+        index of its template.
         """
         skip_reasons = dict(trial.unsupported)
-        for template, step in enumerate(self.space.templates):
-            if reason := self.coverage.why_useless(
-                kind_of(step), is_requested=template not in self.space.defaults
-            ):
-                skip_reasons[template] = reason
-        for template in sorted(skip_reasons.keys() - queue.excluded):
-            queue.excluded.add(template)
-            if skip_reasons[template] not in self.coverage.skipped:
-                self.coverage.skipped.append(skip_reasons[template])
-                self.note(f"skipping a fault: {skip_reasons[template]}")
+        for index, template in enumerate(self.space.templates):
+            is_requested = index not in self.space.defaults
+            if reason := self.coverage.why_useless(kind_of(template), is_requested=is_requested):
+                skip_reasons[index] = reason
+        for index in sorted(skip_reasons.keys() - queue.excluded):
+            queue.excluded.add(index)
+            reason = skip_reasons[index]
+            if reason not in self.coverage.skipped:
+                self.coverage.skipped.append(reason)
+                self.note(f"skipping a fault: {reason}")
 
     def _measure_pace(self, trial: Trial) -> None:
-        """Add a trial's recovery and election times to ``pace``, until it has enough measurements.
+        """Learn from a trial how slow the network is, so that later faults last long enough for it.
 
-        The pace gives the factor by which fault durations are stretched to suit a slow network. It is
-        measured only in searches with faults that the user did not request (``space.defaults``), and only
-        from trials that injected faults and did not fail.
+        ``pace`` collects recovery and election times, and derives a factor for the fault durations. Only
+        trials that injected faults and did not fail are measured, and only if the search uses default faults,
+        which the user did not request.
         """
-        is_final = self.pace.is_final(has_leader=self.space.election_s is not None)
-        if is_final or trial.failed or not (self.space.defaults and trial.faults and trial.result.run):
+        has_enough_measurements = self.pace.is_final(has_leader=self.space.election_s is not None)
+        if has_enough_measurements or trial.failed:
+            return
+        if not self.space.defaults or not trial.faults or not trial.result.run:
             return
         previous_scale = self.pace.scale()
         with suppress(OSError, JournalError):  # the trial's result already reports a damaged journal
@@ -272,28 +282,31 @@ class Search(TrialRunner):
             yield self._reruns.pop(0)
 
     def _investigate(self, failure: Trial, queue: ScheduleQueue) -> None:
-        """Record a failure as a finding, then shrink and confirm it.
+        """Record a failure as a finding, then shrink its schedule and rerun it to confirm the failure.
 
-        A duplicate is only recorded. So is a failure that needs a *hazard*, a fault that a system need not
-        survive, if the search uses faults that the user did not request (``space.defaults``).
+        Two kinds of failure are only recorded. The first repeats an earlier finding. The second occurs only
+        with a *hazard*, a fault that a system need not survive, such as a disk wipe. That second rule applies
+        only if the search uses default faults (``space.defaults``), which the user did not request.
         """
         self._failures[failure.executed_schedule] = failure
-        counterexample = self._finding(failure.executed_schedule, broke=0, tried=0, after_s=self._clock.now())
+        counterexample = self._finding(
+            failure.executed_schedule, reproductions=0, reruns=0, after_s=self._clock.now()
+        )
         earlier_findings = self.findings
         self._record(earlier_findings, counterexample)  # an interrupted search must not lose its finding
         if self._is_known(counterexample, earlier_findings):
             self.note("the failure has the symptom of an earlier finding; continuing the search")
             return
         if counterexample.hazards and self.space.defaults:
-            within_model = self._without_hazards(failure)
-            if within_model is None:
+            failure_without_hazards = self._without_hazards(failure)
+            if failure_without_hazards is None:
                 self._set_aside(counterexample, queue)
                 return
-            failure = within_model
+            failure = failure_without_hazards
         self.note(f"found a failure in trial {failure.result.trial.number}; shrinking the fault schedule")
         smallest, reproductions = self._shrink_and_confirm(failure)
         counterexample = self._finding(
-            smallest, broke=reproductions, tried=CONFIRMATION_RUNS, after_s=counterexample.after_s
+            smallest, reproductions=reproductions, reruns=CONFIRMATION_RUNS, after_s=counterexample.after_s
         )
         self._record(earlier_findings, counterexample)  # replaces the unshrunk finding recorded above
         if not reproductions:
@@ -307,35 +320,37 @@ class Search(TrialRunner):
 
         A finding that was rerun and never reproduced does not count.
         """
-        return any(
-            (finding.reproductions or not finding.confirmation_runs)
-            and self._is_duplicate(finding, counterexample)
-            for finding in earlier_findings
-        )
+        for finding in earlier_findings:
+            failed_to_reproduce = finding.confirmation_runs and not finding.reproductions
+            if not failed_to_reproduce and self._is_duplicate(finding, counterexample):
+                return True
+        return False
 
     def _without_hazards(self, failure: Trial) -> Trial | None:
-        """Rerun a failure without its hazards, and return that trial if it fails too.
+        """Check whether a failure also occurs without its hazards; return the rerun if it fails, else None.
 
-        A hazard is a step that a system need not survive, such as a disk wipe.
-
-        If the failure ended its trial, only the last round is rerun, because the earlier rounds had passed.
-        A violation in the workload's data (a cause with a request's ``key``) may stem from any round.
+        A hazard is a step that a system need not survive, such as a disk wipe. A round is one of the
+        schedules that a trial runs in sequence.
         """
+        # If the failure ended the trial, the earlier rounds had passed, so only the last one is rerun. But a
+        # violation in the workload's data (a cause with a request's ``key``) may stem from any round.
         is_data_violation = failure.violation and any(cause.key for cause in failure.violation.causes)
-        suspects = (
-            rounds_of(failure.executed_schedule)[-1]
-            if failure.result.ended in ("violated", "abort") and not is_data_violation
-            else failure.executed_schedule
-        )
+        failure_ended_trial = failure.result.ended in ("violated", "abort")
+        suspects = failure.executed_schedule
+        if failure_ended_trial and not is_data_violation:
+            suspects = rounds_of(failure.executed_schedule)[-1]
         steps = tuple(step for step in suspects if not hazards([self.space.written(step)]))
         # Forget the attempts to shrink an earlier failure, and accept any kind of violation.
-        self._outcomes.clear()
+        self._shrink_attempts.clear()
         self._must_not_recover = False
         failing_schedule = self._first_failure([in_rounds(rounds_of(steps))] if steps else [])
         return self._failures[failing_schedule] if failing_schedule else None
 
     def _set_aside(self, counterexample: Counterexample, queue: ScheduleQueue) -> None:
-        """Skip shrinking a finding beyond the fault model, and make later trials use its hazards rarely."""
+        """Report a finding that needs a hazard, and make later trials use those hazards only rarely.
+
+        A hazard is a fault that a system need not survive, such as a disk wipe.
+        """
         queue.rare |= hazardous_defaults(self.space, counterexample.hazards)
         self.note(
             f"saved a finding beyond the usual fault model ({', '.join(counterexample.hazards)}); continuing"
@@ -344,9 +359,11 @@ class Search(TrialRunner):
     def _shrink_and_confirm(self, failure: Trial) -> tuple[Schedule, int]:
         """Shrink a failing schedule, and return it with the number of reruns that reproduced the failure.
 
-        If the shrunk schedule fails once or never, return a less shrunk one that fails more often, if any.
+        Shrinking removes steps and simplifies their values, and it can go too far. If only one rerun fails,
+        the same number of steps is tried with the original values. If no rerun fails, the whole original
+        schedule is tried. That alternative is returned if it fails more often.
         """
-        self._outcomes.clear()  # the attempts to shrink an earlier failure
+        self._shrink_attempts.clear()  # the attempts to shrink an earlier failure
         # If the network failed to recover, only trials that also fail to recover show the same bug.
         self._must_not_recover = failure.recovered is False
         original = failure.executed_schedule
@@ -365,13 +382,13 @@ class Search(TrialRunner):
         return smallest, reproductions
 
     def _before_simplification(self, original: Schedule, smallest: Schedule) -> Schedule:
-        """Return a failing schedule with as few steps as ``smallest``, but with the ``original`` values.
+        """Return the failing schedule that shrinking had reached before it simplified any values.
 
-        Shrinking removes steps and then simplifies their values, which can make a certain failure rare. So
-        the first failure of that length among its attempts (``_outcomes``) has not been simplified yet.
+        Shrinking first removes steps, and then simplifies the values of the remaining ones. So the wanted
+        schedule is the earliest failing one that has as few steps as the end result, ``smallest``.
         """
-        failing_schedules = filter(None, (original, *self._outcomes.values()))
-        return next(schedule for schedule in failing_schedules if len(schedule) == len(smallest))
+        attempts = (original, *self._shrink_attempts.values())  # in order; None if the attempt did not fail
+        return next(schedule for schedule in attempts if schedule and len(schedule) == len(smallest))
 
     def _retry_suspect_round(self, failure: Trial) -> Schedule | None:
         """Rerun only the round of a trial that probably caused its failure; return it if it fails again.
@@ -380,12 +397,14 @@ class Search(TrialRunner):
         """
         original = failure.executed_schedule
         rounds = [in_rounds([steps]) for steps in rounds_of(original)]
-        # Suspect the round with the step during which a write was lost (``failure.suspect``), or else the
-        # last round. A failure to recover always belongs to the last round.
-        candidates = [] if self._must_not_recover else rounds
-        suspect = next(
-            (steps for steps in candidates if failure.suspect in map(self.space.name, steps)), rounds[-1]
-        )
+        # A failure to recover always belongs to the last round. Otherwise, prefer the round with the step
+        # during which a write was lost (``failure.suspect``).
+        suspect = rounds[-1]
+        if not self._must_not_recover:
+            for steps in rounds:
+                if any(self.space.name(step) == failure.suspect for step in steps):
+                    suspect = steps
+                    break
         # A fresh network may elect another leader, so first target the leader by role instead of by name.
         variants = (self.space.aimed_at_leader(suspect), suspect)
         return self._first_failure([variant for variant in variants if variant != original])
@@ -395,28 +414,28 @@ class Search(TrialRunner):
         return sum(trial.failed for trial in self._run_schedules(iter([schedule] * CONFIRMATION_RUNS)))
 
     def _first_failure(self, schedules: Sequence[Schedule]) -> Schedule | None:
-        """Run schedules until one breaks the network; return the part of it that was executed, or None.
+        """Run candidate schedules until one breaks the network; return its executed part, or None.
 
-        ``_outcomes`` caches each result by the text of the schedule's timeline, so that none runs twice. No
-        more trials start once it has ``MAX_SHRINKING_TRIALS`` entries.
+        Trials are slow, so each result is cached under the text of the schedule's timeline, and no timeline
+        runs twice. At most ``MAX_SHRINKING_TRIALS`` timelines are tried for one failure.
         """
         by_timeline = {repr(self.space.timeline(schedule)): schedule for schedule in schedules}
         for timeline in by_timeline:
-            if cached_failure := self._outcomes.get(timeline):
+            if cached_failure := self._shrink_attempts.get(timeline):
                 return cached_failure
         untried = (
             schedule
             for key, schedule in by_timeline.items()
-            if key not in self._outcomes and self._can_plan(schedule)
+            if key not in self._shrink_attempts and self._can_plan(schedule)
         )
-        within_budget = islice(untried, max(0, MAX_SHRINKING_TRIALS - len(self._outcomes)))
-        with closing(self._run_schedules(within_budget)) as trials:
+        trials_left = max(0, MAX_SHRINKING_TRIALS - len(self._shrink_attempts))
+        with closing(self._run_schedules(islice(untried, trials_left))) as trials:
             for trial in trials:
                 # When shrinking a failed recovery, a violated trial that recovered shows a different bug.
                 is_other_bug = self._must_not_recover and trial.recovered
                 failed = trial.failed and not is_other_bug
                 timeline = repr(self.space.timeline(trial.schedule))
-                self._outcomes[timeline] = trial.executed_schedule if failed else None
+                self._shrink_attempts[timeline] = trial.executed_schedule if failed else None
                 if failed:
                     self._failures[trial.executed_schedule] = trial
                     return trial.executed_schedule
@@ -431,10 +450,11 @@ class Search(TrialRunner):
 
     # -- findings
 
-    def _finding(self, schedule: Schedule, broke: int, tried: int, after_s: float) -> Counterexample:
-        """Build the finding of a failed schedule that failed again in ``broke`` of ``tried`` reruns.
+    def _finding(self, schedule: Schedule, reproductions: int, reruns: int, after_s: float) -> Counterexample:
+        """Build the finding for a schedule that failed, from its latest violated trial.
 
-        ``after_s`` is the time from the start of the search to the violation.
+        The schedule was rerun ``reruns`` times, and failed again in ``reproductions`` of them. ``after_s`` is
+        the time from the start of the search to the violation.
         """
         timeline = self.space.timeline(schedule)
         plan, _ = self._plan(schedule)
@@ -445,8 +465,8 @@ class Search(TrialRunner):
             file=Path(),
             timeline=timeline,
             reason=trial.reason,
-            reproductions=broke,
-            confirmation_runs=tried,
+            reproductions=reproductions,
+            confirmation_runs=reruns,
             hazards=labels,
             after_s=after_s,
         )
@@ -461,15 +481,16 @@ class Search(TrialRunner):
         )
 
     def _is_duplicate(self, earlier: Counterexample, counterexample: Counterexample) -> bool:
-        """Return whether a counterexample repeats an earlier finding's symptom.
+        """Return whether a counterexample only repeats an earlier finding.
 
-        It is a new finding if it fails without the earlier one's power loss or hazards.
+        The same symptom is still a new finding if it occurs under milder faults. For example, the earlier
+        finding lost a write after a power loss, and this one loses a write without any. The same applies to
+        hazards: faults that a system need not survive, such as a disk wipe.
         """
         if any(map(cuts_power, earlier.timeline)) and not any(map(cuts_power, counterexample.timeline)):
             return False
-        return earlier.symptom == counterexample.symptom and set(earlier.hazards) <= set(
-            counterexample.hazards
-        )
+        has_all_earlier_hazards = set(earlier.hazards) <= set(counterexample.hazards)
+        return earlier.symptom == counterexample.symptom and has_all_earlier_hazards
 
     def _record(self, earlier: Sequence[Counterexample], counterexample: Counterexample) -> None:
         """Set the findings to ``earlier`` and ``counterexample``, and write a scenario for each."""

@@ -18,10 +18,11 @@ class AlertDeduplicator:
         self._deferred: list[Event] = []
 
     def __call__(self, event: Event) -> None:
-        """Process an event of the current trial, whose last event is ``exit``.
+        """Forward an event of the current trial, unless it would only repeat that the network is unhealthy.
 
-        If the previous trial never reached the steady state, events are withheld until this one does. Those
-        still withheld at ``exit`` are dropped.
+        If the previous trial never reached the steady state, its failure is already known. The current
+        trial's events are then withheld, and forwarded only if it reaches the steady state. Otherwise they
+        are dropped at ``exit``, the trial's last event.
         """
         self._reached_steady |= event["event"] == "steady"
         self._deferred.append(event)

@@ -60,9 +60,11 @@ class NodeRecord:
     def entry(
         self, sample: Mapping[str, Any], t: float, wall_of: WallOf, alive: bool | None, *, key: bool
     ) -> NodeEntry:
-        """Update the node from the sample at ``t``, and return its journal entry: the fields that changed.
+        """Update the node from the sample at ``t``, and return the node's part of the journal's sample.
 
-        ``alive`` is whether its process runs, if known. A key frame (``key``) also repeats what is unchanged.
+        To keep the journal small, the entry has only the fields that changed, and the earlier blocks that
+        were read again and found unchanged. A key frame (``key``) also repeats the unchanged fields.
+        ``alive`` is whether the node's process runs, if known.
         """
         polled = self._polled
         restarted_at = self._reset_after_restart() if self.restarted_at <= t else None
@@ -71,13 +73,13 @@ class NodeRecord:
         if restarted_at is not None:
             for query in polled:
                 query.discard(before=restarted_at)
-        # Queries that are not polled (log and derived facts) can change without a response. Without such
-        # queries, an unchanged node reports only its re-read blocks.
+        # Log facts and derived facts are not polled, so they can change without a new response.
         has_unpolled_queries = len(polled) < len(self.queries)
         if has_unpolled_queries:
             process_start_times = sample.get("born") or {}
             self._expire_logs(alive, process_start_times.get(self._name))
         elif polled and not (key or restarted_at is not None or any(changes)):
+            # Nothing can have changed, so skip the comparison of the fields.
             return self._confirmed_entry(t)
         status = self._current_status(alive)
         if status is None:
@@ -143,9 +145,10 @@ class NodeRecord:
         return entry
 
     def _reset_after_restart(self) -> float:
-        """Forget what was journalled, so that everything is reported again; return the restart time.
+        """Make the node's next entry report its whole state again, and return the time of its restart.
 
-        This is needed because the restart may follow a wipe, after which the judge forgets the node's past.
+        Entries normally have only changes. But the node's disk may have been wiped before the restart, and
+        the judge forgets what it knew about a wiped node.
         """
         restarted_at, self.restarted_at = self.restarted_at, math.inf
         self.hashes, self._repeat_facts = {}, True
@@ -158,9 +161,10 @@ class NodeRecord:
         return restarted_at
 
     def _expire_logs(self, alive: bool | None, started_at: float | None) -> None:
-        """Drop the facts that an earlier process logged, or all logged facts if the node is down.
+        """Drop the facts from log lines that no longer describe the node's running process.
 
-        ``started_at`` is the start time of the node's process, if the sample reports one.
+        ``started_at`` is the start time of the node's process, if the sample reports one. The facts logged
+        before that time are dropped. Without it, all logged facts are dropped unless the node is ``alive``.
         """
         for query in self.queries:
             if query.definition.spec.log is not None and (not alive or started_at):
@@ -180,7 +184,8 @@ class NodeRecord:
             # A block-valued fact is [height, hash].
             if isinstance(tip, list) and isinstance(tip[0], int):
                 self._forget_abandoned(name, tip[0], tip[1])
-        return changed | dict.fromkeys(previous.keys() - facts.keys())
+        vanished_names = previous.keys() - facts.keys()
+        return changed | dict.fromkeys(vanished_names)
 
     def _forget_abandoned(self, fact: str, height: int, digest: str) -> None:
         """Forget the journalled hashes that a node's new tip invalidates, so that they are journalled again.
@@ -201,9 +206,11 @@ class NodeRecord:
         self._tips[fact] = height
 
     def _changed_times(self, is_key_frame: bool) -> dict[str, float | None]:
-        """Return the observation times of facts that are older than the sample, where those times changed.
+        """Return the entry's ``observed`` field, which tells the judge how old the node's facts are.
 
-        A fact that is as recent as the sample again maps to None. A key frame repeats unchanged times.
+        A fact is normally as recent as the sample, and needs no time. But a query that is polled every 10 s,
+        for example, has older facts. Their times are returned when they change, and in every key frame. A
+        fact maps to None once it no longer needs a time.
         """
         previous = self._observed
         if not previous and not any(query.predates_sample for query in self._polled):
@@ -214,10 +221,15 @@ class NodeRecord:
             for name, observed_at in times.items()
             if is_key_frame or previous.get(name) != observed_at
         }
-        return {**changed, **{name: None for name in previous if name not in times}}
+        no_longer_older = {name: None for name in previous if name not in times}
+        return {**changed, **no_longer_older}
 
     def _new_points(self) -> dict[str, list[Any]]:
-        """Return, by fact, the [height, hash] pairs that are not journalled yet, and remember them."""
+        """Return the blocks that the journal does not have yet, by fact, and remember them as journalled.
+
+        A *point* is a block as [height, hash]. It is new if the journal has no hash, or another hash, at that
+        height.
+        """
         new_points: dict[str, list[Any]] = {}
         for query in self._polled:
             for fact, points in query.new_points.items():
@@ -228,7 +240,11 @@ class NodeRecord:
         return new_points
 
     def _confirmed_entry(self, t: float) -> NodeEntry:
-        """Return the entry with the blocks that were read again and are unchanged, if there are any."""
+        """Return the entry's ``confirmed`` field, or an empty entry if there is nothing to confirm.
+
+        The field lists, by fact, the earlier blocks that the sample at ``t`` read again and found unchanged.
+        They prove to the judge that the node still has these blocks.
+        """
         confirmed = {}
         for fact, chain in self.chains.items():
             if chain.awaits_reread(t) and (points := chain.confirmed(t)):

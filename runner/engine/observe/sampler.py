@@ -88,6 +88,7 @@ class Sampler:
         self._processes.update(changed_processes)
         self._add_graphs(event, sample, t, reach, is_key_frame)
         # If the reachability data is noticeably older than the sample, ``swept`` gives its own time.
+        # A scan reports that time itself; heartbeats are taken to lag by ``KNOWN_AFTER_S``.
         scanned_at = sample.get("swept") if reach is None else sample["at"] - KNOWN_AFTER_S
         if scanned_at is not None and sample["at"] - scanned_at > SCAN_AGE_S:
             event["swept"] = round(t - (sample["at"] - scanned_at), 6)
@@ -127,10 +128,11 @@ class Sampler:
                     sample.setdefault("skipped", {})[name] = skipped
 
     def _add_unchained_heights(self, sample: SampleEvent) -> None:
-        """Record heights where two block lists disagree although they share a higher block.
+        """Add to the sample any evidence that a fact's hashes do not form a chain, under ``unchained``.
 
-        Hash chaining rules that out, so such hashes do not commit to their ancestors (state roots, for
-        example).
+        Seatrial assumes that a block's hash also covers all earlier blocks. That is false for some hashes,
+        such as state roots. It shows when two lists of recent blocks agree at one height, such as 9, but
+        differ at a lower one, such as 8.
         """
         nodes_with_new_blocks = [name for name, entry in sample["nodes"].items() if "points" in entry]
         for name in nodes_with_new_blocks:
@@ -147,7 +149,11 @@ class Sampler:
             self.records[node].restarted_at = self._restarts[node] = t
 
     def _note_replaced_processes(self, sample: Mapping[str, Any], t: float) -> dict[str, float | None]:
-        """Note the nodes whose process start time (``born``) has moved; return the reported start times."""
+        """Find the nodes whose process was replaced since the previous sample, and set ``_replaced_nodes``.
+
+        A process counts as replaced if its start time has changed by more than ``SAME_START_S``. Return the
+        start times that this sample reports (its ``born`` field), on the run clock.
+        """
         previous_starts = dict(self._start_times) if sample.get("born") else {}
         start_times = self._process_starts(sample, t)
         self._replaced_nodes = set()
@@ -161,10 +167,11 @@ class Sampler:
         return start_times
 
     def _process_starts(self, sample: Mapping[str, Any], t: float) -> dict[str, float | None]:
-        """Return the process start times that the sample reports (``born``), converted to the run clock.
+        """Record the process start times in a sample, and return them by node, on the run clock.
 
-        A sample has only those that changed. A new start time of a known node is recorded as a restart, which
-        also reveals restarts by the node's own supervisor.
+        The sample's ``born`` field has only the start times that changed, on the agent's clock. ``t`` is the
+        sample's time on the run clock. If a node already had an entry, the new time is recorded as a restart.
+        This also reveals restarts by the node's own supervisor.
         """
         start_times: dict[str, float | None] = {}
         for name, agent_time in (sample.get("born") or {}).items():
@@ -172,7 +179,8 @@ class Sampler:
                 start_times[name] = None
                 continue
             process_age_s = sample["at"] - agent_time
-            started_at = start_times[name] = round(t - process_age_s, 2)
+            started_at = round(t - process_age_s, 2)
+            start_times[name] = started_at
             if name in self._start_times:
                 self.restarted(name, started_at)
             else:  # remember the first start, so that another report of it does not count as a restart
@@ -195,11 +203,13 @@ class Sampler:
         """
         needs_rebuild = is_key_frame or self._graph is None
         if sample.get("sockets") is not None:
-            self._raw_sockets, needs_rebuild = sample["sockets"], True
+            self._raw_sockets = sample["sockets"]
+            needs_rebuild = True
         reach = sample.get("reach") if heartbeat_reach is None else heartbeat_reach
         if reach is not None and (is_key_frame or reach != self._reach):
             event["reach"] = reach
-            self._reach, needs_rebuild = reach, True
+            self._reach = reach
+            needs_rebuild = True
         needs_rebuild |= self._update_udp(event, sample, t, is_key_frame)
         sockets_are_unread = "unread_s" in sample
         udp_is_uncertain = "problem" in (self._udp.status or ())
@@ -233,14 +243,17 @@ class Sampler:
     def _update_udp(
         self, event: SampleEvent, sample: Mapping[str, Any], t: float, is_key_frame: bool
     ) -> bool:
-        """Update the UDP edges, journal a change of their status, and return whether they changed.
+        """Update the connection graph's UDP edges from a sample, and return whether the edges changed.
 
-        A pair can have an edge only while both nodes are running and can reach each other.
+        UDP has no connections, so edges are inferred from traffic. A pair can have an edge only while both
+        nodes are running and can reach each other. The edges' ``status``, which reports any problem with that
+        inference, is added to ``event`` if it changed, and repeated in key frames.
         """
         udp, passes = self._udp, _reachability_test(self._reach)
         old_edges, old_status = udp.edges, udp.status
         stopped = {name for name, state in self._processes.items() if state != "running"}
         udp.forget(self._replaced_nodes)
+        # UDP has no ACKs. With ``ack_ms=0``, a pair without reachability data counts as reachable.
         udp.update(
             t,
             sample.get("udp", {}),

@@ -28,13 +28,17 @@ class ObserverProbe:
         self._sampled = client.live.watch.facts()
 
     def exchanges(self, nodes: Sequence[str]) -> list[Exchange]:
-        """Return the result of each query, by node and in the scenario's order."""
+        """Send each observer query of these nodes, and return the results, by node and in scenario order.
+
+        Queries for a block by height are tried at several heights until one succeeds, because a slot may be
+        empty. Log facts and derived facts need no request, and are taken from the latest sample.
+        """
         # Each query comes with its ``fetch`` entry, the request to send; that is None if it sends nothing.
         queries = [pair for node in nodes for pair in self._client.live.observation.queries_of(node)]
-        results = self._send(
-            [(query, entry, None) for query, entry in queries if entry and not query.is_by_height]
-        )
-        # Queries by height are retried at other heights, because a slot may be empty.
+        without_height = [
+            (query, entry, None) for query, entry in queries if entry and not query.is_by_height
+        ]
+        results = self._send(without_height)
         pending = [(query, entry) for query, entry in queries if entry and query.is_by_height]
         for blocks_back in range(_BLOCKS_BACK):
             results |= self._send(

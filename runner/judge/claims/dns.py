@@ -165,12 +165,13 @@ def _healed(
     end: float,
     evidence: list[Evidence],
 ) -> tuple[bool | None, str]:
-    """Check that the hostnames resolve again, except those that other faults still block.
+    """Check that a node resolves the blocked ``hosts`` again after a DNS fault's ``end``.
 
-    Return (result, problem), and append to ``evidence``.
+    The node's responses ``after`` the fault must equal those ``before`` it. Hostnames that another fault
+    still blocks are skipped. The comparison is appended to ``evidence``.
 
-    ``hosts`` are the hostnames that the fault blocked. ``before`` and ``after`` are the node's DNS responses
-    before the fault and after its ``end``. The result is None if a control query also failed.
+    Return (whether the fault was healed, the problem or ""). The first is None if nothing could be compared,
+    or if the control query, for a name that no fault blocks, failed too.
     """
     still_blocked = index.model_timeline.state(end + TOLERANCE_S).get("dns", {}).get(node, ())
     unblocked = [host for host in hosts if host not in still_blocked]
@@ -228,10 +229,11 @@ class DnsMeasurement(Measurement):
                 self._schedule_queries(occurrence.name, phase, is_active=is_active)
 
     def _schedule_queries(self, occurrence: str, phase: Phase, *, is_active: bool) -> None:
-        """Schedule the DNS queries for a fault occurrence's hostnames in this phase.
+        """Schedule the DNS queries that verify a fault occurrence, or its heal if it is no longer active.
 
-        The first query waits until the change has settled, and verifies the fault or, if it is no longer
-        active, its heal. An active fault gets a second query late in the phase, if there is time for both.
+        A phase is the time between two fault changes. The first query is sent once the change has settled. An
+        active fault gets a second query near the end of the phase, if there is time for both, to show that
+        the fault lasted.
         """
         first_query_s = phase.now_s + SETTLE_S
         if phase.until_s is None:  # the end of the phase is not known

@@ -48,8 +48,12 @@ def survey_routes(
     """
     survey = _Survey(request, hosts)
     survey.send_and_collect()  # all hosts listen before any sends
-    survey.probe(survey.udp_blocked())  # no default UDP probe has been sent yet, so this is every pair
+    # First try the default UDP ports. Nothing has been sent yet, so every pair still counts as blocked.
+    all_pairs = survey.udp_blocked()
+    survey.probe(all_pairs)
+    # Where those are blocked, try the receiver's declared ports.
     survey.probe([(sender, receiver, *declared[receiver]) for sender, receiver in survey.udp_blocked()])
+    # Where there is still no route, try the ports that existing connections to the receiver use.
     if pairs := survey.unreachable():
         dialed = _dialed_ports(request, list(hosts))
         survey.probe([(sender, receiver, *dialed[receiver]) for sender, receiver in pairs])
@@ -78,14 +82,19 @@ class _Survey:
             self._arrived[sender, receiver].add((protocol, address, port))
 
     def probe(self, pairs: Sequence[Sequence[Any]]) -> None:
-        """Probe (sender, receiver, *ports) entries, retrying while any pair remains blocked."""
+        """Send probes for ``pairs``, and record which of them arrive.
+
+        Each entry is (sender, receiver), optionally followed by the ports to try. Probes can be lost, so they
+        are sent up to ``ATTEMPTS`` times. Stop early once the default UDP probes have arrived for every pair
+        of the survey.
+        """
         for _ in range(ATTEMPTS if pairs else 0):
             self.send_and_collect(pairs)
             self.send_and_collect()  # without pairs, this only collects
             if not self.udp_blocked():
                 return
             time.sleep(TRANSIT_S)
-        self.send_and_collect()
+        self.send_and_collect()  # collect late arrivals
 
     def udp_blocked(self) -> list[Pair]:
         """Return the pairs for which the default UDP probes have not all arrived."""
@@ -122,9 +131,11 @@ def _dialed_ports(request: Callable[..., Any], nodes: Sequence[str]) -> dict[str
 
 
 def _choose_targets(arrived: Collection[Target]) -> list[Target]:
-    """Choose probe targets of one protocol, preferably TCP, that cover each open port and each address.
+    """Choose the targets at which to probe a pair of nodes whose default UDP probes are blocked.
 
-    ``arrived`` lists the targets that probes have reached. Default UDP probes (``_DATAGRAM``) are ignored.
+    ``arrived`` has the (protocol, address, port) targets that the survey reached. Only one protocol is used,
+    TCP if possible. Rather than every combination of address and port, the result has one target for each
+    port and one for each address. The default UDP probes (``_DATAGRAM``) are ignored.
     """
     # TCP's protocol number is lower than UDP's.
     preferred = min((protocol for protocol, _, _ in arrived if protocol != _DATAGRAM), default=None)

@@ -148,11 +148,13 @@ def restart_policy(service: Model) -> str:
 
 
 def tasks(model: Model) -> dict[str, bool]:
-    """Find the Compose services that may be tasks, which are meant to exit.
+    """Find the Compose services that may be one-off tasks, which are meant to exit, such as a migration.
 
-    Each maps to True if the model declares it a task: another service waits for its completion, or it has an
-    explicit restart policy ``no``. It maps to False if it only lacks the signs of a server. Compose has no
-    key for tasks. Call this on the model before ``isolate`` removes its ports.
+    Compose has no key for tasks, so each result maps to whether it is certain. True means that another
+    service waits for its completion, or that it has the explicit restart policy ``no``. False means only that
+    it lacks the signs of a server, such as ports or a health check.
+
+    Call this on the model before ``isolate`` removes its ports.
     """
     awaited = {
         key

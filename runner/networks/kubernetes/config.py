@@ -71,11 +71,12 @@ class Pods(DiscoveredGroup):
 
     def wrong(self, network: Mapping[str, Any]) -> Iterator[GroupProblem]:
         """Yield the group's problems: no pod selector, several workloads, or a log readiness check."""
-        keys = self.ways()  # the keys of ``find`` that are set
-        if not set(keys) - {"container"}:
+        find_keys = self.ways()  # the keys of ``find`` that are set
+        has_pod_selector = any(key != "container" for key in find_keys)
+        if not has_pod_selector:
             selectors = [key for key in PodFind.model_fields if key != "container"]
             yield GroupProblem(f"'find' needs at least one of {', '.join(selectors)}", ("find",))
-        workloads = [key for key in keys if key in WORKLOADS]
+        workloads = [key for key in find_keys if key in WORKLOADS]
         for extra in workloads[1:]:
             text = (
                 f"'find' cannot have both '{workloads[0]}' and '{extra}': a pod belongs to only one workload"

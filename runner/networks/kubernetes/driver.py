@@ -124,6 +124,7 @@ class KubernetesDriver(FoundDriver):
         Then watch the pods for replacements and for exits of the nodes' containers.
         """
         self._lease_s, self._on_event = lease_s, on_event
+        # The audit checks each container exit. The agents' events pass through it to ``_handle_event``.
         audit = ExitAudit(self._handle_event, lambda: self.link)
         super().open(folder, run=run, lease_s=lease_s, on_event=audit.forward)
         # Report the pods in which the node's container cannot be identified.

@@ -34,13 +34,14 @@ class Estimate:
 
 
 def estimate(plan: Plan) -> Estimate:
-    """Give an assumed start time to each open step, that is, each step that is scheduled only at run time.
+    """Give an assumed start time to each open step, so that the whole timeline can be displayed.
 
-    The steps are scheduled earliest first, except those whose targets depend on observations. The result also
-    has the assumptions behind these times, and the steps that the planner rejects at them.
+    An open step is scheduled only at run time, for example when a condition becomes true. These steps are
+    scheduled here one by one, earliest first, except those whose targets depend on observations. The result
+    also has the assumptions behind the times, and the steps that the planner rejects at those times.
     """
-    # The worst case is that each activity runs until its timeout. That assumption is noted whenever it
-    # changes the open steps.
+    # A step that waits for an activity gets its time by assuming that the activity runs until its timeout.
+    # ``WORST_CASE_NOTE`` states that assumption, and is added whenever it changes the open steps.
     estimated = worst_case_plan(plan)
     tried = set(plan.next_draws)  # skip the open steps that have already had an occurrence
     assumptions = [WORST_CASE_NOTE] if estimated.open_steps != plan.open_steps else []

@@ -38,16 +38,17 @@ def _missing_expectations(plan: Plan) -> Iterator[str]:
 
 
 def _last_window_end(plan: Plan, expectation: Expectation) -> float:
-    """Return when an expectation's last window closes. It cannot cover faults that start later.
+    """Return when an expectation's last window closes; it cannot check a fault that starts later.
 
-    The result is infinite if the expectation may cover any fault, and -inf if it covers none.
-    ``expectation.of`` is the step that it refers to, or ``faults`` for all steps.
+    The result is +inf if the expectation may check any fault, however late, and -inf if it checks none.
     """
+    # ``of`` is the step that the expectation refers to, or "faults" for all steps.
     if expectation.phase == "always" or expectation.of == "faults":
+        # ``before: faults`` closes before any fault starts.
         return -math.inf if expectation.phase == "before" else math.inf
     if expectation.of in plan.open_steps:
         return math.inf  # the step may start at any later time
-    if expectation.phase == "before":
+    if expectation.phase == "before":  # each window closes when an occurrence of the step starts
         return max(
             (occurrence.start_s for occurrence in plan.index.by_name(expectation.of)), default=-math.inf
         )

@@ -73,6 +73,7 @@ def unobserved_fact_warnings(plan: Plan) -> Iterator[str]:
             if reason:
                 yield f"{expectation.name}: '{_text(expression)}' cannot be evaluated: {reason}"
             elif isinstance(expression, Is) and expression.bound.value in COUNT_FACTS:
+                # The right side names a fact, but a comparison reads its right side as plain text.
                 yield f"{expectation.name}: {_fact_name_as_text_warning(expression)}"
 
 
@@ -194,9 +195,11 @@ def _needs_all_nodes(subject: Any) -> bool:
 
 
 def _unqueried_reason(fact: str, groups: list[_GroupFacts], *, needs_all_nodes: bool) -> str:
-    """Return a message if no group reports a fact or, with ``needs_all_nodes``, one does not; else "".
+    """Return a warning if the nodes are not queried for a fact, or else "".
 
-    Helper nodes need not report the fact, nor need the nodes of participants (clients) if one client does.
+    Normally one group that reports the fact is enough. With ``needs_all_nodes``, every group must report it,
+    with two exceptions. Helper groups are always exempt. Groups that belong to participants (``is_client``)
+    are exempt if any such group reports the fact, because a node can report for its whole participant.
     """
     is_reported_by_client = any(group.is_client and group.reports(fact) for group in groups)
     required_groups = (
@@ -213,9 +216,10 @@ def _unqueried_reason(fact: str, groups: list[_GroupFacts], *, needs_all_nodes: 
 def _impossible_reason(expression: Is | Named, expectation: Expectation, plan: Plan) -> str:
     """Return why a condition can never have a result, or "" if it can.
 
-    The condition is a comparison of a fact (``Is``) or a predicate (``Named``). Either has no result if it
-    selects (``of``) only groups that are not queried for its fact. A predicate may also have too short a
-    window, or too few block proposers.
+    The condition is a comparison of a fact (``Is``) or a predicate (``Named``). Both are impossible if none
+    of the groups that they select is queried for the fact: for example, a check of ``height`` with ``of:
+    proxies``, if the proxies report no height. A predicate may also need a longer window, or more block
+    proposers.
     """
     subject: Any = expression if isinstance(expression, Is) else expression.predicate
     network = plan.scenario.network
@@ -225,7 +229,8 @@ def _impossible_reason(expression: Is | Named, expectation: Expectation, plan: P
         for group_facts in _group_facts(network)
         if isinstance(fact, str) and not group_facts.reports(fact)
     }
-    if (selectors := getattr(subject, "of", None)) and unqueried_groups.issuperset(selectors):
+    selectors = getattr(subject, "of", None)
+    if selectors and unqueried_groups.issuperset(selectors):
         return f"the nodes of {', '.join(selectors)} are not queried for '{fact}'"
     if isinstance(expression, Is):
         return ""
@@ -247,11 +252,13 @@ def _count_proposers(plan: Plan) -> int | None:
 def _window_s(expectation: Expectation, plan: Plan) -> float:
     """Estimate the length of an expectation's window in seconds; infinite if it is not known.
 
-    An ``after`` window lasts ``within`` plus ``hold``, whose default is estimated from the slot time. A
-    ``during`` window is taken to last as long as the step's longest occurrence.
+    An ``after`` window has the time allowed for recovery (``within``), plus the time for which the condition
+    must then stay true (``hold``). A ``during`` window is taken to last as long as the step's longest
+    occurrence.
     """
     units = plan.scenario.network.units
     if expectation.phase == "after" and expectation.within:
+        # The default ``hold`` covers several block intervals, for which the slot time is the best estimate.
         default_hold_s = max(HOLD_S, INTERVALS * units.get(SLOT, 0.0))
         within_s = expectation.within.seconds(units)
         hold_s = expectation.hold.seconds(units) if expectation.hold else default_hold_s

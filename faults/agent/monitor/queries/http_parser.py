@@ -86,7 +86,7 @@ class Response:
     """
 
     __slots__ = (
-        *("_body", "_chunked", "_data", "_in_body", "_left", "_max_bytes", "_size"),
+        *("_body", "_chunked", "_content_length", "_data", "_in_body", "_max_bytes", "_size"),
         *("body", "redirect_location", "keep_alive", "status"),
     )
 
@@ -98,7 +98,7 @@ class Response:
         self._in_body = False
         self._chunked = False
         self._size = 0
-        self._left: int | None = None  # the content length; None: read until EOF
+        self._content_length: int | None = None  # None: read until EOF
         self.status = 0
         self.body = b""
         self.keep_alive = False
@@ -120,17 +120,16 @@ class Response:
         self._size += len(self._data)
         self._data = b""
         self._check_size(self._size)
-        # ``_left`` is the declared content length, or None if the body ends at EOF.
-        if self._left is None or self._size < self._left:
+        if self._content_length is None or self._size < self._content_length:
             return False
-        if self._size > self._left:
+        if self._size > self._content_length:
             raise MalformedResponse("the HTTP response is longer than declared")
         return self._complete(b"".join(self._body))
 
     def end(self) -> bool:
         """Handle EOF and return whether it completes the response."""
-        # Only a body with neither chunks nor a content length (``_left``) ends at EOF.
-        if self._in_body and not self._chunked and self._left is None:
+        # Only a body with neither chunks nor a content length ends at EOF.
+        if self._in_body and not self._chunked and self._content_length is None:
             return self._complete(b"".join(self._body))
         return False
 
@@ -160,7 +159,7 @@ class Response:
             return bool(self._data)
         if head.length is not None:
             self._check_size(head.length)
-        self._left, self._chunked = head.length, head.chunked
+        self._content_length, self._chunked = head.length, head.chunked
         self.keep_alive, self.redirect_location = head.keep, head.elsewhere
         self._in_body = True
         return True
