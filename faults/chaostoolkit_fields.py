@@ -204,8 +204,8 @@ def key_of(activity: Mapping[str, Any]) -> str:
 def activity_timeout_s(activity: Mapping[str, Any]) -> float:
     """Return the seconds after which an activity is terminated, including its pauses.
 
-    Use its own ``timeout``, else the provider's timeout plus ``TIMEOUT_MARGIN_S``, else 60 s (10 s for a
-    probe).
+    Use the activity's own ``timeout`` if it has one. Otherwise use its provider's timeout plus
+    ``TIMEOUT_MARGIN_S``. Without either, use 60 s for an action and 10 s for a probe.
     """
     pauses = activity.get("pauses") or {}
     pauses_s = sum(_number_or_zero(pauses.get(key)) for key in ("before", "after"))
@@ -213,11 +213,12 @@ def activity_timeout_s(activity: Mapping[str, Any]) -> float:
         return timeout_s + pauses_s
     provider_timeout = activity.get("provider", {}).get("timeout")
     # A list holds the connect and read timeouts, which add up.
-    provider_timeout_s = sum(
-        map(_number_or_zero, provider_timeout if isinstance(provider_timeout, list) else [provider_timeout])
-    )
+    provider_timeouts = provider_timeout if isinstance(provider_timeout, list) else [provider_timeout]
+    provider_timeout_s = sum(map(_number_or_zero, provider_timeouts))
+    if provider_timeout_s:
+        return provider_timeout_s + TIMEOUT_MARGIN_S + pauses_s
     default_s = PROBE_S if activity.get("type") == "probe" else ACTION_S
-    return (provider_timeout_s + TIMEOUT_MARGIN_S if provider_timeout_s else default_s) + pauses_s
+    return default_s + pauses_s
 
 
 def _number_or_zero(value: Any) -> float:

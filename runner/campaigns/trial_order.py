@@ -23,9 +23,12 @@ def remaining_trials(
     *,
     whole: bool = False,
 ) -> list[GateTrial]:
-    """Return the trials that could still change the decision, in order, excluding ``running``.
+    """Return the trials that the gate still has to start, in the order in which to start them.
 
-    With ``whole``, a series that has already passed still gets its remaining trials.
+    Each series needs a number of control trials and of trials with faults. Its finished trials (``results``)
+    and those that are ``running`` are subtracted. Control trials come first, and the series take turns.
+
+    A series that has already passed may stop early. With ``whole``, it still gets its remaining trials.
     """
     # A result ``counts`` if it is conclusive. Trials that found the network unhealthy are ignored.
     inconclusive_count = sum(not result.counts and not result.unhealthy for result in results)
@@ -42,12 +45,14 @@ def remaining_trials(
         required_with_faults = _required_with_faults(gate, tally, whole=whole)
         for is_control, required in ((True, gate.undisturbed), (False, required_with_faults)):
             tried = [result for result in series_results if result.trial.undisturbed == is_control]
-            # While the allowance lasts, inconclusive trials do not count as done, and so are replaced.
+            # Inconclusive trials are repeated, as long as their number is within the gate's limit.
             done = sum(result.counts for result in tried) if replaces_inconclusive else len(tried)
             running_numbers = _trial_numbers(running, name, is_control)
             used_numbers = _trial_numbers((result.trial for result in results), name, is_control)
             next_number = max(running_numbers | used_numbers, default=0) + 1
-            sort_keys = _sort_keys(done + len(running_numbers), required, is_control=is_control)
+            # There is one sort key for each trial that has yet to start.
+            started = done + len(running_numbers)
+            sort_keys = _sort_keys(started, required, is_control=is_control)
             for number, sort_key in enumerate(sort_keys, start=next_number):
                 ordered.append((sort_key, position, GateTrial(name, number, is_control)))
     return [trial for _, _, trial in sorted(ordered)]
@@ -70,10 +75,11 @@ def _required_with_faults(gate: Gate, tally: Tally, *, whole: bool) -> int:
 
 
 def _sort_keys(started: int, required: int, *, is_control: bool) -> Iterator[float]:
-    """Yield a sort key for each of a series' ``required`` trials after the first ``started``.
+    """Yield a sort key for each trial of a series that has yet to start, so that the series take turns.
 
-    The key is the fraction of the trials that precede it, so that sorting interleaves the series. Control
-    trials get negative keys, so that they come before all others.
+    The key is the series' progress before that trial. For example, if 1 of 4 ``required`` trials has
+    ``started``, the keys are 0.25, 0.5 and 0.75. Control trials get negative keys, so that they come before
+    all others.
     """
     for earlier_count in range(started, required):
         progress = earlier_count / required

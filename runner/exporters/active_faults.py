@@ -27,6 +27,10 @@ class ActiveFaults:
     def feed(self, event: Event) -> None:
         """Update ``active``, the target nodes of each active fault occurrence, from one journal event.
 
+        A ``step`` event only schedules a fault. The fault becomes active or inactive when a ``model`` event
+        reports that the agents have applied the change. The final heal of a run begins with ``heal`` and ends
+        with ``healed``.
+
         On a change, ``active`` is replaced instead of mutated.
         """
         match event["event"]:
@@ -37,11 +41,11 @@ class ActiveFaults:
                 self.occurrences[str(event["trial"])] = occurrence_of(cast("StepEvent", event))
             case "heal":
                 self._healing = True
-            case "healed" if not event.get("left"):
+            case "healed" if not event.get("left"):  # no fault was left behind
                 self._set_active({})
-            # The agents applied the change that was scheduled for the time ``asked``.
             case "model":
-                self._applied_until = max(self._applied_until, float(event.get("asked", event["t"])))
+                scheduled_at = float(event.get("asked", event["t"]))
+                self._applied_until = max(self._applied_until, scheduled_at)
                 # During the final heal, a change without problems has removed every fault.
                 if not self._healing:
                     self._set_active(self._active_at(self._applied_until + SLACK_S))

@@ -47,10 +47,11 @@ class Hold:
     """How much longer than ``length_s`` the present hold must last, because an average was backdated."""
 
     def feed(self, t: float, found: Finding) -> None:
-        """Process the condition's result (``found``) at the next sample, taken at ``t``.
+        """Update the hold with the condition's result (``found``) at the next sample, taken at ``t``.
 
-        A hold is an unbroken period in which the condition is met. The result may start, break or complete
-        the hold.
+        A hold is an unbroken period in which the condition is met. A passing result starts one, unless the
+        deadline ``limit`` has passed. The hold is complete once it has lasted ``length_s``, and the nodes
+        have made any progress that the condition requires. A failing or unknown result interrupts it.
         """
         # A neutral result neither starts nor breaks a hold: no target is running, or it is too ``early`` for
         # a result. The time of the first early result is kept, so that ``met_from`` can backdate the hold.
@@ -71,7 +72,8 @@ class Hold:
             start = met_from(t, found, measuring_since)
             if start <= self.limit + EPSILON:  # a hold must start by the deadline
                 self.start = start
-                # An average shows failures late, so the backdated time does not count towards the length.
+                # The start may be backdated to before ``t``. An average shows a new failure only later, so
+                # its hold must last longer by the backdated time.
                 self._extension_s = t - start if found.is_average else 0.0
         if self.start is not None:
             is_long_enough = t - self.start >= self.length_s + self._extension_s - EPSILON
@@ -80,16 +82,19 @@ class Hold:
     def _interrupt(self, t: float, finding: Finding) -> None:
         """Process a sample at ``t`` in which the condition is violated or unknown.
 
-        An incomplete hold must start again. A complete hold is lost only by a relapse: a violation that lasts
-        longer than the time resolution.
+        A hold is an unbroken period in which the condition is met. If it has not yet lasted long enough, it
+        must start again. A complete hold survives unknown results and brief violations. It is lost only by a
+        relapse: a violation that lasts longer than the resolution.
         """
         if not self.complete or self.start is None:
             self.start = None
         elif finding.answer is Answer.VIOLATED:
             failure_start = t if self.failing_since is None else self.failing_since
             # From ``excused_from`` on, another fault explains the failure, so only the earlier part counts.
-            self.failing_since = failure_start if t < self.excused_from else None
-            if exceeds_resolution(min(t, self.excused_from) - failure_start, self.sample_s):
+            is_unexcused = t < self.excused_from
+            self.failing_since = failure_start if is_unexcused else None
+            unexcused_s = min(t, self.excused_from) - failure_start
+            if exceeds_resolution(unexcused_s, self.sample_s):
                 self.relapse = Relapse(self.start, failure_start)
                 self.start, self.complete, self.failing_since = None, False, None
 
@@ -104,15 +109,15 @@ class Hold:
         return self.is_open and (self._needs_rise or self._extension_s > 0)
 
     def outlasts(self, closes: float, t: float) -> bool:
-        """Return whether a window that closes at ``closes`` must still be watched at ``t``.
+        """Return whether the recovery is still undecided at ``t``, so that its window must stay open.
 
-        A failure that began inside the window is followed past its end, because it may become a relapse: a
-        failure longer than the time resolution. Without such a failure, the window is watched only while the
-        recovery awaits progress.
+        The window normally closes at ``closes``. It stays open in two cases. First, the condition began to
+        fail by then, and it is not yet known whether that is a brief failure or a relapse. Second, the
+        recovery still needs more blocks or requests to be confirmed.
         """
         if self.failing_since is not None and self.failing_since <= closes:
             failing_s = t - self.failing_since
-            # Watch until even half of the failure's duration exceeds the resolution.
+            # Wait for at most about twice the resolution.
             return not exceeds_resolution(failing_s / 2, self.sample_s)
         return self.awaits_progress
 
@@ -120,9 +125,12 @@ class Hold:
 def met_from(t: float, finding: Finding, measuring_since: float | None) -> float:
     """Return the time from which a condition that holds at ``t`` counts as met.
 
-    A rate takes time to measure. Its result is backdated, so that this time does not count as a failure.
-    ``finding.measured_from`` is the start of the period over which a rate was measured, and
-    ``measuring_since`` the first sample that was too early for a result.
+    That is normally ``t``. A rate takes time to measure, however, and that wait must not count as recovery
+    time. For example, if the samples from 10 s on were too early for a result, and at 13 s the rate since 10
+    s passes, the condition counts as met from 10 s.
+
+    ``measuring_since`` is the first of those early samples, or None if there were none. The result is never
+    earlier than ``finding.measured_from``, the start of the measured period.
     """
     if finding.measured_from is None or measuring_since is None:
         return t
@@ -130,13 +138,13 @@ def met_from(t: float, finding: Finding, measuring_since: float | None) -> float
 
 
 def is_confirmed(found: Finding, start: float) -> bool:
-    """Return whether the nodes made the required progress during a hold that began at ``start``.
+    """Return whether the nodes have made the progress that a condition requires since the time ``start``.
 
-    A hold is an unbroken period in which a condition is met. If the condition requires progress, such as a
-    rising height, the progress in the result ``found`` confirms any hold that began by ``found.confirmed``.
-    That time is None if the condition requires no progress.
+    For example, a recovery that began at ``start`` may require the height to rise afterwards. A condition
+    that requires no progress is always confirmed.
     """
-    return found.confirmed is None or found.confirmed >= start - EPSILON
+    latest_confirmed_start = found.confirmed  # None if no progress is required
+    return latest_confirmed_start is None or latest_confirmed_start >= start - EPSILON
 
 
 def follow(hold: Hold, marks: Iterable[SampleResult]) -> Hold:

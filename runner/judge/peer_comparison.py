@@ -60,18 +60,21 @@ class _Comparison:
     def feed(
         self, t: float, lists: Mapping[str, frozenset[str]], near: Mapping[str, frozenset[str]], now: Snapshot
     ) -> None:
-        """Open, extend and close the intervals in which a node lists a peer without a live connection.
+        """Compare each node's peer list with its connections in one sample, to track its stale peers.
 
-        Such a peer is stale. ``t`` is the time of the sample ``now``, in seconds since the steady state.
-        ``lists`` has the peers that each node reports, and ``near`` its observed neighbors.
+        A peer is stale if the node lists it, but has no live connection to it. An interval opens when a peer
+        becomes stale. It closes when the peer reconnects, or when the node drops it from the list.
+
+        ``t`` is the time of the sample ``now``, in seconds since the steady state. ``lists`` has the peers
+        that each node reports, and ``near`` the neighbors to which it was seen to be connected.
         """
         stopped = {name for name, node in now.nodes.items() if node.status in ("down", "paused")}
         self._forget_nodes_without_list(t, lists, stopped)
         for node, listed in lists.items():
             previously_live = self._live.get(node, frozenset())
             live = (listed & near[node]) - stopped
-            # A peer that went from live to unlisted within one sample was never seen stale. It still counts
-            # as a lost peer, with an interval of length zero, if it is stopped or cut off.
+            # A node may drop a stopped or cut-off peer so quickly that no sample shows the peer as stale.
+            # Record an interval of length zero for it, so that the quick detection is counted too.
             unreachable = {
                 peer for peer in previously_live - listed if peer in stopped or _is_cut(now, node, peer)
             }
@@ -90,9 +93,11 @@ class _Comparison:
     def _forget_nodes_without_list(
         self, t: float, lists: Mapping[str, frozenset[str]], stopped: set[str]
     ) -> None:
-        """Stop tracking each node without a peer list at ``t`` if it is stopped or has long had none.
+        """Stop tracking the nodes whose peer lists can no longer be observed.
 
-        The open intervals of its stale peers end as "unobserved".
+        ``lists`` has the peer lists of the sample at ``t``. A node that is missing from it is forgotten if it
+        is ``stopped``, or has had no list for more than ``RESOLUTION_S``. The open intervals in which it
+        listed a disconnected peer then end as "unobserved".
         """
         for node in [tracked for tracked in self._live if tracked not in lists]:
             if node in stopped or t - self._compared_at[node] > RESOLUTION_S:
@@ -145,8 +150,10 @@ def _is_cut(now: Snapshot, a: str, b: str) -> bool:
     blocks, cut_blocks = now.reach
     if not cut_blocks:
         return False
-    # Look up each node's block index. A node in no block gets -1, which matches no cut.
-    block_a, block_b = (next((i for i, block in enumerate(blocks) if node in block), -1) for node in (a, b))
+    # A block is a group of nodes, and a cut is a pair of block indices. A node in no block gets the index -1,
+    # which matches no cut.
+    block_a = next((index for index, block in enumerate(blocks) if a in block), -1)
+    block_b = next((index for index, block in enumerate(blocks) if b in block), -1)
     return (block_a, block_b) in cut_blocks or (block_b, block_a) in cut_blocks
 
 

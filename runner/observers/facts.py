@@ -179,8 +179,9 @@ def _extract_points(document: Any, spec: Mapping[str, Any], height: int | None) 
 def _store_value(extracted: _ExtractedFacts, name: str, value: Any) -> None:
     """Store the value of a fact that is defined by a plain JSON path.
 
-    Peer lists are encoded as text. A timestamp for ``clock_error`` is stored as the node's clock
-    (``wall_s``), and one for an ``…_age`` fact as the time from which the age counts (``since``).
+    Most values are stored as they are, and peer lists are encoded as text. A timestamp is not itself the
+    value of ``clock_error`` or of an ``…_age`` fact. It is stored separately, so that the clock offset or the
+    age can be computed from it later.
     """
     if value is None:
         return
@@ -189,14 +190,14 @@ def _store_value(extracted: _ExtractedFacts, name: str, value: Any) -> None:
     elif name == CLOCK or name.endswith(AGE):
         timestamp = parse_timestamp(value)
         if timestamp is None:
-            # Any other value is stored as a plain fact, except an age of zero, which means that the event has
-            # not happened yet.
+            # The value is not a timestamp, so store it as the offset or the age itself. Omit an age of zero,
+            # which means that the event has not happened yet.
             if name == CLOCK or to_scalar(value):
                 extracted.facts[name] = to_scalar(value)
         elif name == CLOCK:
-            extracted.wall_s = timestamp
+            extracted.wall_s = timestamp  # the node's clock
         else:
-            extracted.since[name] = timestamp
+            extracted.since[name] = timestamp  # the time from which the age counts
     else:
         # A version such as "1.10" must stay text.
         extracted.facts[name] = to_scalar(value, fractions=name != "version")

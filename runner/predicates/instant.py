@@ -62,10 +62,11 @@ class Instant:
         return self.phase in ("after", "before")
 
     def is_running(self, node: str) -> bool:
-        """Return whether a node is expected to be running.
+        """Return whether a node counts as running, so that checks apply to it.
 
-        A node is ``starting`` from the end of a fault until its first response. It is exempt during that
-        time, except in a window with a deadline, which already allows for the start.
+        A node is ``starting`` from the end of a fault until its first response. It normally does not count
+        yet. It does count in a ``before`` or ``after`` window (``has_deadline``), because the time limit of
+        such a window already allows for the start. A node that the sample does not list counts as running.
         """
         node_view = self.now.nodes.get(node)
         if node_view is None:

@@ -84,8 +84,12 @@ class Propagates(NodePredicate, name="propagates", short="match"):
         return self.latency.seconds(units) + self.interval.seconds(units)
 
     def examine(self, view: View) -> Evidence:
-        """Check the messages whose deadline has just passed, or else the latest one before them."""
-        # A message is due once its deadline has passed, so only if it was first logged by ``due_until``.
+        """Check that the messages whose deadline has just passed reached the targets in time.
+
+        A message's deadline is ``latency`` after a node first logged it. If no deadline has just passed, the
+        latest earlier message is checked again, so that the sample still has a result.
+        """
+        # Messages that were first logged by ``due_until`` are due: their deadline has passed.
         due_until = view.now.t - self.latency.seconds(view.units)
         interval_s = self.interval.seconds(view.units)
         # In 'before', earlier messages count too, because the hold may be shorter than ``latency``.
@@ -94,8 +98,11 @@ class Propagates(NodePredicate, name="propagates", short="match"):
         # Also search one whole message interval, to fall back to the latest message if none is newly due.
         since = max(window_start, min(newly_due_from, due_until - interval_s))
         candidates = view.memory.logs.arrivals[self.pattern].between(since, due_until)
-        messages = [message for message in candidates if message.latest > newly_due_from] or candidates[-1:]
-        if not (targets := view.judged(self)):
+        newly_due = [message for message in candidates if message.latest > newly_due_from]
+        messages = newly_due or candidates[-1:]
+
+        targets = view.judged(self)
+        if not targets:
             return Evidence(nodes={})
         if not messages:
             gap = Gap(f"no node logged a new message that matches {self.match!r}", _NO_MESSAGES)
@@ -182,10 +189,11 @@ class Propagates(NodePredicate, name="propagates", short="match"):
 
 
 def _newly_due_from(view: View, due_until: float) -> float:
-    """Return the time after which a message must have been first logged to be newly due at this sample.
+    """Return the start of the period whose messages this sample must check.
 
-    Messages first logged by ``due_until`` are due. The period between the two times reaches back beyond the
-    previous sample, so that no message's deadline falls between two samples.
+    The period ends at ``due_until``, and holds the messages that were first logged in it. It covers the time
+    since the previous sample, plus one sampling interval of overlap, so that no message is skipped. For
+    example, with a sample every 0.5 s, it starts 1 s before ``due_until``.
     """
     previous_sample_t, _ = view.memory.last_two_sample_times
     since_previous_sample_s = view.now.t - previous_sample_t
@@ -195,6 +203,7 @@ def _newly_due_from(view: View, due_until: float) -> float:
 def _required_receivers(view: View, targets: Sequence[str], message: Message) -> list[str]:
     """Return the targets that must receive a message.
 
-    A node that was down need not receive it, unless the window has a deadline for the node's recovery.
+    A node is excused if it has been down at any time since the message was first logged. No node is excused
+    in a ``before`` or ``after`` window (``has_deadline``), whose time limit already allows for a restart.
     """
     return [node for node in targets if view.has_deadline or not view.memory.was_down(node, message.latest)]

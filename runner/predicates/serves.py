@@ -118,16 +118,19 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
         if view.now.t - now > load.timeout + SILENT_S:
             return _gap(f"no responses were recorded since {view.at(now)}", CHECK_AGENT)
         # Count only requests since the workload started, the window opened and the fault took effect.
-        since = (
-            max(load.started_at, view.since, view.onset or 0.0) if view.phase != "before" else load.started_at
-        )
+        since = load.started_at
+        if view.phase != "before":
+            since = max(load.started_at, view.since, view.onset or 0.0)
         start = max(since, now - recent_s(load, len(recipients)))
+        # A span is a node's requests with the period to evaluate, which begins after its last downtime.
         spans = {node: (load.streams[node], max(start, _resumed_at(view, node)), now) for node in recipients}
         recent_by_node = {node: tally([span]) for node, span in spans.items()}
         recent = total(recent_by_node.values())
         if recent.due < MIN_REQUESTS:
             text = f"only {recent.due} requests were due yet, {MIN_REQUESTS} are needed"
             return Evidence(pending=Gap(text, sending_remedy(load)))
+
+        # Compare the recent requests with those before the faults.
         baseline = self._baseline(load, recipients, view)
         if isinstance(baseline, Gap):
             return Evidence(gaps=(baseline,))
@@ -140,6 +143,8 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
         cpu_pressure = load.busy_share(start, now)
         if gap := self._busy_host_gap(evidence, recent, expected, baseline, cpu_pressure, view):
             return gap
+
+        # After a fault, also determine when the service resumed, so that the recovery is dated correctly.
         if view.phase == "after":
             limit_ms = self._limit_ms(expected.latencies.median_ms, view)
             resumed = service_start(spans.values(), limit_ms)
@@ -153,6 +158,7 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
                 # Only requests from before the recovery fail. Wait until they have left the average.
                 text = f"service resumed at {view.at(resumed)}, but too few requests were due since then"
                 return Evidence(pending=Gap(text, MORE_REQUESTS))
+
         if evidence.counterexample:
             note = _failing_nodes_note(recent_by_node)
             evidence = replace(evidence, counterexample=evidence.counterexample + note)
@@ -168,14 +174,15 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
         cpu_pressure: float,
         view: View,
     ) -> Evidence | None:
-        """Return a coverage gap if a busy host can explain the pass or failure in ``evidence``.
+        """Return a gap if ``evidence`` is unreliable because the load generator lacked CPU, else None.
 
-        ``baseline.busy`` means that the load generator was late or short of CPU before the faults, and
-        ``cpu_pressure`` is the pressure on its host during the ``recent`` requests.
+        A pass is unreliable if the host was busy before the faults (``baseline.busy``). That makes the
+        baseline worse, and so easier to match. A failure is unreliable if ``cpu_pressure`` was high during
+        the ``recent`` requests, because the host itself may have delayed them.
         """
-        # A summary means a pass. It must not depend on a baseline that a busy host made worse.
+        has_passed = bool(evidence.summary)
         if (
-            evidence.summary
+            has_passed
             and baseline.busy
             and not self._passes_best_baseline(recent, expected, baseline.late_s, view)
         ):
@@ -198,15 +205,17 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
         baseline: Baseline,
         view: View,
     ) -> bool:
-        """Return whether the requests that were due from ``since`` on show no failure, however few they are.
+        """Return whether the requests that were due from ``since`` on are served as well as the baseline.
 
-        ``spans`` has each node's requests, with the start and end of the evaluated period.
+        No minimum number of requests applies here. If they cannot be compared yet, nothing has failed, so the
+        result is True. ``spans`` has each node's requests, with the start and end of the evaluated period.
         """
         by_node = {node: tally([(stream, since, end)]) for node, (stream, _, end) in spans.items()}
         requests, expected = total(by_node.values()), expected_service(baseline, by_node)
         if expected is None or not requests.due:  # these requests cannot be compared yet
             return True
-        return bool(self._compare_with_baseline(load, requests, expected, late_s=0.0, view=view).summary)
+        evidence = self._compare_with_baseline(load, requests, expected, late_s=0.0, view=view)
+        return bool(evidence.summary)  # only a pass has a summary
 
     def _baseline(self, load: WorkloadHistory, recipients: list[str], view: View) -> Baseline | Gap:
         """Return the outcomes of the requests to ``recipients`` before the first fault, to compare with.
@@ -218,14 +227,16 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
             return Baseline()
         fault_free_from, first_fault = view.memory.loads.fault_free
         end = min(first_fault, load.stopped if load.run_has_finished else view.now.t)
-        # A node that is started later has no baseline of its own. If that applies to all, use the others.
+        # Measure the recipients that were running at the end of the baseline. If none was, for example
+        # because they are started later, measure the workload's other running nodes in their place.
         recipients = _running_at(view, recipients, end) or _running_at(view, load.streams, end) or recipients
         key = (*recipients, end)
         if key not in load.baselines:
-            # The steady state had already held for ``lately_s`` at the timeline's zero. Include that time,
-            # but not the workload's warm-up, which ends at ``load.ready``.
-            if load.ready is not None and fault_free_from <= view.zero:
-                fault_free_from = max(load.ready, fault_free_from - view.lately_s)
+            # The network was already healthy while the steady state was being confirmed, before the
+            # timeline's zero. Include that time, but not the workload's warm-up.
+            warm_up_end, steady_hold_s = load.ready, view.lately_s
+            if warm_up_end is not None and fault_free_from <= view.zero:
+                fault_free_from = max(warm_up_end, fault_free_from - steady_hold_s)
             start = max(load.started_at, fault_free_from, end - MAX_BASELINE_S)
             load.baselines[key] = measure_baseline(load, recipients, start, end)
         measured = load.baselines[key].requests
@@ -241,15 +252,19 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
     def _compare_with_baseline(
         self, load: WorkloadHistory, recent: Tally, expected: ExpectedService, late_s: float, view: View
     ) -> Evidence:
-        """Compare the success rate and the median latency; ``expected`` is empty before the faults.
+        """Judge the success rate and the median latency of the ``recent`` requests against the baseline.
 
-        A failure is only a gap if unsent or unrecorded requests (``missed``) can explain it, or if the load
-        generator's greatest delay (``late_s``) can.
+        The result is a pass (a summary), a failure (a counterexample) or a gap. It is a gap if the load
+        generator itself can explain the failure: requests were not sent or recorded (``missed``), or were
+        sent up to ``late_s`` seconds late.
+
+        ``expected`` has the baseline. It is empty before the faults.
         """
         usual_rate, usual_ms = expected.outcomes.success_rate, expected.latencies.median_ms
         required_acks = self.share * usual_rate * recent.due - _ROUNDING_TOLERANCE
         median_ms, limit_ms = recent.median_ms, self._limit_ms(usual_ms, view)
         is_slow = median_ms is not None and median_ms > limit_ms
+
         text = f"{in_percent(recent.acknowledged / recent.due)} of {recent.due} requests were acknowledged"
         if median_ms is not None:
             text += f", p50 latency {_ms(median_ms)}"
@@ -258,6 +273,8 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
             text += f" (before the faults: {in_percent(before.success_rate)}, {_ms(before.median_ms or 0.0)})"
         if recent.acknowledged >= required_acks and not is_slow:
             return Evidence(summary=text, distance=0.0, unit="%")
+
+        # The check has failed. Do not blame the network if the load generator can explain that.
         if recent.acknowledged + recent.missed >= required_acks and recent.missed:
             remedy = sending_remedy(load) if load.client_failure else CHECK_AGENT
             return _gap(f"{text}; {recent.missed} were not sent or have no recorded response", remedy)
@@ -268,6 +285,8 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
         )
         if lateness_explains or slow_only_by_lateness:
             return _gap(f"{text}; but the load generator was up to {late_s:.2f} s late", MORE_CPU)
+
+        # Report a failure, with its distance from the limit that was missed.
         if too_few_acked:
             text += f"; {in_percent(self.share * usual_rate)} wanted"
             shortfall = 100 * (required_acks - recent.acknowledged) / recent.due
@@ -276,9 +295,11 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
         return Evidence(counterexample=text, distance=(median_ms or 0.0) - limit_ms, unit="ms")
 
     def _timeouts_explain(self, recent: Tally, before: Tally) -> bool:
-        """Return whether the success rate would be met if all requests but the rejected ones had succeeded.
+        """Return whether a low success rate could be due to timeouts alone, rather than to error responses.
 
-        A busy host can then explain the failure, because it causes time-outs but no error responses.
+        A busy host causes timeouts, but cannot make a node reject a request. So count every ``recent``
+        request that was not rejected as a success. Then check whether they reach the required ``share`` of
+        the success rate from ``before`` the faults.
         """
         required = self.share * before.success_rate * recent.due - _ROUNDING_TOLERANCE
         return recent.due - recent.rejected >= required
@@ -310,9 +331,11 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
 
 
 def evaluation_time(load: WorkloadHistory, nodes: Iterable[str], view: View) -> float:
-    """Return the latest time, up to now, for which all responses of these nodes are recorded.
+    """Return the time up to which the workload's requests to these nodes can be evaluated.
 
-    After the workload of a finished run has ended, return its end, unless that was long ago.
+    Responses are reported with a delay, so this is the latest time, up to now, for which all are recorded. In
+    a finished run, a sample shortly after the workload stopped is evaluated at that stop. The time is never
+    moved back by more than ``SILENT_S`` for that.
     """
     now = min(view.now.t, load.known_until(nodes))
     if load.run_has_finished and now > load.stopped:

@@ -91,15 +91,20 @@ class CommandFiles:
         return []
 
     def _shell_dependencies(self, text: str, script_folder: str, argv: Sequence[str] = ()) -> list[str]:
-        """Return the files that a shell script names, or a command line if its ``argv`` is given.
+        """Return the files that the shell code ``text`` uses: any of its words that names an existing file.
 
-        Also record the folders that it names, the files that it sources, and the import paths that it sets.
+        ``text`` is a script in ``script_folder``, or a command line if its ``argv`` is given. The files of a
+        ``python -m MODULE`` call are included, and so are programs on the PATH if that search is enabled.
+
+        Also record the folders that the code names, and what it changes for other scripts: the working
+        directory, the sourced files and the Python import path.
         """
         self._add_working_dirs(text, script_folder)
         bases = [*self._working_dirs, script_folder]  # the folders from which a relative path may start
         sourced_names = _path_tokens(" ".join(_SOURCE.findall(text)))
         self._sourced.update(self._candidate_paths(sourced_names, bases))
         self._add_import_paths(text, script_folder)
+
         tokens = _TOKEN.findall(text)
         names = [*argv, *tokens] if argv else _path_tokens(text)
         paths = self._candidate_paths(names, bases)
@@ -109,6 +114,7 @@ class CommandFiles:
             for path in paths
             if os.path.isdir(path) and path not in bases and (argv or self._is_local(path))
         )
+
         files = list(filter(os.path.isfile, paths))
         if self._search:
             files += _programs_on_path(names)
@@ -136,6 +142,7 @@ class CommandFiles:
         """Return the files of the modules that Python source code imports."""
         self._add_import_paths(text, script_folder)
         files, roots = [], self._import_roots(script_folder)
+        # For example, "/venv/lib/site-packages/node/cli" is a folder of the installed package "node".
         environment, site_packages, path_in_site = script_folder.partition("/site-packages/")
         is_installed = bool(site_packages)  # the script belongs to an installed package
         own_package = path_in_site.partition("/")[0]
@@ -144,12 +151,13 @@ class CommandFiles:
             for name in re.findall(r"[\w.*]+", imported):
                 module = f"{package}.{name}".strip(".")
                 if dots:  # a relative import, in which each further dot goes up one folder
-                    files += self._module_files(module, [script_folder + "/.." * (len(dots) - 1)])
-                # Within ``site-packages``, only the imports from the script's own package are followed.
+                    search_folders = [script_folder + "/.." * (len(dots) - 1)]
                 elif is_installed and module.partition(".")[0] == own_package:
-                    files += self._module_files(module, [environment + site_packages])
+                    # Other installed packages are not followed, but the script's own package is.
+                    search_folders = [environment + site_packages]
                 else:
-                    files += self._module_files(module, roots)
+                    search_folders = roots
+                files += self._module_files(module, search_folders)
         return files
 
     def _add_import_paths(self, text: str, script_folder: str) -> None:

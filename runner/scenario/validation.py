@@ -160,7 +160,11 @@ class Checker:
             read_predicate_files(files, self.context, allow_exec=allow_exec)
 
     def _read_definitions(self) -> None:
-        """Parse every ``define`` entry, so that unused ones are checked too without counting as used."""
+        """Parse every ``define`` entry, so that errors are also reported in those that nothing uses.
+
+        Parsing an entry marks it as used. That mark is removed again, so that an unused entry can still be
+        reported as such.
+        """
         raw = self.data.get("define")
         if raw is not None and not isinstance(raw, dict):
             self.report.add(

@@ -96,10 +96,8 @@ def read_workload(raw: Any, loc: Loc, context: Context, known: Collection[str] =
     return tuple(workloads)
 
 
-def _read_one_workload(
-    raw: Any, loc: Loc, context: Context, node_variables: Collection[str]
-) -> Workload | None:
-    """Parse one workload: its ``send`` request or preset, then its register or its read-back requests."""
+def _validate_workload_fields(raw: Any, loc: Loc, context: Context) -> WorkloadFields | None:
+    """Validate the fields of the workload ``raw``, and report their problems. Return None if unusable."""
     with_source_text = _restore_arguments(raw, loc, context)
     with_parsed_requests = _validate_requests(with_source_text, loc, context)
     if with_parsed_requests is None:
@@ -110,6 +108,22 @@ def _read_one_workload(
     # Record the nodes and facts that the fields refer to, which are checked later.
     collect(fields, with_source_text, loc, context)
     _check_static_selectors(raw, loc, context)
+    return fields
+
+
+def _read_one_workload(
+    raw: Any, loc: Loc, context: Context, node_variables: Collection[str]
+) -> Workload | None:
+    """Parse one workload, and report its problems. Return None if it is unusable.
+
+    Every workload writes with its ``send`` request. There are two kinds, which differ in how the writes are
+    checked. A register workload reads and overwrites shared keys. Any other workload writes unique keys,
+    which ``find`` reads back in the final audit, and ``read`` during the run.
+    """
+    fields = _validate_workload_fields(raw, loc, context)
+    if fields is None:
+        return None
+
     preset = None
     # ``send`` either names a preset or is a request of its own.
     if isinstance(fields.send, str) or fields.send.use is not None:
@@ -119,8 +133,7 @@ def _read_one_workload(
         send: RequestTemplate | None = preset.send
     else:
         send = _read_custom_send(fields.send, raw["send"], (*loc, "send"), context)
-    # A register workload reads and overwrites shared keys. Any other workload writes unique keys, which
-    # ``find`` reads back in the final audit, and ``read`` during the run.
+
     register = preset.register if preset else None
     find = read = None
     if fields.register_ or register:
@@ -137,6 +150,7 @@ def _read_one_workload(
         find = _read_lookup("find", fields.find, preset.find if preset else None, raw, loc, context)
         read = _read_lookup("read", fields.read, preset.read if preset else None, raw, loc, context)
         reject_register_variables(filter(None, (send, find, read)), node_variables, loc, context)
+
     if send is None:
         return None
     if preset is None and (find or read):
@@ -269,11 +283,12 @@ def _find_preset(use: str, loc: Loc, context: Context) -> WorkloadPreset | None:
 def _read_lookup(
     key: str, fields: ReadFields | None, preset: RequestTemplate | None, raw: Any, loc: Loc, context: Context
 ) -> RequestTemplate | None:
-    """Return ``find`` or ``read``: the workload's own request, or the preset's with adjustments.
+    """Return the request that reads a workload's writes back. ``key`` selects ``find`` or ``read``.
 
-    ``key`` says which of the two, and ``preset`` is the preset's request for it. Without a request of its
-    own, the workload can set only the nodes (``at``), the deadline (``within``) and the confirmation depth
-    (``behind``).
+    ``fields`` is the workload's section of that name, and ``preset`` is the preset's request; either may be
+    None. A section that defines a request of its own replaces the preset's. Any other section may only adjust
+    it: the nodes (``at``), the deadline (``within``) and the confirmation depth (``behind``). Of those, only
+    ``behind`` is part of the request.
     """
     if fields is None:
         return preset

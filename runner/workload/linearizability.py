@@ -64,12 +64,14 @@ def anomalies(operations: Iterable[Operation]) -> list[Anomaly]:
     by_key: dict[str, list[Operation]] = defaultdict(list)
     for operation in operations:
         by_key[operation.key].append(operation)
-    earliest = (
-        min(_Register(operations_of_key).candidates(), key=itemgetter(0), default=None)
-        for operations_of_key in by_key.values()
-    )
-    # A candidate is (time, function that builds the anomaly), so only each register's earliest is built.
-    return sorted((build() for _, build in filter(None, earliest)), key=lambda anomaly: anomaly.t)
+    found: list[Anomaly] = []
+    for operations_of_key in by_key.values():
+        # A candidate is (time, function that builds the anomaly). Building is slow, so build only one.
+        earliest = min(_Register(operations_of_key).candidates(), key=itemgetter(0), default=None)
+        if earliest is not None:
+            _, build_anomaly = earliest
+            found.append(build_anomaly())
+    return sorted(found, key=lambda anomaly: anomaly.t)
 
 
 def needless_rejection(operations: Sequence[Operation]) -> Operation | None:
@@ -119,25 +121,28 @@ class _Register:
         """Value → the compare-and-set that replaced it."""
         self._roots: list[Value] = [None]
         """The values at which a chain of compare-and-sets can start: None (empty), and plain writes."""
-        writers, reads = self._writers, self._read_spans
+        writers, read_spans = self._writers, self._read_spans
         for operation in operations:
             start, end, kind, _, value, _, outcome, _ = operation
             if kind != READ:
                 writers[value] = operation
             elif outcome == OK:
-                # ``span`` is [earliest end, latest start] of this value's reads.
-                if (span := reads.get(value)) is None:
-                    reads[value] = [end, start]
+                span = read_spans.get(value)
+                if span is None:
+                    read_spans[value] = [end, start]
                     continue
-                if end < span[0]:
+                earliest_end, latest_start = span
+                if end < earliest_end:
                     span[0] = end
-                if start > span[1]:
+                if start > latest_start:
                     span[1] = start
 
     def candidates(self) -> Iterator[_Candidate]:
         """Yield each violation of linearizability, as its time and a function that builds the anomaly.
 
-        A chain is a write (its root), the compare-and-sets that build on it, and the reads of their values.
+        First link the operations into chains. A chain is a plain write (its root), the compare-and-sets that
+        build on it, and the reads of their values. Then check the order within each chain, and the order
+        between the chains. Finally, look for compare-and-sets that form a cycle and so have no root.
         """
         yield from self._link_writes()
         chains: list[_Chain] = []
@@ -148,18 +153,21 @@ class _Register:
         yield from self._cycles()
 
     def _link_writes(self) -> Iterator[_Candidate]:
-        """Link the writes that took effect, because they were acknowledged or observed, into chains.
+        """Work out which write replaced which value, and yield the anomalies that this reveals.
 
-        A plain write is the root of a chain, and a compare-and-set follows the value that it replaced. Yields
-        an anomaly candidate for a value that cannot have been written or was replaced twice. Other writes can
-        be left out, because nothing depends on them.
+        Each plain write is added to ``_roots``. Each compare-and-set is stored in ``_replaced_by``, under the
+        value that it replaced. Only writes that certainly took effect are linked, because nothing depends on
+        the others.
+
+        Two anomalies can show here: a value was observed although no write of it can have succeeded, or two
+        compare-and-sets replaced the same value.
         """
         writers = self._writers
         # The values that were certainly in the register: those that were acknowledged or read.
-        needed = [value for value, writer in writers.items() if writer.outcome == OK]
-        needed += self._read_spans
+        certain_values = [value for value, writer in writers.items() if writer.outcome == OK]
+        certain_values += self._read_spans
         seen: set[Value] = {None}
-        for value in needed:  # grows while it is traversed
+        for value in certain_values:  # grows while it is traversed
             if value in seen:
                 continue
             seen.add(value)
@@ -169,17 +177,22 @@ class _Register:
                 yield first_read_end, partial(self._never_written, value)
             elif writer.kind == WRITE:
                 self._roots.append(value)
-            elif (rival := self._replaced_by.setdefault(writer.expected, writer)) is writer:
-                # No other compare-and-set has replaced the expected value, whose write took effect too.
-                needed.append(writer.expected)
-            else:  # two compare-and-sets replaced the same value
+            elif writer.expected in self._replaced_by:  # another compare-and-set replaced the same value
+                rival = self._replaced_by[writer.expected]
                 yield max(rival.start, writer.start), partial(self._lost_update, rival, writer)
+            else:
+                self._replaced_by[writer.expected] = writer
+                # This compare-and-set took effect, so the value that it expected was in the register too.
+                certain_values.append(writer.expected)
 
     def _follow_chain(self, value: Value, chains: list[_Chain]) -> _Candidate | None:
-        """Check the chain of a written value and the compare-and-sets that successively replaced it.
+        """Check that the order of the chain that starts at ``value`` agrees with real time.
 
-        Returns an anomaly candidate if an operation ended before one that precedes it in the chain began.
-        Otherwise appends the chain's earliest end and latest start to ``chains``, and returns None.
+        A chain is a write and the compare-and-sets that build on it, such as a → b → c, with the reads of
+        those values. For example, a read of "a" must not begin after a read of "b" has ended.
+
+        Return an anomaly candidate for the first such contradiction. If there is none, append the chain to
+        ``chains``, for the comparison with other chains, and return None.
         """
         root = value
         writer = self._writers.get(value)
@@ -212,8 +225,11 @@ class _Register:
     def _overlaps(self, chains: list[_Chain]) -> Iterator[_Candidate]:
         """Yield an anomaly candidate for the first two chains that interleave in time, if any.
 
-        A chain is a write with the compare-and-sets and reads that depend on it, so two chains cannot
-        interleave. The chains are swept by earliest end, and ``longest`` is the one that extends furthest.
+        A chain is a write with the compare-and-sets and reads that depend on it. One chain must finish before
+        the next takes effect. For example, "write a, write b, read a", one after the other, is impossible.
+
+        The chains are visited in the order of their first completed operation. Each is compared only with
+        ``longest``: the earlier chain whose last operation starts latest.
         """
         chains.sort(key=attrgetter("first_end"))
         longest = _Chain(first_end=inf, last_start=-inf, root=None)
@@ -223,7 +239,8 @@ class _Register:
                 yield chain.first_end, partial(self._interleaving, longest, chain)
                 return
             # If all of a chain's operations overlap, it fits into one instant and encloses no other chain.
-            if chain.last_start > longest.last_start and chain.first_end < chain.last_start:
+            spans_time = chain.first_end < chain.last_start
+            if chain.last_start > longest.last_start and spans_time:
                 longest = chain
 
     def _cycles(self) -> Iterator[_Candidate]:
@@ -248,17 +265,19 @@ class _Register:
     def _anomaly(self, kind: Kind, *operations: Operation | None) -> Anomaly:
         """Build an anomaly from these operations, ignoring any that is None.
 
-        A write without a definite response may never have taken effect. For each such write, an operation
-        that observed its value is added as proof, unless one is already present.
+        The anomaly must be convincing without the rest of the history. A write with an unknown outcome, such
+        as a timeout, may never have taken effect. So unless one of the operations observed that write's
+        value, an operation that did is added as proof.
         """
-        evidence = list(dict.fromkeys(filter(None, operations)))
+        present = [operation for operation in operations if operation is not None]
+        evidence = list(dict.fromkeys(present))  # without duplicates
         # A successful read observes the value that it returned, and a compare-and-set the one it expected.
         observed = {
             operation.value if operation.kind == READ else operation.expected
             for operation in evidence
             if operation.outcome == OK
         }
-        for operation in evidence:  # grows while it is traversed
+        for operation in evidence:  # also visits the added proofs, which may need a proof of their own
             if operation.outcome == UNKNOWN and operation.value not in observed:
                 observed.add(operation.value)
                 if proof := self._observing_operation(operation.value):
@@ -267,7 +286,11 @@ class _Register:
         return Anomaly(kind, tuple(sorted(distinct, key=attrgetter("start", "end", "kind"))))
 
     def _observing_operation(self, value: Value) -> Operation | None:
-        """Return the first completed read of a value, or else the compare-and-set that replaced it."""
+        """Return an operation that proves that the register had ``value``, or None.
+
+        That is the successful read of the value that ended first. If the value was never read, it is the
+        compare-and-set that replaced the value.
+        """
         if value not in self._read_spans:
             return self._replaced_by.get(value)
         reads = (read for read in self._operations if read.kind == READ and read.outcome == OK)
@@ -298,63 +321,73 @@ class _Register:
     def _with_connecting_writes(
         self, positions: dict[Value, int], *ends: Operation
     ) -> list[Operation | None]:
-        """Return the operations ``ends``, and the writes of all values from their first to their last.
+        """Return the operations ``ends``, followed by the writes that show how their values are ordered.
 
-        ``positions`` gives the order in which compare-and-sets replaced the values.
+        ``positions`` numbers the values in the order in which compare-and-sets replaced them. For example,
+        with the order a → b → c → d and operations on "a" and "c", the writes of "a", "b" and "c" are added.
+        The initial, empty value has no write, and gives None.
         """
         indexes = [positions[operation.value] for operation in ends]
         connecting_values = list(positions)[min(indexes) : max(indexes) + 1]
         return [*ends, *map(self._writers.get, connecting_values)]
 
     def _reversal(self, root: Value, value: Value, end: float) -> Anomaly:
-        """Build the anomaly of a chain whose order contradicts real time.
+        """Build the anomaly of two operations that ran in the opposite order to that of their values.
 
-        An operation on ``value`` ended at ``end``, before an operation that precedes it in the chain began.
+        Compare-and-sets put the values from ``root`` on in a fixed order, the chain. For example, "b"
+        replaced "a", and a read of "b" ended before a read of "a" began. Then ``value`` is "b", and ``end``
+        is the time at which the read of "b" ended.
         """
         members, positions = self._chain_members(root)
         early = next(
             operation for operation in members if operation.value == value and _deadline(operation) == end
         )
-        predecessors = (
-            operation
-            for operation in members
-            if positions[operation.value] < positions[value]
-            or (operation.value == value and operation.kind != READ)
-        )
-        late = min(
-            (operation for operation in predecessors if operation.start > end),
-            key=lambda operation: operation.start,
-        )
+        # Find the operations that must take effect before ``early``, but began after it had ended.
+        too_late: list[Operation] = []
+        for operation in members:
+            is_on_earlier_value = positions[operation.value] < positions[value]
+            writes_value = operation.value == value and operation.kind != READ
+            if (is_on_earlier_value or writes_value) and operation.start > end:
+                too_late.append(operation)
+        late = min(too_late, key=lambda operation: operation.start)
         return self._anomaly("order", *self._with_connecting_writes(positions, early, late))
 
     def _interleaving(self, outer: _Chain, inner: _Chain) -> Anomaly:
         """Build the anomaly of two chains that would each have to precede the other.
 
-        A chain is a write with the compare-and-sets and reads that depend on it.
+        A chain is a write with the compare-and-sets and reads that depend on it. For example, in "write a,
+        write b, read a", the ``outer`` chain of "a" has operations both before and after the ``inner`` chain
+        of "b". The anomaly consists of a few such operations from each chain.
         """
         # Pick an operation of ``outer`` that ends before one of ``inner`` starts, and an operation that
         # starts after one of ``inner`` has ended.
-        outer_end, outer_start, outer_operations = self._straddle(
+        early_end, late_start, outer_operations = self._pick_early_and_late(
             outer.root, ends_before=inner.last_start, starts_after=inner.first_end
         )
         # Pick the operations of ``inner`` that prove those two orderings.
-        _, _, inner_operations = self._straddle(inner.root, ends_before=outer_start, starts_after=outer_end)
+        _, _, inner_operations = self._pick_early_and_late(
+            inner.root, ends_before=late_start, starts_after=early_end
+        )
         return self._anomaly("order", *outer_operations, *inner_operations)
 
-    def _straddle(
+    def _pick_early_and_late(
         self, root: Value, ends_before: float, starts_after: float
     ) -> tuple[float, float, list[Operation | None]]:
-        """Pick an early and a late operation of a chain: the value ``root`` and those that replaced it.
+        """Pick two operations of a chain, to show that it was in use both before and after another chain.
 
-        The early one ends before ``ends_before``, and the late one starts after ``starts_after``. Returns
-        (the early one's end, the late one's start, both operations with the writes between them).
+        The chain consists of the value ``root`` and the values that replaced it by compare-and-set. The early
+        operation ends before ``ends_before``, and the late one starts after ``starts_after``.
+
+        Return the end of the early operation, the start of the late one, and the evidence: both operations
+        and the writes that connect their values.
         """
         members, positions = self._chain_members(root)
         late = min(
             (operation for operation in members if operation.start > starts_after),
             key=lambda operation: operation.start,
         )
-        if late.value is None:  # the register was empty before any operation
+        # A read of the empty register needs no early operation: the register was empty from the start.
+        if late.value is None:
             return -inf, late.start, [late]
         # To keep the evidence small, take the operation nearest to ``late`` in the chain, preferably a write.
         early = min(

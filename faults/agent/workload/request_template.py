@@ -77,9 +77,11 @@ class Template:
         self._build_format(digits=1)
 
     def _build_format(self, digits: int) -> None:
-        """Build ``_format``, the serialized request with ``%b`` in place of each placeholder.
+        """Prepare ``_format``, so that each request can be filled in with a single ``%`` operation.
 
-        Its Content-Length is that of the filled-in body, if ``$number`` has ``digits`` digits.
+        The format is the serialized request, with ``%b`` in place of each placeholder such as ``$key``. It
+        already has the final Content-Length. That length depends on the number of ``digits`` in ``$number``,
+        so the format must be rebuilt when the request number gains a digit.
         """
         data = self.query.data
         body = data[self._head_length :].decode()
@@ -90,7 +92,7 @@ class Template:
         self._format = _PLACEHOLDER.sub("%b", template).replace(DOLLAR, "$").encode()
         # If $key is the only placeholder, ``request`` has a fast path.
         self._key_only_count = len(self._placeholders) if set(self._placeholders) <= {"key"} else 0
-        # The format is valid below this request number; without $number, in effect forever.
+        # Rebuild the format at this request number. Without $number, use one that is never reached.
         self._next_power_of_ten = 10**digits if "number" in self._placeholders else 1 << 62
 
     def _filled_length(self, body: str, digits: int) -> int:

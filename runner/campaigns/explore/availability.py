@@ -64,10 +64,14 @@ def availability_of(scenario: Scenario) -> Availability | None:
 def _derived_availability(
     scenario: Scenario, predicates: Sequence[tuple[Expectation, Predicate]]
 ) -> Availability | None:
-    """Derive the availability from the deadlines of the ``after`` expectations; None if that is impossible.
+    """Derive how soon a healthy quorum must make progress, for a scenario that does not specify it.
 
-    ``predicates`` has the scenario's required predicates, each with its expectation. The network must declare
-    its ``quorum``: only such a network promises to work without the other nodes.
+    The limit comes from the deadlines of the ``after`` expectations. If some of them require ``progress``, it
+    is their shortest deadline. Otherwise the workload must be served within the longest deadline, but at most
+    ``LONGEST_ELECTION_S``. ``predicates`` has the required predicates, each with its expectation.
+
+    Return None if no limit can be derived. The network must declare its ``quorum``, because only such a
+    network promises to work without the other nodes.
     """
 
     def deadline_s(expectation: Expectation) -> float:

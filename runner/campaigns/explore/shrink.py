@@ -22,6 +22,9 @@ FailureFinder = Callable[[Sequence[Schedule]], "Schedule | None"]
 def shrink_schedule(schedule: Schedule, breaks: FailureFinder, jobs: int = 1) -> Schedule:
     """Return the smallest variant of a schedule that was seen to break the network.
 
+    A schedule may consist of several rounds: sub-schedules that run in turn on one network. First reduce the
+    number of rounds, then the number of steps, and finally simplify the remaining steps.
+
     ``breaks`` runs variants, up to ``jobs`` at once, and returns the first that fails, or None.
     """
     schedule = _fewer_rounds(schedule, breaks)
@@ -62,41 +65,48 @@ def _simpler_steps(schedule: Schedule, breaks: FailureFinder, jobs: int) -> Sche
 
 
 def _fewer_rounds(schedule: Schedule, breaks: FailureFinder) -> Schedule:
-    """Return the schedule with as few rounds as were seen to fail.
+    """Remove rounds from a failing schedule for as long as it still fails, and return the result.
 
-    Rounds are sub-schedules that run in turn on one network. The last round is the likeliest cause, but a
-    lost write may be noticed much later, so longer parts are tried too. ``breaks`` runs the candidates and
-    returns the first that fails, or None.
+    Rounds are sub-schedules that run in turn on one network. The last round is the likeliest cause, so it is
+    tried alone first. A lost write may be noticed much later, so the last two rounds and each half are tried
+    too. ``breaks`` runs the candidates and returns the first that fails, or None.
     """
-    while len(rounds := rounds_of(schedule)) > 1:
+    rounds = rounds_of(schedule)
+    while len(rounds) > 1:
         half = len(rounds) // 2
-        # A step's role selects its target, such as the leader. The failure may depend on the node instead.
+        # A role, such as the leader, may select another node once the earlier rounds are gone. So also try
+        # the last round without its roles, in case the failure depends on the node.
         last_without_roles = tuple(replace(step, role="") for step in rounds[-1])
         candidates = (rounds[-1:], [last_without_roles], rounds[-2:], rounds[half:], rounds[:half])
-        failing = breaks([in_rounds(candidate) for candidate in candidates if len(candidate) < len(rounds)])
+        shorter_schedules = [in_rounds(candidate) for candidate in candidates if len(candidate) < len(rounds)]
+        failing = breaks(shorter_schedules)
         if failing is None:
             break
         schedule = failing
+        rounds = rounds_of(schedule)
     return schedule
 
 
 def _keep_failing_edits(
     edits: Sequence[Edit], schedule: Schedule, breaks: FailureFinder, jobs: int
 ) -> Schedule:
-    """Return the schedule with each edit applied after which it still fails.
+    """Try simplifying ``edits`` on a failing schedule, and keep those after which it still fails.
 
-    ``breaks`` runs up to ``jobs`` edited schedules at once, and returns the first that fails, or None.
+    Return the schedule with the kept edits applied. The edits are tried in batches of ``jobs``. ``breaks``
+    runs the edited schedules of a batch, and returns the first that fails, or None.
     """
-    # Drop the edits that would empty the schedule, or that no longer change it.
-    while edits := [edit for edit in edits if edit(schedule) not in ((), schedule)]:
+    while True:
+        # Drop the edits that would empty the schedule, or that no longer change it.
+        edits = [edit for edit in edits if edit(schedule) not in ((), schedule)]
+        if not edits:
+            return schedule
         batch = edits[:jobs]
         schedule = breaks([edit(schedule) for edit in batch]) or schedule
-        was_edit_kept = any(edit(schedule) == schedule for edit in batch)  # repeating it changes nothing
-        # Discard the batch only if none of it failed. After a failure, its other trials may have been
-        # cancelled, so their edits are tried again.
+        # An edit has been kept if applying it again changes nothing. The batch's other trials may then have
+        # been cancelled, so their edits stay in the list. Otherwise the whole batch is discarded.
+        was_edit_kept = any(edit(schedule) == schedule for edit in batch)
         if not was_edit_kept:
             edits = edits[jobs:]
-    return schedule
 
 
 def _without(schedule: Schedule, tag: int) -> Schedule:

@@ -35,12 +35,14 @@ def parts_of(that: That) -> list[Named]:
 
 
 def windowed_predicates(scenario: Scenario) -> set[str]:
-    """Return the predicates of a gate's ``never`` rule that are checked for only part of a trial."""
-    return (
-        checked_predicates(scenario)
-        - _always_checked(scenario)
-        - {name for name, _ in _as_invariants(scenario)}
-    )
+    """Return the scenario's predicates that a gate's ``never`` rule can check for only part of a trial.
+
+    Two kinds of predicate cover the whole trial, and are left out: those in an ``always`` expectation, and
+    invariants such as ``no_crash``, which the rule judges again over the whole trial.
+    """
+    not_always_checked = checked_predicates(scenario) - _always_checked(scenario)
+    invariants = {name for name, _ in _as_invariants(scenario)}
+    return not_always_checked - invariants
 
 
 def _always_checked(scenario: Scenario) -> set[str]:
@@ -54,28 +56,37 @@ def _always_checked(scenario: Scenario) -> set[str]:
 
 
 def _as_invariants(scenario: Scenario) -> Iterator[tuple[str, Expectation]]:
-    """Yield (predicate name, ``always`` expectation) for each invariant that is checked only in a window."""
+    """Yield an ``always`` expectation for each invariant that the scenario checks only in a window.
+
+    An invariant is a predicate that forbids an event. For example, if a scenario expects ``no_crash`` only
+    after a fault, the gate must also notice a crash at any other time. Each expectation is paired with its
+    predicate's name.
+    """
     not_always_checked = _INVARIANTS - _always_checked(scenario)
     for expectation in scenario.expect:
         for member in filter(is_irreversible, _members(expectation.that)):
-            for name in {part.predicate.name for part in parts_of(member)} & not_always_checked:
+            predicate_names = {part.predicate.name for part in parts_of(member)}
+            for name in predicate_names & not_always_checked:
                 yield name, Expectation(name, "always", member, missing=expectation.missing)
 
 
 def examine(
     run: RunDirectory, verdict: Verdict, never: Sequence[str], *, complete: bool
 ) -> tuple[tuple[str, ...], tuple[str, ...]]:
-    """Return the predicates that the trial violated, and those that it could not confirm.
+    """Check a trial against the gate's ``never`` predicates; return the violated and the unconfirmed ones.
 
-    Only a ``complete`` trial, which ran to the end of its plan, confirms a predicate that it checks.
+    A predicate is unconfirmed if the trial neither violated it nor proved that it held. That is so if its
+    result is unknown, or if the trial stopped before the end of its plan (``complete`` is false). If the
+    run's files cannot be read, all the predicates are unconfirmed.
     """
     if not never:
         return (), ()
-    # Earlier versions accepted any held trial as confirmation; only a violation overturns that.
+    # A run without an inputs file was stored by an earlier version. If it held, nothing is unconfirmed.
     is_trusted_legacy_pass = verdict.verdict == "held" and not run.inputs.exists()
     complete = complete or verdict.verdict == "held"
     try:
-        results = set(_results(stored_scenario(read_bytes(run.scenario)), run, verdict, never))
+        scenario = stored_scenario(read_bytes(run.scenario))
+        results = set(_results(scenario, run, verdict, never))
     except (OSError, ValueError, JournalError):
         # The run cannot be examined, so no violation is known, and only a legacy pass stays confirmed.
         unconfirmed = () if is_trusted_legacy_pass else tuple(never)
@@ -101,17 +112,23 @@ def stored_scenario(text: bytes, *, allow_exec: bool = False) -> Scenario:
 def _results(
     scenario: Scenario, run: RunDirectory, verdict: Verdict, never: Sequence[str]
 ) -> Iterator[tuple[str, str]]:
-    """Yield (predicate name, result) for the checks of the ``never`` predicates in a trial.
+    """Yield (predicate name, result) for each check of a ``never`` predicate in a trial.
 
-    An expectation's *members* are the conditions in its list. If an expectation with several members did not
-    hold, the stored verdict does not say which of them failed, so each is judged again from the journal.
+    Where possible, the result comes from the stored verdict. In two cases, the trial's journal is judged
+    again instead.
+
+    First, an invariant such as ``no_crash`` that the scenario checks only in a window is judged over the
+    whole trial. Second, if a list such as ``[connected, no_crash]`` did not hold, the verdict does not say
+    which member failed, so each relevant member is judged alone.
     """
-    # Invariants that the scenario checks only in a window are judged again over the whole trial.
-    widened = [expectation for name, expectation in _as_invariants(scenario) if name in never]
-    # ``separate`` collects the extra expectations to judge. The number makes each name unique.
-    separate = [replace(e, name=f"{e.name} {number}") for number, e in enumerate(widened)]
+    whole_trial_invariants = [expectation for name, expectation in _as_invariants(scenario) if name in never]
+    # Each expectation to judge again is named "PREDICATE NUMBER", so that its name is unique.
+    to_judge_again = [
+        replace(invariant, name=f"{invariant.name} {number}")
+        for number, invariant in enumerate(whole_trial_invariants)
+    ]
     expectation_names = {e.name for e in scenario.expect}
-    # If the trial held, so did all its expectations, and only the widened invariants need judging.
+    # If the trial held, so did all its expectations, and only the invariants need judging.
     to_examine = () if verdict.verdict == "held" else scenario.expect
     for expectation in to_examine:
         if verdict.undisturbed and expectation.phase == "during":  # a control trial has no faults
@@ -125,9 +142,11 @@ def _results(
                 if stored_results_apply:
                     yield from ((name, result) for result in stored_results)
                 else:
-                    separate.append(replace(expectation, name=f"{name} {len(separate)}", that=member))
-    if separate:
-        yield from _judge_separately(scenario, run, separate)
+                    to_judge_again.append(
+                        replace(expectation, name=f"{name} {len(to_judge_again)}", that=member)
+                    )
+    if to_judge_again:
+        yield from _judge_separately(scenario, run, to_judge_again)
 
 
 def _judge_separately(
@@ -146,17 +165,18 @@ def _judge_separately(
 
 
 def _expectation_results(verdict: Verdict, name: str, names: set[str]) -> set[str]:
-    """Return the results of the expectation ``name``, or {"unknown"} if the verdict has none.
+    """Return the verdict's results for the expectation ``name``, or {"unknown"} if it has none.
 
-    For a repeated step, the verdict has a ``NAME (STEP)`` per occurrence. ``names`` lists the scenario's own
-    expectations, so that one with such a name is not mistaken for an occurrence.
+    An expectation of a repeated step has one result per occurrence, under a name such as ``recovers
+    (split.2)``. An author could also give such a name to another expectation. So ``names`` lists all
+    expectations of the scenario, and those never count as occurrences.
     """
-    return {
-        expectation.verdict
-        for expectation in verdict.expectations
-        if expectation.name == name
-        or (expectation.name.startswith(f"{name} (") and expectation.name not in names)
-    } or {"unknown"}
+    results: set[str] = set()
+    for expectation in verdict.expectations:
+        is_occurrence = expectation.name.startswith(f"{name} (") and expectation.name not in names
+        if expectation.name == name or is_occurrence:
+            results.add(expectation.verdict)
+    return results or {"unknown"}
 
 
 def _members(expression: That) -> list[That]:

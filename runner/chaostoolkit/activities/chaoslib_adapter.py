@@ -149,11 +149,13 @@ def check(activity: Mapping[str, Any]) -> None:
 
 
 def modules(activity: Mapping[str, Any]) -> list[str]:
-    """Return the modules that an activity, its tolerance and its controls need."""
+    """Return the Python modules that an activity, its tolerance and its controls need."""
     tolerance = activity.get("tolerance")
-    holders = [activity, tolerance if isinstance(tolerance, dict) else {}, *activity.get("controls", ())]
-    providers = [holder.get("provider") or {} for holder in holders]
-    return [p["module"] for p in providers if p.get("type") == "python" and p.get("module")]
+    # Each of these parts can have a ``provider``, which specifies what to run.
+    parts = [activity, tolerance if isinstance(tolerance, dict) else {}, *activity.get("controls", ())]
+    providers = [part.get("provider") or {} for part in parts]
+    python_providers = [provider for provider in providers if provider.get("type") == "python"]
+    return [provider["module"] for provider in python_providers if provider.get("module")]
 
 
 def run(activity: dict[str, Any], world: ActivityContext) -> dict[str, Any]:

@@ -63,10 +63,11 @@ class ControlRequests:
             reply({"error": str(error), "refused": True})
 
     def _handle_after_run(self, message: Mapping[str, Any], reply: Reply) -> bool:
-        """Handle a deferred timeline edit once the run has ended; return whether it has been answered.
+        """Try to answer a timeline edit that arrived while the run was ending; return True if answered.
 
-        The edit must wait because a fault injected into a run that is ending would be healed with the run, or
-        never. It is refused if the network has been shut down.
+        The edit has to wait until the run has ended, because its fault would otherwise be healed with the
+        run, or never. Until then, return False, so that the edit is tried again later. Afterwards, handle the
+        edit, or refuse it if the network has been shut down.
         """
         if self._live.is_down:
             reply({"error": "the run is over, and its network has been shut down", "refused": True})

@@ -41,14 +41,18 @@ class BlockBatches:
         """The unread heights of a sample of blocks from before the run; None until the first tip."""
 
     def saw_tip(self, height: int) -> None:
-        """Record that the node's tip has moved to ``height``, and queue the heights to read because of it."""
+        """Record that the node's tip has moved to ``height``, and queue the heights to read because of it.
+
+        For example, if the tip moves from 10 to 12 and then to 15, the heights 12, 13 and 14 are queued.
+        Height 10 is read with them, to show whether a reorg reached below 12. If the tip falls, or jumps by
+        more than ``MAX_SKIPPED``, no recent heights are queued.
+        """
         if self._old_heights is None:  # this is the run's first tip
             self._old_heights = _sample_old_heights(height)
         if self._first_tip is None:
             self._first_tip = height
-        # ``_tips`` has the last two tips. After a small advance, queue every height since the previous tip,
-        # and the older tip as a block below them. After any other move, start over.
-        if self._tips and 0 < height - self._tips[-1] <= MAX_SKIPPED:
+        is_small_advance = bool(self._tips) and 0 < height - self._tips[-1] <= MAX_SKIPPED
+        if is_small_advance:
             older_tip, previous_tip = self._tips[0], self._tips[-1]  # the same if only one tip is known
             self._height_below_recent = older_tip
             self._recent_heights = list(range(previous_tip, height))
@@ -57,7 +61,11 @@ class BlockBatches:
             self._tips, self._recent_heights = [height], []
 
     def restarted(self) -> None:
-        """Discard the previous process's tips. Old blocks that were not read yet may have been replaced."""
+        """Discard the queued heights and the known tips, because the node has restarted.
+
+        The unread sample of blocks from before the run is discarded too, and is not chosen again. The restart
+        may have replaced those blocks, so they would no longer show the earlier chain.
+        """
         self._tips, self._first_tip, self._recent_heights = [], None, []
         if self._old_heights is not None:  # None means that the sample has yet to be chosen
             self._old_heights = []
@@ -65,14 +73,19 @@ class BlockBatches:
     def next_heights(self, count: int) -> list[int]:
         """Remove and return at most ``count`` queued heights to read in the next round.
 
-        Heights that the tip has just passed come first, with a lower block and the tip around them. Blocks
-        from before the run fill the remaining places.
+        The heights that the tip has just passed come first. They are read together with one block below them
+        and the tip above them, so that an empty slot among them can be recognized. For example, after the
+        tips 10, 12 and 15, that gives 10, 12, 13, 14 and 15. Blocks from before the run fill the remaining
+        places.
         """
         # Two places are reserved for the blocks below and above the recent heights.
         recent_count = count - 2
         recent = self._recent_heights[:recent_count]
         self._recent_heights = self._recent_heights[recent_count:]
-        heights = list(dict.fromkeys([self._height_below_recent, *recent, self._tips[-1]])) if recent else []
+        heights: list[int] = []
+        if recent:
+            tip = self._tips[-1]
+            heights = list(dict.fromkeys([self._height_below_recent, *recent, tip]))  # without duplicates
         while self._old_heights and len(heights) < count:
             heights.append(self._old_heights.pop(0))
         return heights

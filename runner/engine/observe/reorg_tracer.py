@@ -33,7 +33,7 @@ class ReorgTracer:
         """Known heights below a replaced block that may be replaced too, highest first."""
         self._postponed: dict[int, tuple[float, float]] = {}
         """Heights replaced above a running search → the times that their searches will start with."""
-        self._step = 0
+        self._suspects_to_skip = 0
         """How many suspects the next query skips. It grows while replaced blocks are found."""
         self._searched_from = inf
         """When the running search for a fork began."""
@@ -72,30 +72,39 @@ class ReorgTracer:
             del self._blocks[oldest], self._first_seen[oldest]
 
     def _queue_former_tip(self, height: int, t: float) -> None:
-        """Queue the tip that the node had left at ``t`` for a re-read. A full queue drops a middle entry."""
+        """Queue the block at ``height`` to be read again, to find out whether a reorg has replaced it.
+
+        That block was the node's tip until the time ``t``. A full queue drops its middle entry, and so keeps
+        the oldest and the newest tips.
+        """
         self._former_tips.setdefault(height, t)
         while len(self._former_tips) > BACKLOG:
             middle_height = list(self._former_tips)[BACKLOG // 2]
             del self._former_tips[middle_height]
 
     def _queue_regained_height(self, tip_height: int, t: float) -> None:
-        """Queue a re-read, at time ``t``, once a node whose tip fell has reached abandoned heights again.
+        """Queue a re-read when a node's chain grows back to heights that it had abandoned.
 
-        ``_heights_above_tip`` has the abandoned heights, lowest first. Those up to ``tip_height`` are removed
-        from it, and the highest of them is queued like a former tip.
+        For example, the tip fell from 20 to 15, so ``_heights_above_tip`` has 16 to 20. When the tip reaches
+        18, the block at 18 is queued like a former tip, with the time ``t``. The heights 19 and 20 keep
+        waiting.
         """
-        if reached_count := bisect_right(self._heights_above_tip, tip_height):
-            self._former_tips.setdefault(self._heights_above_tip[reached_count - 1], t)
+        reached_count = bisect_right(self._heights_above_tip, tip_height)
+        if reached_count:
+            highest_reached = self._heights_above_tip[reached_count - 1]
+            self._former_tips.setdefault(highest_reached, t)
             del self._heights_above_tip[:reached_count]
 
     def check(self, points: Iterable[Point], sent: float, *, rereads: bool = False) -> list[Point]:
-        """Process the (height, hash) blocks of a response; return those that were re-read and are unchanged.
+        """Compare the (height, hash) blocks of a response with the known ones, to detect and trace reorgs.
 
-        A block is being re-read if it is a former tip or a suspect, and was queued by the time ``sent`` of
-        the request. With ``rereads``, every known block counts as being re-read.
+        A changed hash means a reorg, and starts a search for the fork. The known heights below the replaced
+        block become suspects. Each suspect that is read again narrows the search, whether it has changed or
+        not.
 
-        Suspects are the known heights below a replaced block, highest first, among which the fork is sought.
-        Each block of the response narrows that search, and a replaced block above it starts a new one.
+        Return the blocks that were read again and are unchanged. Normally only former tips and suspects
+        count, and only if they were queued by ``sent``, the time of the request. With ``rereads``, every
+        known block counts.
         """
         confirmed = []
         for height, digest in sorted(points, reverse=True):
@@ -119,7 +128,7 @@ class ReorgTracer:
     def _narrow_below(self, height: int) -> None:
         """Continue the search for the fork below a height whose block was replaced, in larger steps."""
         self._suspects = [suspect for suspect in self._suspects if suspect < height]
-        self._step = GALLOP * (self._step + 1)  # how many suspects the next query skips
+        self._suspects_to_skip = GALLOP * (self._suspects_to_skip + 1)
 
     def _clear_suspect(self, height: int) -> None:
         """Narrow the search for the fork, given that the block at a suspected height is unchanged."""
@@ -134,8 +143,9 @@ class ReorgTracer:
     def next_height(self, tip: int) -> int | None:
         """Choose the next height to query at a node whose chain reaches ``tip``; None if there is none.
 
-        The search for a fork (``_suspects``: heights whose blocks may have been replaced) precedes re-reads
-        of former tips. A height is given up once it has been chosen ``MAX_ATTEMPTS`` times in a row.
+        After a reorg, the search for its fork comes first. It queries the suspects: the known heights whose
+        blocks may have been replaced too. Without a search, a former tip is read again, to detect a new
+        reorg. A height is given up once it has been chosen ``MAX_ATTEMPTS`` times in a row.
         """
         # If no search is running, start a postponed one.
         while self._postponed and not self._suspects:
@@ -143,8 +153,8 @@ class ReorgTracer:
             search_start, replaced_seen_at = self._postponed.pop(lowest)
             self._search_below(lowest, search_start, replaced_seen_at)
         if self._suspects:
-            # The suspects are ordered highest first. Skip ``_step`` of them, but at most half.
-            height = self._suspects[min(self._step, len(self._suspects) // 2)]
+            # The suspects are ordered highest first. Never skip more than half of them.
+            height = self._suspects[min(self._suspects_to_skip, len(self._suspects) // 2)]
         else:
             # Take the oldest former tip that the node's chain reaches.
             height = next((former_tip for former_tip in self._former_tips if former_tip <= tip), -1)
@@ -154,7 +164,11 @@ class ReorgTracer:
         return height
 
     def _count_attempt(self, height: int) -> None:
-        """Count a query of ``height``. After ``MAX_ATTEMPTS`` in a row, give up on it and those below."""
+        """Count a query of ``height``, so that a block that the node never returns is not queried forever.
+
+        After ``MAX_ATTEMPTS`` queries in a row, the height is removed from the queue of former tips. The
+        search for a fork also drops it, together with all lower heights.
+        """
         previous_height, previous_attempts = self._attempts
         attempts = previous_attempts + 1 if previous_height == height else 1
         self._attempts = height, attempts
@@ -163,7 +177,11 @@ class ReorgTracer:
             self._suspects = [suspect for suspect in self._suspects if suspect > height]
 
     def _store(self, height: int, digest: str) -> float | None:
-        """Store a block. If it replaces another, return when that one was first seen."""
+        """Remember the hash of the node's block at ``height``, and detect whether it replaces another block.
+
+        Return the time at which the replaced block was first seen. Return None if no block was replaced: the
+        height is new, or its hash is unchanged.
+        """
         if self._blocks.get(height) == digest:
             return None
         replaced_seen_at = self._first_seen.get(height)
@@ -171,10 +189,14 @@ class ReorgTracer:
         return replaced_seen_at
 
     def _search_below(self, height: int, t: float, replaced_seen_at: float) -> None:
-        """Start searching for the fork below a replaced block, or postpone that while a search is running.
+        """Start a search for the fork, because a reorg has replaced the node's block at ``height``.
 
-        The search runs over ``_suspects``: the known blocks below ``height``, highest first. ``t`` is its
-        start time, and ``replaced_seen_at`` is when the replaced block was first seen.
+        Every known block below it may have been replaced too. Their heights become the ``_suspects``, highest
+        first, which later queries check. If a search is already running below ``height``, the new one is
+        postponed.
+
+        ``t`` is the start time of the search, and ``replaced_seen_at`` is when the replaced block was first
+        seen.
         """
         if self._suspects and height > self._suspects[0]:
             # A search is running below this height. Replacing it would leave its reorg's depth unknown,
@@ -191,6 +213,6 @@ class ReorgTracer:
             ),
             reverse=True,
         )
-        self._step = 0  # the first query skips no suspect
+        self._suspects_to_skip = 0
         self._searched_from = t
         self._old_chain_seen = replaced_seen_at

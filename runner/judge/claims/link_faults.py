@@ -138,11 +138,14 @@ def _has_cut_pair(index: JournalIndex, check: _Check) -> bool:
 def _affected_pairs(
     index: JournalIndex, occurrence: Occurrence, check: _Check, interval: Interval, end: float
 ) -> Iterator[MeasuredPair]:
-    """Yield the node pairs in the measurement ``check`` whose link conditions the fault occurrence changes.
+    """Yield the node pairs in the measurement ``check`` that can show whether a link fault is in effect.
 
-    The fault is active in ``interval``, until ``end``. If any pairs involve the nodes faulted in this
-    interval, only those are considered. Pairs that were cut, or whose condition changed during the
-    measurement, are skipped.
+    Each pair comes with its expected link condition, the condition that it would have without the fault, and
+    a baseline measurement. A pair is skipped if those two conditions are equal, or if it was cut or changed
+    during the measurement.
+
+    The fault is active in ``interval``, until ``end``. If it affects only some of its targets in that
+    interval, the pairs with one of those nodes are used. If no such pair was measured, all pairs are used.
     """
     cases = []
     for pair, stats in check.stats_by_pair():
@@ -153,8 +156,9 @@ def _affected_pairs(
             cases.append(MeasuredPair(pair, stats, expected, alternative, baseline_stats, baseline_condition))
     faulted_nodes = interval.units  # None if the fault applies to all its targets
     faulted_cases = [case for case in cases if faulted_nodes is None or set(case.pair) & faulted_nodes]
-    # ``parameters`` lists the link parameters that differ with and without the fault.
-    yield from (case for case in faulted_cases or cases if case.parameters)
+    for case in faulted_cases or cases:
+        if case.parameters:  # the link parameters that differ with and without the fault
+            yield case
 
 
 def _condition_without_fault(index: JournalIndex, check: _Check, pair: Pair, start: float) -> LinkCondition:
@@ -191,27 +195,33 @@ def _baseline(
 
 
 def _findings(check: _Check, cases: list[MeasuredPair], times: int = 1) -> Iterator[ParameterResult]:
-    """Yield a result per link parameter, grouping the pairs that have the same expected value.
+    """Compare the node pairs of the measurement ``check`` with the model, and yield the results.
 
-    ``times`` is the number of repeated measurements, for the Bonferroni correction of the confidence level.
+    There is one result for each link parameter, such as the delay, and each change of its value. For example,
+    all pairs whose delay should be 100 ms instead of 0 ms share a result.
+
+    ``times`` is how often the links are measured in all.
     """
+    # Probabilities, such as loss, are tested statistically. The more tests there are, the stricter each must
+    # be, so that chance does not refute the fault (Bonferroni correction).
     test_count = times * sum(parameter in PROBABILITIES for case in cases for parameter in case.parameters)
     level = 1 - (1 - CONFIDENCE) / max(1, test_count)
     groups: dict[tuple[str, Any, Any], list[MeasuredPair]] = {}
     for case in cases:
         for parameter in case.parameters:
-            key = parameter, getattr(case.expected, parameter), getattr(case.alternative, parameter)
-            groups.setdefault(key, []).append(case)
+            expected_value = getattr(case.expected, parameter)
+            alternative_value = getattr(case.alternative, parameter)
+            groups.setdefault((parameter, expected_value, alternative_value), []).append(case)
     for (parameter, *_), group in groups.items():
         yield _finding(check, parameter, group, level)
 
 
 def _finding(check: _Check, parameter: str, group: list[MeasuredPair], level: float) -> ParameterResult:
-    """Combine the results of the node pairs in ``group`` for one link parameter, such as the delay.
+    """Decide whether the node pairs in ``group`` have the expected value of one link parameter.
 
-    One mismatching pair refutes the fault. Otherwise one matching pair confirms it. A probability, such as
-    loss, needs more: no pair may be inconclusive, and the pooled packets must rule out the alternative link
-    condition. ``level`` is the confidence level of these tests.
+    One mismatching pair refutes the value. Otherwise one matching pair confirms it. A probability, such as
+    loss, is harder to confirm. No pair may be inconclusive, and all their packets together must rule out the
+    alternative value, such as no loss. ``level`` is the confidence level of these tests.
     """
     # A comparison's ``agrees`` is True for a match, False for a mismatch, and None if it is inconclusive.
     compared = [(case, compare_parameter(parameter, case, level)) for case in group]
@@ -222,6 +232,8 @@ def _finding(check: _Check, parameter: str, group: list[MeasuredPair], level: fl
             _evidence(check, parameter, [case], comparison) for case, comparison in refuting[:SHOWN]
         )
         return ParameterResult(parameter, False, counterexamples)
+
+    # No pair refutes the value, so it is either confirmed or inconclusive.
     inconclusive_reason = next(
         (comparison.why for _, comparison in compared if comparison.agrees is None), ""
     )
@@ -231,6 +243,7 @@ def _finding(check: _Check, parameter: str, group: list[MeasuredPair], level: fl
             inconclusive_reason = ambiguity_reason(parameter, [case for case, _ in agreeing], level)
         is_confirmed = not inconclusive_reason
     agrees = True if is_confirmed else None
+
     # The evidence describes the matching pairs, or all pairs if none matches.
     reported = agreeing or compared
     cases = [case for case, _ in reported]
@@ -360,6 +373,7 @@ class LinkMeasurement(Measurement):
                 pairs |= {pair: model.link(*pair) for pair in affected if pair not in pairs}
         if pairs:
             baseline_conditions = dict(list(pairs.items())[:MAX_BASELINE_PAIRS])
+            # A baseline belongs to no fault occurrence, so the name is empty.
             self._measure(occurrence="", conditions=baseline_conditions, available_s=room_s, without={})
 
     def begun(self, phase: Phase) -> None:
@@ -424,18 +438,19 @@ class LinkMeasurement(Measurement):
     def _second_measurement_time(
         self, expected: Mapping[Pair, LinkCondition], until: float, available_s: float
     ) -> float | None:
-        """Return the time for a second measurement, which detects early removal of the fault.
+        """Return when to measure the links a second time, to show that the fault lasted until its end.
 
-        Return None if it does not fit in the phase. ``expected`` has the pairs' link conditions. The phase
-        ends at the timeline time ``until``, and has ``available_s`` seconds for measurements.
+        The second measurement is timed to finish just before ``until``, the timeline time at which the fault
+        ends. The two measurements must share the ``available_s`` seconds. Return None if half of that time is
+        too short for a reliable measurement. ``expected`` has the link condition of each node pair.
         """
-        # With two measurements, each gets only half of the available time.
+        # Plan the measurement requests for the whole time and for half of it, to compare them.
         full_time_requests = requests(expected, available_s, self._run.fleet.host_of)
         half_time_requests = requests(expected, available_s / 2, self._run.fleet.host_of)
         all_pairs_fit = sum(len(request.pairs) for request in half_time_requests) == len(expected)
         if not all_pairs_fit or any(request.over_s < MIN_DURATION_S for request in half_time_requests):
             return None
-        # Testing a probability, such as loss, takes as many packets as a single measurement would send.
+        # A probability, such as loss, needs many packets. Halving the time must not reduce their number.
         is_probabilistic = any(
             getattr(expected_condition, parameter)
             for expected_condition in expected.values()
@@ -455,10 +470,13 @@ class LinkMeasurement(Measurement):
         available_s: float,
         without: Mapping[Pair, LinkCondition],
     ) -> None:
-        """Measure an active fault's links. If not all pairs fit, the next phase measures them again.
+        """Measure an active fault's links, and remember the states in which they were measured.
+
+        Later phases skip the measurement while the remembered states still apply. If not all pairs fit in
+        ``available_s`` seconds, the states are forgotten, so that the next phase measures again.
 
         ``link_states`` has each pair's expected condition, and whether it is cut. ``without`` has the
-        conditions without the fault.
+        conditions that the pairs would have without the fault.
         """
         self._last_measured_states[occurrence] = link_states
         conditions = {pair: expected for pair, (expected, _is_cut) in link_states.items()}

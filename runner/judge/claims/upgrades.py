@@ -21,14 +21,17 @@ GRACE_S = 2.0
 
 
 def version_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -> ClaimResult:
-    """Verify the versions in one interval of a fault occurrence.
+    """Verify that an upgrade took effect in one interval of a fault occurrence, and was then rolled back.
 
-    Each target must have been started with the new version, and have only new processes. A later start with
-    another version, an unreported process or a wrong self-reported version disproves the upgrade.
+    The upgrade is verified if each target was restarted with the new version, and has only new processes. It
+    is disproved if a node later started with another version, ran a process that the agent did not report, or
+    reported a wrong version itself.
     """
     start = interval.start
     end = index.closed if interval.end is None else interval.end
     nodes = [node for node in occurrence.targets if interval.units is None or node in interval.units]
+
+    # Find the nodes that were started with the requested version.
     versions = _requested_versions(index, nodes, start)
     down = [node for node in nodes if _is_down(index, node, start, end)]
     running_since = {
@@ -43,11 +46,15 @@ def version_claim(index: JournalIndex, occurrence: Occurrence, interval: Interva
     }
     # Node → the time from which it ran the new version.
     upgraded = {node: t for node, t in running_since.items() if t is not None and not overlap_reasons[node]}
+
+    # Check the processes of those nodes, and the rollback.
     evidence, unverified_reasons = _upgrade_evidence(index, occurrence, versions, upgraded, start, end)
     # A node that another fault keeps down is exempt, provided that some other node was upgraded.
     exempt = down if upgraded else []
     not_upgraded = [node for node in nodes if node not in upgraded and node not in exempt]
     healed, healed_at, heal_problem = _verify_rollback(index, nodes, versions, start, end)
+
+    # Combine the findings into one result, with the first reason that applies.
     disproved = any(item.agrees is False for item in evidence)
     unverified = bool(not_upgraded or unverified_reasons) or not nodes
     overlap_reason = next(filter(None, overlap_reasons.values()), "")
@@ -65,7 +72,11 @@ def version_claim(index: JournalIndex, occurrence: Occurrence, interval: Interva
 
 
 def _requested_versions(index: JournalIndex, nodes: list[str], start: float) -> dict[str, str]:
-    """Return the version that each node should run, according to the model at a fault's ``start``."""
+    """Return the version that each node should run once the upgrade scheduled for ``start`` is applied.
+
+    The versions come from the desired state of the network change that was scheduled for that time. If the
+    journal has no such change, they come from the desired state just after ``start``.
+    """
     change = index.model_timeline.near(start)
     state = change.state if change is not None else index.model_timeline.state(start + TOLERANCE_S)
     return {node: str(version) for node, version in state.get("versions", {}).items() if node in nodes}
@@ -114,10 +125,11 @@ def _stale_process(node: str, t: float, occurrence: Occurrence, finding: str) ->
 def _unreported_processes(
     index: JournalIndex, occurrence: Occurrence, node: str, span: tuple[float, float]
 ) -> Iterator[Evidence]:
-    """Yield evidence of unreported processes that replaced the upgraded ones.
+    """Yield evidence against an upgrade if the node's processes were replaced without the agent's report.
 
-    Two consecutive samples with different process start times (``born``) need a lifecycle event to explain
-    the change.
+    Each sample in the period ``span`` has the start time of the node's processes (``born``). If that time
+    changes between two samples, the node has restarted. The agent must then have reported a lifecycle event,
+    such as a start. Otherwise it is unknown which version the new processes run.
     """
     report_times = [float(event["t"]) for event in index.lifecycle_events if event.get("node") == node]
     start, end = span
@@ -127,9 +139,10 @@ def _unreported_processes(
         if start + TOLERANCE_S < candidate.t < end - TOLERANCE_S and candidate.born
     ]
     for previous, sample in pairwise(samples):
-        if sample.born != previous.born and not any(
-            previous.t - GRACE_S <= t <= sample.t for t in report_times
-        ):
+        if sample.born == previous.born:
+            continue
+        was_reported = any(previous.t - GRACE_S <= t <= sample.t for t in report_times)
+        if not was_reported:
             since = float(sample.born or 0.0) - index.start
             text = f"an unreported process has been running since {since:.2f} s"
             expected = "the processes that the upgrade started"
@@ -195,9 +208,12 @@ def _wrong_starts(
 def _self_reported_versions(
     index: JournalIndex, versions: dict[str, str], upgraded: dict[str, float], start: float, end: float
 ) -> Iterator[Evidence]:
-    """Yield evidence from the versions that nodes report themselves, if they do.
+    """Yield evidence for or against an upgrade from the versions that the nodes report themselves.
 
-    A node must report the requested name, or a changed value that is not the name of another version.
+    A node may report "1.4.2" for the version that the scenario calls "new", so a different text alone proves
+    nothing. It disproves the upgrade only if it is the name of another version in this run, or if the node
+    reported the same text before its restart. Nodes that report no version are skipped.
+
     ``versions`` has each node's requested version, and ``upgraded`` the time from which it ran that version.
     The fault lasts from ``start`` to ``end``.
     """
@@ -236,10 +252,11 @@ def _self_reported_versions(
 def _verify_rollback(
     index: JournalIndex, nodes: list[str], versions: dict[str, str], start: float, end: float
 ) -> tuple[bool | None, float | None, str]:
-    """Check that the nodes run the version due after the fault.
+    """Check that the nodes were restarted with the right version when a temporary upgrade ended.
 
-    Return whether they were rolled back (None if unknown), when the last one was, and any problem.
-    ``versions`` has each node's version during the fault, which lasts from ``start`` to ``end``.
+    Return three values: whether all were rolled back (None if unknown), the time of the last rollback, and a
+    description of any problem. ``versions`` has each node's version during the upgrade, which lasts from
+    ``start`` to ``end``.
     """
     rollback_times = _rollback_times(index, nodes, versions, end)
     if rollback_times is None:
@@ -248,7 +265,8 @@ def _verify_rollback(
         # The time ``end`` marks a node that keeps its version, and so needs no new processes.
         if t is not None and t != end:
             are_new, finding = verify_new_processes(index, node, since=end, reported_at=t)
-            # A process that started (``born``) before the fault means that the node never changed version.
+            # Old processes disprove the rollback, unless they started (``born``) even before the upgrade.
+            # The node then never changed its version, and had nothing to roll back.
             sample = first_sample_after(index, node, t)
             unchanged = sample is not None and sample.born is not None and sample.born < start - TOLERANCE_S
             if are_new is False and not unchanged:
@@ -258,16 +276,22 @@ def _verify_rollback(
         return True, max((t for t in rollback_times.values() if t is not None), default=end), ""
     problem = f"the agent did not report the rollback of {names(unreported)}"
     # A missing report disproves the rollback only if the run went on for long enough.
-    return (None if index.observed_until - end < GRACE_S else False), None, problem
+    if index.observed_until - end < GRACE_S:
+        return None, None, problem
+    return False, None, problem
 
 
 def _rollback_times(
     index: JournalIndex, nodes: list[str], versions: dict[str, str], end: float
 ) -> dict[str, float | None] | None:
-    """Return when each node was started with the version due after a fault's ``end``; None if unreported.
+    """Return the time at which each node was rolled back, after an upgrade that ended at ``end``.
 
-    ``versions`` has each node's version during the fault. A node that keeps it gets the time ``end``. The
-    whole result is None if another fault keeps a node down that should be rolled back.
+    A node's time is that of its next start with the version that it should then run. It is None if no such
+    start was reported. It is ``end`` if the node needs no rollback, because it should keep the version that
+    it has in ``versions``.
+
+    Return None instead of a mapping if the rollback cannot be checked, because another fault keeps one of the
+    nodes down for the rest of the run.
     """
     after_heal = end + TOLERANCE_S
     versions_after = index.model_timeline.state(after_heal).get("versions", {})

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
-from itertools import groupby
 from math import inf
 from typing import Any
 
@@ -26,10 +25,13 @@ def _expand_ranges(text: str | None) -> list[int]:
 
 def _format_ranges(numbers: Iterable[int]) -> str:
     """Format numbers as ranges such as ``0-2,5``."""
-    # Consecutive numbers have the same difference from their index.
-    groups = groupby(enumerate(sorted(numbers)), key=lambda indexed: indexed[1] - indexed[0])
-    runs = ([number for _, number in group] for _, group in groups)
-    return ",".join(str(run[0]) if len(run) == 1 else f"{run[0]}-{run[-1]}" for run in runs)
+    ranges: list[tuple[int, int]] = []
+    for number in sorted(numbers):
+        first = number
+        if ranges and number == ranges[-1][1] + 1:  # the number extends the previous range
+            first, _ = ranges.pop()
+        ranges.append((first, number))
+    return ",".join(str(first) if first == last else f"{first}-{last}" for first, last in ranges)
 
 
 def _filtered(ranges: Mapping[str, str] | None, keep: Callable[[str, int], bool]) -> dict[str, str]:
@@ -54,10 +56,11 @@ def _scheduled_at(workload: Event, node: str, number: int) -> float:
 def _fail_requests(
     events: Events, loads: Mapping[str, Event], nodes: Collection[str], span: tuple[float, float], error: str
 ) -> list[Event]:
-    """Fail the requests that the nodes acknowledged in a period, and drop the reads that those caused.
+    """Return the events as if all requests that the nodes acknowledged in the period ``span`` had failed.
 
-    The period is ``span``, and ``loads`` has the affected workloads by name. The requests become refused if
-    ``error`` is "refused"; otherwise their outcome becomes unknown.
+    The requests become refused if ``error`` is "refused"; otherwise their outcome becomes unknown. A workload
+    reads back only acknowledged writes, so the reads of these writes are removed too. ``loads`` has the
+    affected workloads by name.
     """
     result = list(events)
     start, _end = span
@@ -121,10 +124,11 @@ def _with_failures(outcomes: Mapping[str, Any], failing: set[int], error: str) -
 
 
 def _without_keys(event: Event, fields: Iterable[str], keys: Keys) -> Event:
-    """Return a ``found`` or ``read`` event without the request numbers in ``keys``.
+    """Return a ``found`` or ``read`` event as if it had never listed the writes in ``keys``.
 
-    They are removed from the given ``fields`` and from the event's blocks. The same object is returned if
-    nothing changes.
+    A write is identified by its stream and request number. Each of the given ``fields`` maps streams to
+    ranges of those numbers, such as ``{"0": "0-2,5"}``. The writes are removed from these fields, and from
+    the blocks that the event lists. The same object is returned if nothing changes.
     """
 
     def keep(stream: str, number: int) -> bool:
@@ -137,30 +141,34 @@ def _without_keys(event: Event, fields: Iterable[str], keys: Keys) -> Event:
 
     changes: dict[str, Any] = {field: filtered(event[field]) for field in fields if event.get(field)}
     if event.get("blocks"):
-        # A block has two ages, which do not change, and its request numbers. Drop a block without any.
+        # A block's two ages say when it appeared, and stay the same. Drop a block with no writes left.
         changes["blocks"] = [
             [absent_age, seen_age, kept]
             for absent_age, seen_age, ranges in event["blocks"]
             if (kept := filtered(ranges))
         ]
-    return {**event, **changes} if any(event[field] != new for field, new in changes.items()) else event
+    has_changed = any(event[field] != new for field, new in changes.items())
+    return {**event, **changes} if has_changed else event
 
 
 def refuse(events: Events, node: str, start: float, end: float, why: str) -> list[Event]:
-    """Fail all requests to a node in ``[start, end)``: writes, reads and the read-back.
+    """Return the events as if a node had failed all requests in ``[start, end)`` with the error ``why``.
 
-    The read-back has two events: ``found`` lists the keys at a node, and ``sought`` each node's outcome.
-    ``why`` is the error that the requests get.
+    This covers writes, reads during the run, and the final read-back.
     """
     result: list[Event] = []
     for event in _fail_requests(events, declared(events), [node], (start, end), why):
         kind = event["event"]
         is_inside = start <= event["t"] < end
         if is_inside and kind == "read" and event["node"] == node:
+            # A failed read has no results.
             result.append({**event, "there": {}, "missing": {}, "wrong": {}, "why": why})
         elif is_inside and kind == "sought" and node in event["nodes"]:
+            # This event has the outcome of the read-back at each node.
             result.append({**event, "nodes": {**event["nodes"], node: why}})
-        elif not (is_inside and kind == "found" and event["node"] == node):
+        elif is_inside and kind == "found" and event["node"] == node:
+            continue  # a failed read-back finds no keys, so drop the event
+        else:
             result.append(event)
     return result
 
@@ -209,11 +217,14 @@ def _stalled_reports(
 
 
 def _stored_after(workload: Event, reports: Events, at: float) -> Keys:
-    """Return the keys in ``found`` events that were stored from ``at`` on.
+    """Return the writes that were stored from ``at`` on, and so would be missing had the nodes stalled then.
 
-    ``reports`` are those events; each lists request numbers by stream in ``of``. If the workload is read back
-    from the blocks of a chain (``walks``), the result is the keys first found from ``at`` on. In any other
-    store, it is the keys whose requests were due from ``at`` on.
+    ``reports`` are the ``found`` events of the read-back. Each lists the writes that it found in ``of``, as
+    request numbers by stream.
+
+    The journal does not record when a write was stored, so that time is estimated. If the workload is read
+    back from the blocks of a chain (``walks``), it is when the write was first found. In any other store, it
+    is the request's scheduled time.
     """
     found_before: Keys = {}
     found_since: Keys = {}

@@ -35,12 +35,13 @@ def obstacle(pod: Json) -> Obstacle | None:
     containers = [*status.get("initContainerStatuses", ()), *status.get("containerStatuses", ())]
     problems = filter(None, map(_container_obstacle, containers))
     problem = max(problems, key=lambda candidate: candidate.final, default=None)
-    if status.get("phase") in TERMINAL_PHASES:
-        # The pod has ended. Prefer its own explanation to that of a container.
-        reason = status.get("message") or status.get("reason")
-        ended = problem if problem and not reason else Obstacle(str(reason or "the pod has ended"))
-        return ended._replace(final=True)
-    return problem
+    if status.get("phase") not in TERMINAL_PHASES:
+        return problem
+    # The pod has ended, so waiting will not help. Prefer its own explanation to that of a container.
+    reason = status.get("message") or status.get("reason")
+    if problem and not reason:
+        return problem._replace(final=True)
+    return Obstacle(str(reason or "the pod has ended"), final=True)
 
 
 def _container_obstacle(container: Json) -> Obstacle | None:

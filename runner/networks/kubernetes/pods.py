@@ -122,7 +122,7 @@ def read(item: Mapping[str, Any]) -> Pod:
         # Why the pod is not running; empty if it is.
         wrong=", ".join(sorted(waiting_reasons)) if phase == "Running" else phase,
         host_uid=meta.get("annotations", {}).get(STATIC, meta["uid"]),
-        was_killed=all(map(_was_killed, statuses)),
+        was_killed=all(_was_killed(container) for container in statuses if "waiting" in container["state"]),
         is_held=any(container.get("image", "").endswith(HELD) for container in containers_of(item)),
         exits={container["name"]: exits_of(container) for container in statuses},
         declared_images={
@@ -155,17 +155,17 @@ def containers_of(pod: Mapping[str, Any]) -> list[dict[str, Any]]:
 
 
 def exits_of(container: Mapping[str, Any]) -> tuple[int, int | None]:
-    """Return the number of a container's exits and its last exit code.
+    """Return how often a container has exited, and its last exit code.
 
-    ``container`` is a container status of a pod. Its ``restartCount`` covers the exits of all instances but
-    the latest, so one is added if the latest has exited too.
+    ``container`` is a container status of a pod. Kubernetes counts restarts, not exits. The two differ by one
+    while the container has exited and has not yet been restarted.
     """
-    last = _last_exit(container)
-    # Two different container IDs mean that a newer instance exists than the one that exited last.
-    identities = {container.get("containerID"), last.get("containerID")} - {None}
-    has_successor = "running" in container.get("state", {}) or len(identities) > 1
-    has_exited = bool(last) and not has_successor
-    return container.get("restartCount", 0) + int(has_exited), last.get("exitCode")
+    last_exit = _last_exit(container)
+    # Each restart gives the container a new ID.
+    container_ids = {container.get("containerID"), last_exit.get("containerID")} - {None}
+    was_restarted = "running" in container.get("state", {}) or len(container_ids) > 1
+    awaits_restart = bool(last_exit) and not was_restarted
+    return container.get("restartCount", 0) + int(awaits_restart), last_exit.get("exitCode")
 
 
 def _last_exit(container: Mapping[str, Any]) -> Mapping[str, Any]:
@@ -175,12 +175,7 @@ def _last_exit(container: Mapping[str, Any]) -> Mapping[str, Any]:
 
 
 def _was_killed(container: Mapping[str, Any]) -> bool:
-    """Return whether a waiting container was killed (by SIGKILL, but not OOM) instead of failing by itself.
-
-    Any other container gives True, so that only the waiting ones decide ``Pod.was_killed``.
-    """
-    if "waiting" not in container["state"]:
-        return True
+    """Return whether a container's last exit was due to SIGKILL, other than an OOM kill."""
     last = container.get("lastState", {}).get("terminated", {})
     return bool(last.get("exitCode") == KILLED and last.get("reason") != "OOMKilled")
 
@@ -200,14 +195,22 @@ def _workload(meta: Mapping[str, Any]) -> tuple[str, str]:
 
 def matching(pods: Iterable[Pod], find: Mapping[str, Any]) -> list[Pod]:
     """Return the pods that match all selectors in ``find``."""
-    name = find.get("pod", "*")
-    return [
-        pod
-        for pod in pods
-        if find.get("labels", {}).items() <= pod.labels.items()
-        and all(pod.workload == (kind, find[key]) for key, kind in WORKLOADS.items() if key in find)
-        and (pod.name == name or (name.endswith("*") and pod.name.startswith(name[:-1])))
-    ]
+    return [pod for pod in pods if _matches_selectors(pod, find)]
+
+
+def _matches_selectors(pod: Pod, find: Mapping[str, Any]) -> bool:
+    """Return whether a pod has the labels, the owning workload and the name that ``find`` specifies.
+
+    A name that ends in ``*`` matches as a prefix.
+    """
+    has_all_labels = find.get("labels", {}).items() <= pod.labels.items()
+    if not has_all_labels:
+        return False
+    for key, kind in WORKLOADS.items():  # for example, the key "statefulset" and the kind "StatefulSet"
+        if key in find and pod.workload != (kind, find[key]):
+            return False
+    name: str = find.get("pod", "*")
+    return pod.name == name or (name.endswith("*") and pod.name.startswith(name[:-1]))
 
 
 def nodes_of(pods: Iterable[Pod]) -> dict[str, Pod]:

@@ -45,11 +45,13 @@ def upgrade(
 
 
 def _causes(reason: str, conditions: Sequence[Cause], prefixes: Mapping[str, str]) -> list[Cause]:
-    """Infer the typed causes of a violation from the text of its reason, in order of mention.
+    """Reconstruct the causes of a violation from its ``reason`` text, for a verdict that has no ``causes``.
 
-    ``conditions`` are the expectation's conditions, and ``prefixes`` has each workload's key prefix. Each
-    condition becomes a fork, an unresponsive node, or one cause for each workload whose key the reason
-    quotes. If none applies, it stays unchanged.
+    Each of the expectation's ``conditions`` is a cause, to which the text may add details. For example, "head
+    differs at height 12" makes a condition on ``head`` a fork at that height. The text may instead report an
+    unresponsive node, or quote the keys of workloads, which gives one cause per workload.
+
+    ``prefixes`` has each workload's key prefix. The causes are in the order in which the text mentions them.
     """
     causes = []
     key_matches = {name: re.search(rf"{re.escape(prefix)}\w*", reason) for name, prefix in prefixes.items()}
@@ -67,12 +69,15 @@ def _causes(reason: str, conditions: Sequence[Cause], prefixes: Mapping[str, str
 
 
 def has_only_fault_gaps(gaps: Sequence[str], reasons: Sequence[str], unverified: int) -> bool:
-    """Return whether unverified faults are the only gaps of a verdict.
+    """Return whether a verdict lacks evidence only because some faults could not be verified.
 
-    An earlier verdict has no ``gaps``. It qualifies if it has one reason for each of its ``unverified``
-    faults.
+    ``gaps`` lists the kinds of missing evidence. A verdict from an earlier version has no such list, so its
+    ``reasons`` are counted instead. Each of the ``unverified`` faults gives one reason, so any further reason
+    means that something else is missing too.
     """
-    return list(gaps) == ["fault"] if gaps else len(reasons) == unverified
+    if gaps:
+        return list(gaps) == ["fault"]
+    return len(reasons) == unverified
 
 
 def symptom(reason: str, nodes: Collection[str]) -> str:
@@ -93,8 +98,8 @@ def _position(condition: Cause, reason: str) -> int:
 
     A mention is the condition's fact, or a word that is typical of its predicate's messages.
     """
-    alternatives = "|".join(
-        filter(None, (re.escape(condition.fact), _CONDITION_WORDS.get(condition.condition)))
-    )
+    fact_pattern = re.escape(condition.fact)
+    predicate_pattern = _CONDITION_WORDS.get(condition.condition)
+    alternatives = "|".join(pattern for pattern in (fact_pattern, predicate_pattern) if pattern)
     match = re.search(rf"\b(?:{alternatives})\b", reason) if alternatives else None
     return match.start() if match else len(reason)

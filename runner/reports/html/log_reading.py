@@ -61,12 +61,13 @@ class NodeLogs:
             yield event
 
     def read(self, node: str, limit: int, times: Sequence[float]) -> Iterator[tuple[float, str]]:
-        """Yield (time, line) from at most ``limit`` bytes: the log's start and the parts around ``times``.
+        """Yield (time, line) for the parts of a node's log that are worth showing in the report.
 
-        Lines that the journal quotes are included even if their part of the log is not.
+        At most ``limit`` bytes are read: the start of the log, and the parts that were written around
+        ``times``. Lines that the journal quotes follow, unless they were among those.
 
-        Also set ``partial`` if parts of the log are not read, and ``estimated`` if only its own timestamps
-        date it.
+        Also set ``partial`` if parts of the log are not read, and ``estimated`` if the lines can be dated
+        only by their own timestamps.
         """
         yielded = set()  # the beginnings of the lines read from the log, so that quotes do not repeat them
         clock = self._clock(node)
@@ -82,8 +83,10 @@ class NodeLogs:
                     if text := printable(strip_escapes(raw).decode(errors="replace")):
                         yielded.add(text.strip()[:_COMPARED_CHARS])
                         yield clock.time_of(offset, text), text
-        quoted = ((t, printable(text)) for t, text in self._quoted[node])
-        yield from ((t, text) for t, text in quoted if text.strip()[:_COMPARED_CHARS] not in yielded)
+        for t, quote in self._quoted[node]:
+            quoted_text = printable(quote)
+            if quoted_text.strip()[:_COMPARED_CHARS] not in yielded:
+                yield t, quoted_text
 
     def _clock(self, node: str) -> LogClock:
         if node not in self._clocks:
@@ -125,14 +128,20 @@ def _ranges(size: int, limit: int, centres: Sequence[int]) -> list[tuple[int, in
 
 
 def _lines(path: Path, ranges: Iterable[tuple[int, int]]) -> Iterator[tuple[int, bytes]]:
-    """Yield the whole lines within byte ranges, with their offsets."""
+    """Yield (offset, line) for each whole line in the byte ranges of a file.
+
+    A range may begin or end in the middle of a line. So its first line is skipped unless the file begins
+    there, and its last line unless the file ends there.
+    """
     with path.open("rb") as file:
         for start, end in ranges:
             file.seek(start)
             offset, lines = start, file.read(end - start).split(b"\n")
-            # Skip partial lines: the last unless the file ends there, and the first unless it starts there.
             file_continues = bool(file.read(1))
-            for line in lines[:-1] if file_continues else lines:
-                if offset != start or start == 0:
+            if file_continues:
+                lines.pop()
+            for line in lines:
+                may_lack_beginning = offset == start and start != 0
+                if not may_lack_beginning:
                     yield offset, line
                 offset += len(line) + 1

@@ -130,10 +130,10 @@ def _add_receiver_port_cuts(
 
 
 def _addresses_by_node(locations: Mapping[str, NodeLocation]) -> Addresses:
-    """Return the addresses of each node.
+    """Return the addresses by which the partition rules recognize each node.
 
-    An absent node keeps its last addresses, because it may return with them, unless another node now has
-    them.
+    An absent node, such as a stopped container, keeps its last addresses, because it may return with them. It
+    loses an address that a present node now has, because the rules would otherwise cut that node.
     """
     # Absent nodes have no network namespace now, and are not nodes of another host (``PEER``).
     absent = {
@@ -147,10 +147,13 @@ def _addresses_by_node(locations: Mapping[str, NodeLocation]) -> Addresses:
         if name not in absent
         for address in location.addresses
     }
-    return {
-        name: tuple(address for address in location.addresses if name not in absent or address not in taken)
-        for name, location in locations.items()
-    }
+    addresses: dict[str, tuple[str, ...]] = {}
+    for name, location in locations.items():
+        if name in absent:
+            addresses[name] = tuple(address for address in location.addresses if address not in taken)
+        else:
+            addresses[name] = tuple(location.addresses)
+    return addresses
 
 
 def _source_address_elements(

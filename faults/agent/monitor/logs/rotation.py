@@ -95,9 +95,11 @@ class _File:
             return True
 
     def has_bytes_read_from(self, other: _File) -> bool:
-        """Return whether this file has the bytes already read from ``other``, as far as it is long enough.
+        """Return whether this file has the same content as the part of ``other`` that has been read.
 
-        Only two samples are compared: the first bytes (``head``), and the last bytes read (``tail``).
+        This recognizes a rotated copy of ``other``. If ``other`` is this file, it shows that the file was not
+        overwritten. Only two samples are compared: the first bytes (``head``) and the last bytes read
+        (``tail``). Bytes beyond the end of this file do not count as a difference.
         """
         fingerprints = ((other.head, 0), (other.tail, other.offset - len(other.tail)))
         return all(
@@ -157,7 +159,10 @@ class NodeLog:
                     file.record_growth(Interval(0.0 if existing == "undated" else started_at, self._clock()))
 
     def poll(self) -> None:
-        """Record the size of every file, and detect rotation."""
+        """Record how much each of the log's files has grown, and open any new files after a rotation.
+
+        The new content is not read here. Recording the sizes is enough to date it, however late it is read.
+        """
         started_at = self._clock()
         for file in list(self._files):
             try:
@@ -169,10 +174,12 @@ class NodeLog:
         self._current_files = {
             name: self._current_files[name] for name in names if name in self._current_files
         }
-        # If a file cannot be opened, ``_listed_at`` does not advance, so the log does not count as searched.
+        # ``_listed_at`` is the time by which all files are known. It does not advance if one cannot be
+        # opened, so that the lines in that file do not count as searched.
         with contextlib.suppress(OSError):
             for name in names:
-                if not any(_is_rotated(name, other) for other in names):
+                is_rotated_copy = any(_is_rotated(name, other) for other in names)
+                if not is_rotated_copy:
                     self._discover(name)
             self._listed_at = started_at
         self._polled_at = started_at
@@ -188,10 +195,11 @@ class NodeLog:
         if file.settled:
             return
         written = Interval(self._polled_at, self._clock())
-        # Comparing the file with itself checks that the bytes read earlier are still there.
-        truncated = file.status.st_size < file.size or not file.has_bytes_read_from(file)
-        # A file that has changed but is empty was written and then truncated. That does not follow if the
-        # previous poll also saw a change: both may stem from one truncation, which is already handled.
+        has_shrunk = file.status.st_size < file.size
+        # A truncated file may have regrown. The bytes that were read from it earlier then differ.
+        truncated = has_shrunk or not file.has_bytes_read_from(file)
+        # An empty file that has changed must have been written and then truncated. The exception is a file
+        # that also changed at the previous poll: both polls may have seen the same truncation.
         was_emptied = was_settled and file.status.st_size == 0
         self._recover(file, written, truncated=truncated or was_emptied)
         file.record_growth(written)
@@ -225,11 +233,14 @@ class NodeLog:
         file.rewind()
 
     def _continue_in_copy(self, file: _File, copy: _File, written: Interval) -> None:
-        """Move the read position and the unread parts of a truncated file to its rotated copy."""
+        """Continue reading in the rotated ``copy`` of a truncated ``file``, where reading had stopped.
+
+        The copy takes over the read position, and the times at which the unread parts were written. Any
+        further bytes in the copy were written since the last poll, in the interval ``written``.
+        """
         copy.offset = copy.size = file.offset
         copy.tail, copy.splitter = file.tail, file.splitter
-        # Carry over the unread parts, as far as the copy has them. Its remaining bytes were
-        # written since the last poll, in the interval ``written``.
+        # Carry over the unread parts as far as the copy has them, followed by the rest of the copy.
         for part_end, part_written in (*file.unread_parts, (copy.status.st_size, written)):
             end_in_copy = min(part_end, copy.status.st_size)
             if end_in_copy > copy.size:
@@ -239,15 +250,17 @@ class NodeLog:
         # A file without a path is closed once it is read. The next rotation may overwrite this one.
         copy.path = ""
         self._files.insert(self._files.index(file), copy)
-        # Another new copy that is at least as recent means several rotations between two polls.
+        # Another new copy that is at least as recent means several rotations between two polls, so lines
+        # may have been lost.
         if any(status.st_mtime_ns >= copy.status.st_mtime_ns for _, status in self._new_siblings(file.path)):
             self._report_loss(written, "truncated")
 
     def _find_copy(self, file: _File, *, truncated: bool) -> _File | None:
-        """Open the copytruncate copy that has the bytes already read from ``file``, or return None.
+        """Find and open the copy that a copytruncate rotation made of ``file``; return None if there is none.
 
-        ``truncated`` means that ``file`` is known to have been truncated. Otherwise a copy counts only if it
-        proves a truncation: its bytes after the read position differ from those now in ``file``.
+        The copy is a new rotated file that has the bytes already read from ``file``. That is enough if
+        ``file`` is known to be ``truncated``. Otherwise the copy must also prove the truncation: after the
+        read position, its bytes must differ from those now in ``file``.
         """
         if file.is_renamed():  # a file that was rotated by renaming has no copy
             return None
@@ -266,12 +279,16 @@ class NodeLog:
         return None
 
     def _discover(self, name: str) -> None:
-        """Open the file at ``name`` if it is new, and any files rotated away from that name meanwhile."""
+        """Open the file at ``name`` if it is new, for example because a rotation has replaced the old one.
+
+        The log may have been rotated several times since the last poll. The files in between already have
+        names such as ``node.log.1``, and are opened first.
+        """
         with contextlib.suppress(FileNotFoundError):
             if self._current_files.get(name) == _identity(os.stat(name)):
                 return
-            # The siblings are files that were created and renamed between two polls.
-            for path in (*(sibling for sibling, _ in self._new_siblings(name)), name):
+            missed_paths = [sibling for sibling, _ in self._new_siblings(name)]
+            for path in (*missed_paths, name):
                 if file := self._open(path):
                     file.path = name
                     file.record_growth(Interval(self._listed_at, self._clock()))
@@ -294,11 +311,15 @@ class NodeLog:
         return file
 
     def _new_siblings(self, path: str) -> list[tuple[str, os.stat_result]]:
-        """List the rotated files of a path that appeared since it was first seen, oldest first."""
+        """List the rotated files of ``path``, such as ``node.log.1``, that have yet to be read, oldest first.
+
+        Files that are open or have been read are left out. So are those that existed at the first call for
+        this path, which only records them. A file is recognized by its inode, size and modification time (its
+        version), because each rotation renames it.
+        """
         siblings = [(name, status) for name, status in _siblings(path) if name not in self._reserved]
         versions = {_version(status) for _, status in siblings}
-        # Handled versions need no reading: at first all existing ones, later also those that were read.
-        # Versions that no longer exist are forgotten.
+        # At the first call, all versions count as handled. Versions that no longer exist are forgotten.
         handled = self._handled_versions.get(path, versions) & versions
         self._handled_versions[path] = handled
         open_files = {_identity(file.status) for file in self._files if file.path}
@@ -310,7 +331,12 @@ class NodeLog:
         return sorted(new, key=lambda sibling: sibling[1].st_mtime_ns)
 
     def _close_idle_rotated(self) -> None:
-        """Close fully read rotated files that are deleted and idle, or beyond the ``_KEPT_FILES`` newest."""
+        """Close the fully read rotated files to which the node is unlikely to write again.
+
+        A node keeps writing to a rotated file until it reopens its log, so the ``_KEPT_FILES`` most recently
+        written ones stay open. One of those is closed only if it has been deleted and is idle, and another
+        file has grown since.
+        """
         current = set(self._current_files.values())
         rotated = [
             candidate
@@ -372,8 +398,13 @@ class NodeLog:
         yield from file.splitter.feed(data.lstrip(b"\0"), chunk_written)
 
     def flush(self, before: float) -> Iterator[Block]:
-        """Yield unfinished last lines: those begun before a time, and those of closed files."""
-        # Only fully read files are flushed. One without a path is a rotated copy, which is now finished.
+        """Yield the last lines that still lack a line break, so that they are searched too.
+
+        An open file's line is yielded only if it has had unsearched text since the time ``before``. The
+        unfinished lines of closed files are always yielded. Rotated copies that have been fully read are
+        closed.
+        """
+        # Only fully read files are flushed. A file without a path is a rotated copy.
         for file in [candidate for candidate in self._files if not candidate.unread_parts]:
             if file.path:
                 yield from file.splitter.flush(before)
@@ -383,12 +414,15 @@ class NodeLog:
         yield from orphans
 
     def read_until(self) -> float:
-        """Return the time before which everything written has been searched."""
+        """Return the time up to which the log has been searched completely.
+
+        That is the earliest write time of any text that is still waiting: unread bytes, or an unfinished
+        line. It is no later than the last check for new files (``_listed_at``).
+        """
         unread = (file.unread_since for file in self._files if file.unread_parts)
-        partial = (file.splitter.unsearched_since() for file in self._files)
-        return min(
-            [self._listed_at, *unread, *partial, *(block.written.start for block in self._orphaned_lines)]
-        )
+        unfinished = (file.splitter.unsearched_since() for file in self._files)
+        from_closed_files = (block.written.start for block in self._orphaned_lines)
+        return min([self._listed_at, *unread, *unfinished, *from_closed_files])
 
     def close(self) -> None:
         """Close all files."""

@@ -42,7 +42,7 @@ class Caller:
         self._connection: tuple[Tunnel, grpc.Channel] | None = None
         self._method: Method | None = None
         self._timeout_s = self._call_started_at = 0.0
-        self._link_s = 0.0
+        self._link_s_before_call = 0.0
         """The tunnel's total time spent waiting for the agent, as of the start of the current call."""
 
     def call(self, params: Any, timeout_s: float) -> Outcome:
@@ -62,12 +62,15 @@ class Caller:
                 except grpc.RpcError as error:
                     outcome = self._failure_outcome(error, tunnel)
                     code = error.code().name
-                # A new channel avoids grpcio's reconnect backoff, which would count as downtime.
-                if code == "UNAVAILABLE" or tunnel.why:  # ``why`` is set once the tunnel has closed
+                # Close a broken channel. Reusing it would wait for grpcio's reconnect backoff, which would
+                # count as the node's downtime.
+                has_tunnel_closed = bool(tunnel.why)
+                if code == "UNAVAILABLE" or has_tunnel_closed:
                     self.close()
-                # Retry only if a reused channel has just been closed: the node may have restarted.
+                # An old channel may have broken only because the node restarted, so try a new one.
                 was_closed = self._connection is None
-                if not (reused and was_closed):
+                should_retry = reused and was_closed
+                if not should_retry:
                     return outcome
 
     def _open_channel(self) -> tuple[Tunnel, grpc.Channel]:
@@ -86,11 +89,16 @@ class Caller:
         return tunnel, grpc.insecure_channel(f"unix-abstract:{tunnel.name}", list(options.items()))
 
     def _start_call(self, method: str, request: bytes) -> Any:
-        """Start a call and return its messages. On the wire, a unary response is a stream of one."""
+        """Start a gRPC call, and return an iterator over its serialized response messages.
+
+        Every method is called as a streaming one. On the wire, a unary response is a stream of one message.
+        """
         assert self._connection is not None
         tunnel, channel = self._connection
-        # Note the tunnel's waiting time so far, so that a timeout can be blamed on the runner or the node.
-        self._call_started_at, self._link_s = time.monotonic(), tunnel.link_s
+        self._call_started_at = time.monotonic()
+        # ``link_s`` is the tunnel's total wait for the agent. Its growth during the call shows whether a
+        # timeout is the fault of the runner or of the node.
+        self._link_s_before_call = tunnel.link_s
         invoke: grpc.UnaryStreamMultiCallable[bytes, bytes] = channel.unary_stream(f"/{method}")
         return invoke(request, timeout=self._timeout_s, metadata=self._metadata)
 
@@ -144,13 +152,15 @@ class Caller:
     def _failure_outcome(self, error: grpc.RpcError, tunnel: Tunnel) -> Outcome:
         """Convert a gRPC error to an outcome, whose ``why`` is the reason for the failure.
 
-        A timeout is reported as ``RELAY_LATE`` if the runner's own delay exceeds half of the time allowed.
+        A timeout is not always the node's fault. The call passes through a tunnel from the runner to the
+        agent, and the runner itself may be slow. If such a delay exceeds half of the time allowed, the reason
+        is ``RELAY_LATE`` instead of "timeout".
         """
         code, details = error.code().name, error.details() or ""
         overrun_s = time.monotonic() - self._call_started_at - self._timeout_s
         if code == "DEADLINE_EXCEEDED" or (code == "CANCELLED" and overrun_s >= 0):
-            # ``link_s`` is the tunnel's total time spent waiting for the agent.
-            runner_delay_s = max(tunnel.link_s - self._link_s, overrun_s)
+            waited_for_agent_s = tunnel.link_s - self._link_s_before_call
+            runner_delay_s = max(waited_for_agent_s, overrun_s)
             return {"why": RELAY_LATE if runner_delay_s > self._timeout_s / 2 else "timeout"}
         if code == "RESOURCE_EXHAUSTED" and "larger than max" in details:
             return {"why": "too large"}
