@@ -46,9 +46,13 @@ class Voting:
         return self._participants.stake(name for name in names if name in self.voters)
 
     def components(self) -> list[frozenset[str]]:
-        """Return the running clients of each strongly connected set of participants, largest first."""
+        """Return the sets of running nodes whose participants can exchange votes, largest first.
+
+        A participant, such as a validator, may consist of several nodes (its clients). So the strongly
+        connected components are found in a graph of participants, and then expanded to their running nodes.
+        """
         participant_of = self._participants.key
-        # A position stands for all participants whose links are affected by the same cuts.
+        # Participants at the same position are affected by the same cuts, so they are handled together.
         participants_at = {
             position: set(map(participant_of, names)) for position, names in self._positions.items()
         }
@@ -111,11 +115,12 @@ class Voting:
 
     @cached_property
     def _positions(self) -> Mapping[_Position, list[str]]:
-        """The running nodes, grouped by their participant's position, which decides the cuts that affect it.
+        """The running nodes, grouped so that the same cuts affect all participants in a group.
 
-        A position has the layer and the block of each client through which a participant is linked to others.
-        A block is a group of equally reachable nodes; -1 stands for none. A participant whose consensus layer
-        is down is omitted.
+        The key of a group is its *position*: the (layer, block) of each client that links the participant to
+        others. A block is the index of a set of nodes with the same cuts, or -1 for a node in no such set.
+        For example, all participants that are linked through one "cl" client in block 0 have the position
+        ``{("cl", 0)}``. A participant whose consensus layer is down has no links, and is omitted.
         """
         by_position: dict[_Position, list[str]] = {}
         layer_of = self._participants.layer
@@ -126,22 +131,28 @@ class Voting:
         return by_position
 
     def _link_ends(self, running: Sequence[str]) -> list[str]:
-        """Return the clients through which a participant is linked to others, given its running clients."""
+        """Return the clients (nodes) of one participant whose cuts decide which others it is linked to.
+
+        ``running`` has that participant's running clients. If the participant has a consensus layer, only the
+        running clients of that layer count. Otherwise the running clients of all layers count.
+        """
         layer_of, consensus_layer = self._participants.layer, self._participants.consensus
         all_clients = self._participants.clients(running[0])
-        # A participant with consensus clients is linked only through those.
         if consensus_layer and consensus_layer in map(layer_of, all_clients):
             return [name for name in running if layer_of(name) == consensus_layer]
-        # A layer whose clients are all stopped still counts, or the participant would bridge a cut of it.
+        # If a whole layer is stopped, its stopped clients count too. Otherwise a partition of that layer
+        # would not affect this participant, which would then appear to connect the two sides.
         running_layers = set(map(layer_of, running))
         return [name for name in all_clients if name in running or layer_of(name) not in running_layers]
 
     def _can_send(self, sender: _Position, receiver: _Position) -> bool:
-        """Return whether participants at one position can send to those at another.
+        """Return whether the cuts let one participant send to another.
 
-        If they share several layers, all must be uncut; when lenient, one uncut layer suffices.
+        Each participant is given as the set of (layer, block) of its clients. A block is the index of a group
+        of nodes, and cuts are between blocks.
 
-        A position is the set of (layer, block of equally reachable nodes) of a participant's clients.
+        Every layer that both participants have needs an uncut link. When lenient, one such layer is enough.
+        If they have no layer in common, any uncut link between them is enough.
         """
         open_links = [
             (from_layer, to_layer)

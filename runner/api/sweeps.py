@@ -154,21 +154,20 @@ def _describe_size(definition: Sweep, chosen: int) -> str:
 def outcome_of(scheduler: CampaignScheduler, gate: Gate) -> tuple[int, str]:
     """Return a sweep's exit code, and why the sweep ended early (an empty string if it did not).
 
-    Running out of the time budget is a regular end. ``gate`` is the sweep expressed as a gate, with one
-    series of trials per combination of values.
+    A sweep only measures, so violated trials do not fail it. It succeeds if every combination of values has a
+    conclusive trial. Running out of the time budget is a regular end, not an early one. ``gate`` is the sweep
+    expressed as a gate, with one series of trials per combination.
     """
     is_budget_spent = scheduler.ended_by.startswith(TIME_LIMIT_REACHED)
     results = scheduler.results
     # ``invalid`` says why the trials cannot be pooled, if they cannot.
     ended_by = scheduler.decision().invalid or ("" if is_budget_spent else scheduler.ended_by)
-    # Each series needs a conclusive trial, which is one that ``counts``. Once the budget is spent, only the
-    # series that ran need one.
+    # Each series needs a conclusive trial, which is one that ``counts``.
     conclusive = {result.trial.series for result in results if result.counts}
-    required = (
-        {result.trial.series for result in results}
-        if is_budget_spent
-        else {series.name for series in gate.series}
-    )
+    if is_budget_spent:  # the series that never ran are excused
+        required = {result.trial.series for result in results}
+    else:
+        required = {series.name for series in gate.series}
     if any(result.exit_code == exit_codes.NOT_HEALED for result in results):
         return exit_codes.NOT_HEALED, ended_by
     if ended_by:

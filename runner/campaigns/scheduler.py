@@ -49,16 +49,20 @@ def result_of(
 
 
 def early_end(gate: Gate, series: Series, trial: GateTrial) -> EarlyEndMode:
-    """Return when a trial may end early: once ``decided``, once ``violated``, or never ("").
+    """Choose when a gate's trial may end early to save time.
 
-    A ``brief`` gate ends a trial once its ``after`` expectations have held. Two gate rules can need the whole
-    trial: ``never`` lists predicates that no trial may violate, and ``slower`` compares recovery times with
-    the baseline. ``series.ignores`` has the ``never`` predicates that the scenario does not check.
+    The result is "decided" (once only ``always`` expectations remain, or at a violation), "violated" (at its
+    first definitive violation) or "" (never).
+
+    Two gate rules can need the whole trial. ``never`` lists predicates that no trial may violate, and
+    ``slower`` compares recovery times with the baseline.
     """
+    # ``ignores`` has the predicates of the ``never`` rule that this scenario does not check.
     checks_never_rule = bool(set(gate.rules.never) - set(series.ignores))
     if gate.brief and not checks_never_rule:
         return "decided"
-    gate_tolerates_violation = gate.rules.allowed_failures(series.times) and not trial.undisturbed
+    is_control_trial = trial.undisturbed
+    gate_tolerates_violation = gate.rules.allowed_failures(series.times) and not is_control_trial
     # If the gate can survive this trial's violation, other rules may still need the rest of the trial.
     if gate_tolerates_violation and (checks_never_rule or gate.rules.slower is not None):
         return ""
@@ -161,14 +165,17 @@ class CampaignScheduler:
         self._folder.write(self._gate, self._decision, self.results, is_over=False)
 
     def _step(self, processes: TrialProcesses) -> bool:
-        """Start or stop trials as the decision requires. Return whether there is anything to wait for.
+        """Take one step of the session: start pending trials, or cancel those that can no longer matter.
 
-        ``processes.stopped`` is why the trials were stopped, and ``ended_by`` why the session ends before all
-        required trials have run. Each is empty until that happens.
+        Return False once the session is over, because no trial is running and none will start.
+
+        Two texts are empty until something ends the session early. ``processes.stopped`` is why the running
+        trials were cancelled. ``ended_by`` is why the remaining trials will not start.
         """
         pool = self._pool
         is_settled = self._decision.is_settled
         waiting = self._pending_trials()
+        # A final decision also cancels trials, but that is no interruption.
         was_interrupted = processes.stopped and processes.stopped != DECISION_FINAL
         if was_interrupted:
             # Once the cancelled trials have exited, they are pending again. If none is pending, the

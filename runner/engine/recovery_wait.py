@@ -45,16 +45,16 @@ class RecoveryWait:
         ]
 
     def check(self, now: float) -> tuple[bool, str]:
-        """Return whether the network has recovered and, if a recovery deadline was missed, the reason.
+        """Return whether the network has recovered, and the reason to give up waiting, if there is one.
 
-        ``now`` is in timeline seconds. While the wait lasts, ``unmet`` is updated with the reason for it.
-
-        Each recovery follows one expectation. Its ``hold`` is the period for which the condition must stay
-        met: ``hold.start`` is when that began, and ``hold.complete`` whether it has lasted long enough.
+        The result is ``(True, "")`` once all expectations have recovered, ``(False, reason)`` if one has
+        missed its deadline, and ``(False, "")`` while the wait goes on. ``now`` is in timeline seconds. This
+        also updates ``unmet``, the reason for the wait.
         """
         waiting = [recovery for recovery in self._recoveries if not recovery.has_recovered]
-        # ``unmet`` explains the first condition that has not begun to hold.
-        self.unmet = next((recovery.last.reason for recovery in waiting if recovery.hold.start is None), "")
+        # A hold is the time for which a condition must stay met. It has no start while the condition fails.
+        failing = [recovery for recovery in waiting if recovery.hold.start is None]
+        self.unmet = failing[0].last.reason if failing else ""
         for recovery in waiting:
             # Give up only ``LATE_WINDOW_S`` after the deadline, because slow restarts may postpone the
             # window.

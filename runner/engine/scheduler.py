@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Callable, Mapping, Sequence
-from typing import Any
+from typing import Any, NamedTuple
 
 from faults.conditions.condition import link_condition_kinds
 from faults.conditions.versions import Version
@@ -38,6 +38,22 @@ BASELINE_KEY = "normal"
 """Key of the change that applies the network's baseline conditions."""
 
 
+class _Content(NamedTuple):
+    """What the agents are told about a change, as plain data that can be compared."""
+
+    key: str
+    at_s: float
+    state: dict[str, Any]
+    events: Sequence[Mapping[str, Any]]
+
+
+class _StartedChange(NamedTuple):
+    """A change, and the run-clock time at which the agents began to apply it."""
+
+    change: PlannedChange
+    at: float
+
+
 class Scheduler:
     """Holds the plan and sends its upcoming changes to the agents."""
 
@@ -60,10 +76,10 @@ class Scheduler:
         """Keys of the changes that the agents have applied."""
         self._started_until = float("-inf")
         """The latest timeline time of an applied change."""
-        self._latest: tuple[PlannedChange, float] | None = None
+        self._latest: _StartedChange | None = None
         """The change that started last, and its start. An earlier, slower change may be reported after it."""
-        self._last_message: list[Any] = []
-        """The (key, time, state, events) of each pending change as last sent, to avoid sending it again."""
+        self._last_sent_contents: list[_Content] = []
+        """The content of each pending change as last sent, to avoid sending it again."""
         self.model = NetworkModel(tuple(node.name for node in plan.nodes))
         self.on_begun: list[Callable[[PlannedChange, float], None]] = []
         self._pending_callbacks: list[Callable[[float], None]] = []
@@ -75,13 +91,14 @@ class Scheduler:
         """Switch to a new plan; changes already applied are unaffected."""
         self.plan = plan
         self._change_times = change_times(plan)
-        self._change_cache: dict[float, tuple[PlannedChange, tuple[Any, ...]]] = {}
+        self._change_cache: dict[float, tuple[PlannedChange, _Content]] = {}
         """Cache of time → change and its message content, which every loop iteration needs."""
 
     def dry_run(self) -> str:
-        """Dry-run the plan on the agents; return their reason for refusing it, or "".
+        """Check that the agents accept every planned change; return their reason for refusing one, or "".
 
-        All known changes are scheduled far in the future and cancelled immediately. Raises LinkError.
+        The agents validate a change when they receive it. So all changes are sent with a start time far in
+        the future, and then cancelled before any is applied. Raises LinkError.
         """
         start = self._clock.now() + DRY_RUN_LEAD_S
         messages = [
@@ -94,7 +111,7 @@ class Scheduler:
             if error.kind not in ("refused", "missing"):
                 raise
             return str(error)
-        self._reconcile([])
+        self._reconcile([])  # an empty list cancels the pending changes
         return ""
 
     def apply_baseline(self) -> None:
@@ -104,17 +121,19 @@ class Scheduler:
             self._send([PlannedChange(float("-inf"), BASELINE_KEY, baseline)])
 
     def send_ahead(self) -> None:
-        """Send the changes due within half a lease, unless already sent or a change is imminent.
+        """Send the agents the changes that are due within half a lease, so that they can apply them on time.
 
-        If ``resend_state`` was called, the current state is sent along with them.
+        The new list replaces the changes that the agents have pending. Nothing is sent if the list is the
+        same as last time, or if a pending change is about to start.
+
+        If ``resend_state`` was called, the current state is sent too, even with an unchanged list.
         """
         now = self._clock.timeline()
-        # Each change comes with a plain description, by which to tell whether it has already been sent.
-        prepared = self._upcoming(now + self._lease_s / 2)
-        upcoming = [change for change, _ in prepared]
-        message = [description for _, description in prepared]
+        changes_with_contents = self._upcoming(now + self._lease_s / 2)
+        upcoming = [change for change, _ in changes_with_contents]
+        contents = [content for _, content in changes_with_contents]
         is_resend_requested = bool(self._pending_callbacks)
-        if message == self._last_message and not is_resend_requested:
+        if contents == self._last_sent_contents and not is_resend_requested:
             return
         # The changes that the agents have received but not applied yet.
         pending = [self._sent[key] for key in self._received_keys - self._started]
@@ -127,31 +146,35 @@ class Scheduler:
             # A change at the time -inf is applied on arrival.
             resends = [PlannedChange(float("-inf"), f"again-{self._generation + 1}", self.model)]
         self._send(upcoming, resends)
-        self._last_message = message
+        self._last_sent_contents = contents
         if resends:
             # The callbacks now wait for the report that this change was applied.
             self._resend_callbacks[resends[0].key] = self._pending_callbacks
             self._pending_callbacks = []
 
-    def _upcoming(self, until_s: float) -> list[tuple[PlannedChange, tuple[Any, ...]]]:
-        """Return the pending changes that start by ``until_s``, each with its (key, time, state, events).
+    def _upcoming(self, until_s: float) -> list[tuple[PlannedChange, _Content]]:
+        """Return the changes that are yet to be applied and start by ``until_s``, each with its content.
 
-        These are the plan's changes after the last applied one, and any corrections for a cancelled change
-        that was applied anyway.
+        Most are changes of the plan. The others are corrections: if the agents applied a change that had just
+        been cancelled, an extra change restores the planned state.
         """
-        first, last = (bisect_right(self._change_times, time_s) for time_s in (self._started_until, until_s))
-        corrections = (time_s for time_s in self._correction_times if self._started_until < time_s <= until_s)
-        times = sorted({*self._change_times[first:last], *corrections})
+        applied_until_s = self._started_until
+        first = bisect_right(self._change_times, applied_until_s)
+        last = bisect_right(self._change_times, until_s)
+        correction_times = [at_s for at_s in self._correction_times if applied_until_s < at_s <= until_s]
+        times = sorted({*self._change_times[first:last], *correction_times})
         for at_s in times:
             if at_s not in self._change_cache:
                 change = change_at(self.plan, at_s)
-                self._change_cache[at_s] = change, (change.key, at_s, change.model.describe(), change.events)
+                content = _Content(change.key, at_s, change.model.describe(), change.events)
+                self._change_cache[at_s] = change, content
         return [self._change_cache[at_s] for at_s in times]
 
     def resend_state(self, then: Callable[[float], None]) -> None:
-        """Resend the current state with the next changes, for a host that may lack it.
+        """Have ``send_ahead`` send the current state again, for a host that may not have it.
 
-        ``then`` receives the run-clock time at which the state was applied.
+        For example, a node has moved to another host, which must now apply the node's faults. Once the agents
+        have applied the state, ``then`` is called with that time on the run clock.
         """
         self._pending_callbacks.append(then)
 
@@ -175,9 +198,11 @@ class Scheduler:
         return self._change_times[next_index] if next_index < len(self._change_times) else None
 
     def earliest_start(self) -> float:
-        """Return the timeline time at which an interactive change should start.
+        """Return the earliest timeline time for a change that is added while the run is in progress.
 
-        A single host allows a shorter lead, unless an imminent change could be reordered with this one.
+        The change needs some lead time, so that all hosts receive it before it is due and apply it together.
+        One host needs less, but the shorter lead is used only if no planned change is about to start.
+        Otherwise the two changes could be applied in the wrong order.
         """
         now, next_change_s = self._clock.timeline(), self.next_at()
         can_start_sooner = not self._fleet.several and (
@@ -208,14 +233,15 @@ class Scheduler:
         if generation == self._generation:
             self._received_keys = self._latest_keys
         else:  # the agent may have missed the current state
-            self._last_message = []
+            self._last_sent_contents = []
             self.resend_state(lambda done: None)
 
     def on_applied(self, event: Mapping[str, Any]) -> None:
-        """Journal the model that is active after a change that the agents report as applied.
+        """Handle the agents' report (``event``) that they have applied a change.
 
-        Also update ``model``, and call the ``on_begun`` listeners and the callbacks of ``resend_state``. A
-        repeated report is not journaled again.
+        Call the callbacks that wait for this change, if it was a resend of the state. Then, unless the change
+        is unknown or was already reported, update ``model``, journal the change, and notify the ``on_begun``
+        listeners.
         """
         for callback in self._resend_callbacks.pop(event["key"], ()):
             callback(self._clock.from_monotonic(event["done"]))
@@ -224,21 +250,21 @@ class Scheduler:
             return
         self._started.add(event["key"])
         self._started_until = max(self._started_until, change.at_s)
-        # The change is no longer pending. An entry of the last message is (key, time, state, events).
-        self._last_message = [entry for entry in self._last_message if entry[0] != event["key"]]
-        # A change from a superseded plan was applied anyway: schedule a correction.
+        self._last_sent_contents = [sent for sent in self._last_sent_contents if sent.key != event["key"]]
+        # The plan may have been edited too late to cancel this change. If so, schedule another change that
+        # restores the planned state.
         if change.key.startswith(PLANNED_KEY_PREFIX) and change.model != model_at(self.plan, change.at_s):
             self._correction_times = (round_time(self._clock.timeline() + INTERACTIVE_LEAD_S),)
         due, at, done = (self._clock.from_monotonic(event[key]) for key in ("asked", "at", "done"))
-        # ``_latest`` is (change, start) of the change that started last. A slower, earlier one may be
-        # reported after it.
-        if self._latest is None or at >= self._latest[1]:
-            self._latest, self.model = (change, at), change.model
+        # Reports can arrive out of order, because a slow change may finish after one that started later.
+        # The change that started last is the active one.
+        if self._latest is None or at >= self._latest.at:
+            self._latest, self.model = _StartedChange(change, at), change.model
         self._journal_change(change, event, due=due, at=at, done=done)
         for listener in self.on_begun:
             listener(change, at)
-            if self._latest[0] is not change:  # listeners must end on the state that is active
-                listener(*self._latest)
+            if self._latest.change is not change:  # the listener's last call must have the active change
+                listener(self._latest.change, self._latest.at)
 
     def _journal_change(
         self, change: PlannedChange, event: Mapping[str, Any], *, due: float, at: float, done: float
@@ -299,11 +325,15 @@ class Scheduler:
         }
 
     def _desired_state(self, change: PlannedChange) -> dict[str, Any]:
-        """Return a change's desired state, from the cache if possible: every generation resends it."""
-        # ``entry`` is (key, time, state, events).
-        cached, entry = self._change_cache.get(change.at_s, (None, ()))
-        state: dict[str, Any] = entry[2] if cached is change else change.model.describe()
-        return state
+        """Return the state of the network after a change, as plain data for the agents.
+
+        A pending change is sent many times, so its cached description is used if there is one.
+        """
+        if change.at_s in self._change_cache:
+            cached_change, content = self._change_cache[change.at_s]
+            if cached_change is change:
+                return content.state
+        return change.model.describe()
 
     def _reconcile(self, messages: list[dict[str, Any]]) -> None:
         """Send the agents a new generation of changes, which replaces all pending ones."""

@@ -115,7 +115,11 @@ def _elasticsearch(where: str) -> ExporterFactory:
 
 
 def _plugin_parser(name: str, parser: object) -> Callable[[str], ExporterFactory]:
-    """Return a plug-in's target parser. Raises PluginError if it is not callable."""
+    """Check that a plug-in's exporter is a function that can parse a destination, and return it.
+
+    The plug-in registry calls this with the exporter's ``name``, which is not needed here. Raises
+    PluginError.
+    """
     if not callable(parser):
         raise PluginError("it must be a function that takes the destination and returns an exporter factory")
     return parser

@@ -22,7 +22,11 @@ POLL_MORE = "poll more often ('every' in 'observe'), or lengthen 'within'"
 def resolve_deadline(window: Window, track: Track) -> Resolution:
     """Decide whether one condition of an ``after`` expectation recovered by its deadline.
 
-    ``track`` holds the condition's sample results. A *hold* is the unbroken period in which it is met.
+    ``track`` has the condition's result at each sample. To recover, the condition must be met by the
+    deadline, and then stay met for a required time. The ``hold`` measures that time.
+
+    The result is held if the recovery was seen to last. It is violated if a forbidden event, such as a crash,
+    occurred, or if no gap in the samples can hide a recovery. Otherwise it is unknown.
     """
     frame = window.frame
     samples = _corrected_for_poll_times(track.sample_results, frame)
@@ -53,26 +57,32 @@ def _certainly_failed(
 ) -> bool:
     """Return whether a condition failed to recover, whatever happened while it was unobserved.
 
+    At least one sample must have failed. The failure is then certain in two cases. Either there is no
+    recovery even if the condition was met in the gaps, or the window ends with a long failure.
+
     ``counted_samples`` are the ``samples`` without the gaps that are brief or that the expectation allows.
     """
     has_failure = any(sample.answer is Answer.VIOLATED for sample in samples)
-    # Assume that the condition was met in the gaps, and look for the start of a recovery.
-    best_case = follow(frame.new_hold(), _best_case(samples, frame))
+    best_case_hold = follow(frame.new_hold(), _best_case(samples, frame))
     if not has_failure:
         return False
-    if best_case.start is None:
+    could_have_recovered = best_case_hold.start is not None
+    if not could_have_recovered:
         return True
-    # A failure at the end is decisive too, unless the run ended early.
+    # If the run ended early (``cut_short``), the end of the window was never seen.
     return not frame.cut_short and _fails_at_the_end(frame, counted_samples)
 
 
 def _undecided_recovery(
     window: Window, hold: Hold, samples: Sequence[SampleResult], counted_samples: Sequence[SampleResult]
 ) -> Resolution:
-    """Return the unknown result, with its reason, where neither a recovery nor a violation is certain.
+    """Return an unknown result that explains why neither a recovery nor a violation is certain.
 
-    ``hold`` tracks the unbroken period in which the condition was met. ``counted_samples`` are the
-    ``samples`` without the gaps that are brief or that the expectation's ``missing`` allows.
+    The possible reasons, in order: the run ended before the window closed; the condition was met, but was not
+    watched for long enough (``hold.is_open``); some samples had no result; or no sample was close enough to
+    the deadline.
+
+    ``counted_samples`` are the ``samples`` without the gaps that are brief or that the expectation allows.
     """
     frame = window.frame
     if frame.cut_short:
@@ -81,47 +91,47 @@ def _undecided_recovery(
         return incomplete._replace(reason=incomplete.reason + last_seen)
     if hold.is_open:
         return unknown("the run ended before the recovery was seen to last", "lengthen 'within' or 'hold'")
-    # The last gap gives the reason. Without gaps, use the samples that were too early or had no running
-    # target (``neutral``).
-    gaps = [sample for sample in (*counted_samples, *samples) if sample.is_gap]
-    gaps = gaps or [sample for sample in samples if sample.finding.neutral]
-    if samples and not gaps:
+    without_result = [sample for sample in (*counted_samples, *samples) if sample.is_gap]
+    if not without_result:
+        # A ``neutral`` sample came too early to have a result, or had no running target.
+        without_result = [sample for sample in samples if sample.finding.neutral]
+    if samples and not without_result:
         return unknown("the deadline fell between two observations", POLL_MORE)
-    return rules.nothing_examined(gaps)
+    return rules.nothing_examined(without_result)  # reports the reason of the last one
 
 
 def relapse(window: Window, track: Track, marks: Sequence[SampleResult], start: float) -> Resolution | None:
-    """Check the sample results (``marks``) of a recovery that began at ``start`` for a relapse.
+    """Check whether a condition that recovered at ``start`` failed again (relapsed).
 
-    Return a violation for a relapse, unknown if a gap or an early end leaves that open, and None if there is
-    none.
+    ``marks`` are the condition's sample results. Return None if the recovery lasted, or if the condition
+    recovered from its relapse in time. Return unknown if a gap or an early end of the run leaves that open.
+    Otherwise return the result of the relapse, which is normally a violation.
     """
-    # The hold tracks the unbroken period in which the condition is met. It is complete once that period is
-    # long enough.
-    hold = follow(window.frame.new_hold(), (sample for sample in marks if sample.t >= start))
+    since_recovery = (sample for sample in marks if sample.t >= start)
+    # Replay the samples. The hold is complete if the condition finally stayed met for long enough.
+    hold = follow(window.frame.new_hold(), since_recovery)
     if hold.complete or hold.relapse is None:
+        # No lasting relapse was seen, but a gap may hide one.
         return _not_seen_to_last(window.frame, marks, start)
-    # If the run ended early, the condition might still have recovered, unless it forbids an event.
+    # In a longer run, the condition might have recovered again. An irreversible one (``no_crash``) cannot.
     if window.frame.cut_short and not track.is_irreversible:
         return window.incomplete()
     return _relapsed(window, marks, hold.relapse)
 
 
 def _forbidden_event(track: Track, samples: Sequence[SampleResult]) -> SampleResult | None:
-    """Return the first report of a forbidden event, such as a crash, since the condition was last met.
+    """Return the first sample that reports a forbidden event, such as a crash; None if there is none.
 
-    Neither time nor a fault excuses such an event. A failure that is only due to a silent node
-    (``silent_since``) is not one.
+    Only an irreversible condition, such as ``no_crash``, forbids events. It cannot recover, so its failure is
+    a violation whatever the deadline. Only the samples since the condition was last met are searched.
     """
-    since_last_met = _tail(samples) if track.is_irreversible else []
-    return next(
-        (
-            sample
-            for sample in since_last_met
-            if sample.answer is Answer.VIOLATED and sample.finding.silent_since is None
-        ),
-        None,
-    )
+    if not track.is_irreversible:
+        return None
+    for sample in _tail(samples):
+        # With ``silent_since``, the failure is only due to a node that does not respond, not to an event.
+        if sample.answer is Answer.VIOLATED and sample.finding.silent_since is None:
+            return sample
+    return None
 
 
 def _events_missed(frame: Frame, track: Track) -> Resolution | None:
@@ -136,32 +146,39 @@ def _events_missed(frame: Frame, track: Track) -> Resolution | None:
 
 
 def _not_seen_to_last(frame: Frame, samples: Sequence[SampleResult], start: float) -> Resolution | None:
-    """Return unknown if a gap could hide a relapse that ended too late, or not at all.
+    """Return unknown if a gap in the samples may hide that a recovery did not last; otherwise None.
 
-    ``start`` is when the recovery began. Gaps from just before another fault excuses a relapse
-    (``frame.disturbed``) do not count. Return None if no gap could hide one.
+    The recovery began at ``start``. The condition may have failed again during a later gap. That matters only
+    if it was not seen to be met again by the deadline. For example, with a deadline at 30 s, a gap from 20 to
+    25 s is harmless, but a gap from 28 to 35 s makes the result unknown.
     """
-    for interruption in rules.runs(
-        [sample for sample in samples if sample.t > start], lambda sample: sample.answer is not Answer.HELD
-    ):
+    deadline, excused_from = frame.limit, frame.disturbed
+    since_recovery = [sample for sample in samples if sample.t > start]
+    # An interruption is a sequence of consecutive samples in which the condition was not seen to be met.
+    for interruption in rules.runs(since_recovery, lambda sample: sample.answer is not Answer.HELD):
         gap = next((sample.finding for sample in interruption if sample.is_gap), None)
-        if gap is None or not exceeds_resolution(frame.disturbed - interruption[0].t, frame.sample_s):
+        if gap is None:
+            continue
+        interrupted_at = interruption[0].t
+        # From ``excused_from`` on, another fault excuses a failure. The time until then must be long enough
+        # to hide a relapse.
+        if not exceeds_resolution(excused_from - interrupted_at, frame.sample_s):
             continue
         next_met_at = next(
-            (sample.t for sample in samples if sample.t > interruption[0].t and sample.answer is Answer.HELD),
+            (sample.t for sample in samples if sample.t > interrupted_at and sample.answer is Answer.HELD),
             inf,
         )
-        # Even if the gap hid a relapse, it is harmless if the condition was met again by the deadline
-        # (``frame.limit``).
-        if next_met_at > frame.limit + frame.sample_s:
+        if next_met_at > deadline + frame.sample_s:
             return unknown(f"met {_when(frame, start)}, but not seen to last: {gap.reason}", gap.remedy)
     return None
 
 
 def _masked_by_later_fault(window: Window, start: float) -> Resolution | None:
-    """Return unknown if the condition was met only without nodes that another fault had stopped.
+    """Return unknown if a recovery may only be due to a later fault that stopped the failing nodes.
 
-    ``start`` is when the recovery began. Return None if no unrecovered node had been stopped by then.
+    For example, n1 is still behind when another fault kills it. The condition is then met by all running
+    nodes, although n1 never recovered. ``start`` is when the recovery began. Return None if no failing node
+    had been stopped by then.
     """
     if nodes := sorted(node for node, t in window.stopped_unrecovered.items() if t <= start):
         text = f"a later fault stopped {names(nodes)} before recovery was seen there"
@@ -175,25 +192,30 @@ def _tail(samples: Sequence[SampleResult]) -> list[SampleResult]:
 
 
 def _fails_at_the_end(frame: Frame, samples: Sequence[SampleResult]) -> bool:
-    """Return whether the window ends with a failure that is too long to be a transient.
+    """Return whether the condition was still failing when its window ended, and not just briefly.
 
-    The failure must last until the deadline (``frame.limit``) or longer, and must not end in a gap. The time
-    from which another fault excuses it (``frame.disturbed``) does not count towards its length.
+    The last failed sample must be at or after the deadline. If the samples end with a gap, the condition may
+    have recovered unseen, so the result is False.
     """
+    deadline, excused_from = frame.limit, frame.disturbed
     since_last_met = _tail(samples)
     failures = [sample for sample in since_last_met if sample.answer is Answer.VIOLATED]
-    if not failures or since_last_met[-1].is_gap or failures[-1].t < frame.limit:
+    if not failures or since_last_met[-1].is_gap or failures[-1].t < deadline:
         return False
-    unexcused_s = min(failures[-1].t, frame.disturbed) - failures[0].t
+    # From ``excused_from`` on, another fault explains the failure, so only the time before that counts.
+    unexcused_s = min(failures[-1].t, excused_from) - failures[0].t
     return exceeds_resolution(unexcused_s, frame.sample_s)
 
 
 def _corrected_for_poll_times(samples: Sequence[SampleResult], frame: Frame) -> list[SampleResult]:
-    """Correct sample results for the time at which their facts were polled.
+    """Return the sample results, with two kinds of misleading result replaced.
 
-    A failure becomes unknown if its poll is so old that the network may have recovered since, unless another
-    failure follows it. A sample that came too early in the window to have a result (``finding.early``) takes
-    on the failure that follows it.
+    First, some facts are polled less often than the samples, so a failure may rest on an old value. For
+    example, a sample at 30 s fails on a height that was polled at 20 s. The network may have recovered since,
+    so the failure becomes unknown, unless the next sample still counts as a failure.
+
+    Second, the first samples of a window may be too ``early`` to have a result. If a failure directly follows
+    them, they count as that failure.
     """
     corrected: list[SampleResult] = []
     following_failure: Finding | None = None
@@ -215,22 +237,27 @@ def _corrected_for_poll_times(samples: Sequence[SampleResult], frame: Frame) -> 
 
 
 def _is_outdated(t: float, finding: Finding, frame: Frame) -> bool:
-    """Return whether a result at ``t`` rests on a poll so old that the network may have recovered since.
+    """Return whether the sample result at ``t`` rests on a value that is too old to prove a failure.
 
-    The poll's age is measured at ``t``, or at the deadline (``frame.limit``) if that is earlier.
+    The network may have recovered since the value was polled. Only a recovery by the deadline would count, so
+    the time after the deadline does not add to the value's age.
     """
-    return finding.polled is not None and exceeds_resolution(
-        min(t, frame.limit) - finding.polled, frame.sample_s
-    )
+    polled_at, deadline = finding.polled, frame.limit
+    if polled_at is None:  # the value came with the sample itself
+        return False
+    return exceeds_resolution(min(t, deadline) - polled_at, frame.sample_s)
 
 
 def _best_case(samples: Sequence[SampleResult], frame: Frame) -> list[SampleResult]:
-    """Return the sample results on the assumption that the condition was met whenever it was unobserved.
+    """Return the most favourable sample results that agree with what was observed.
 
-    A brief gap between two failures is not filled. A deadline that is missed even so was certainly missed.
+    The caller uses them to tell whether a deadline was certainly missed. Unknown results are dropped, and
+    passes are inserted where the condition may have been met unobserved. For example, between failures at 10
+    s and at 20 s with no result in between, the condition is assumed to have been met. A brief gap between
+    two failures is not filled.
     """
     assumed: list[SampleResult] = []
-    # The last known result. ``_ASSUMED`` is a finding that held.
+    # The last known result. ``_ASSUMED`` is a made-up finding that passes.
     previous = SampleResult(frame.opens, _ASSUMED)
     had_gap = False
     for sample in samples:
@@ -240,7 +267,8 @@ def _best_case(samples: Sequence[SampleResult], frame: Frame) -> list[SampleResu
         had_gap |= sample.t - previous.t > 1.5 * frame.sample_s  # a sample is missing
         is_long_gap = exceeds_resolution(sample.t - previous.t, frame.sample_s)
         failure_polled_at = previous.finding.polled if previous.answer is Answer.VIOLATED else None
-        # A pass follows a failure of slowly polled facts: assume a recovery right after the failed poll.
+        # The previous failure used a value that was polled earlier, and now the condition passes. Assume that
+        # it recovered right after that poll, but not before a failure that used a fresh value.
         if failure_polled_at is not None and sample.answer is Answer.HELD:
             earliest_recovery = max(failure_polled_at + frame.sample_s, _last_sampled_failure(assumed))
             assumed.append(SampleResult(earliest_recovery, sample.finding))
@@ -261,9 +289,10 @@ def _best_case(samples: Sequence[SampleResult], frame: Frame) -> list[SampleResu
 
 
 def _last_sampled_failure(samples: Sequence[SampleResult]) -> float:
-    """Return the time of the last failure that was observed in its own sample; 0 if there is none.
+    """Return the last time at which the condition is known to have been failing; 0 if there is none.
 
-    A failure with a ``polled`` time does not count, because it rests on a fact that is polled separately.
+    A failure with a ``polled`` time is ignored. It rests on a value from that earlier time, so the condition
+    may already have been met at the time of the sample.
     """
     failures = (
         sample.t for sample in samples if sample.answer is Answer.VIOLATED and sample.finding.polled is None
@@ -276,39 +305,44 @@ def _recovered(window: Window, track: Track, samples: Sequence[SampleResult], ho
 
     ``hold`` is the unbroken period in which the condition of ``track`` was met.
     """
-    finding = next(sample.finding for sample in reversed(samples) if sample.answer is Answer.HELD)
-    # In a list of conditions, only their conjunction (``joint_track``) gets the caveats about timing.
-    caveats = finding.caveats + (
-        _timing_caveats(window, samples, hold) if track is window.joint_track else ()
-    )
+    last_pass = next(sample.finding for sample in reversed(samples) if sample.answer is Answer.HELD)
+    # An expectation may list several conditions. Caveats about timing are given only once, on the joint
+    # track, which follows all of the conditions together.
+    is_joint_track = track is window.joint_track
+    caveats = last_pass.caveats
+    if is_joint_track:
+        caveats += _timing_caveats(window, samples, hold)
     start = hold.start or 0.0
-    # If the gaps are ignored, the recovery may turn out to have begun earlier.
+    # A gap restarts an incomplete hold. Replay without the gaps, to see if the recovery may be older.
     gapless_hold = follow(window.frame.new_hold(), (sample for sample in samples if not sample.is_gap))
-    if track is window.joint_track and gapless_hold.start is not None and gapless_hold.start < start:
+    if is_joint_track and gapless_hold.start is not None and gapless_hold.start < start:
         caveats += (
             f"it may have recovered {_when(window.frame, gapless_hold.start)}, before a gap in the samples",
         )
     text = f"holds from {_when(window.frame, start)}"
     return Resolution(
-        Answer.HELD, text, start=start, distance=0.0, coverage=finding.coverage, caveats=caveats
+        Answer.HELD, text, start=start, distance=0.0, coverage=last_pass.coverage, caveats=caveats
     )
 
 
 def _timing_caveats(window: Window, samples: Sequence[SampleResult], hold: Hold) -> tuple[str, ...]:
-    """Return the caveats of a recovery: earlier relapses, brief or excused failures, and an early end.
+    """Return the caveats that qualify a successful recovery, which ``hold`` describes.
 
-    ``frame.disturbed`` is the time from which another fault excuses a relapse.
+    They report an earlier recovery that did not last, brief failures after the recovery, another fault that
+    excused later failures, and a run that ended early.
     """
     frame = window.frame
     start = hold.start or 0.0
+    excused_from = frame.disturbed  # when another fault begins to excuse failures
     caveats: tuple[str, ...] = ()
     if hold.relapse:
         caveats += (f"the condition was first met {_when(frame, hold.relapse.met_at)}, but did not last",)
     failure_times = [sample.t for sample in samples if sample.answer is Answer.VIOLATED and sample.t > start]
-    if brief := [t for t in failure_times if t < frame.disturbed]:
+    brief = [t for t in failure_times if t < excused_from]
+    if brief:
         caveats += (f"the condition failed again in {len(brief)} samples, first {_when(frame, brief[0])}",)
     # Mention the other fault only if it became active at least one sample before the window closed.
-    if frame.disturbed + EDGE_S < frame.closes - frame.sample_s:
+    if excused_from + EDGE_S < frame.closes - frame.sample_s:
         excused_count = len(failure_times) - len(brief)
         caveats += (
             f"a relapse does not count once '{frame.others.excusing}' is active"
@@ -345,10 +379,10 @@ def _missed(window: Window, samples: Sequence[SampleResult]) -> Resolution:
 
 
 def _relapsed(window: Window, samples: Sequence[SampleResult], lost: Relapse) -> Resolution:
-    """Return the result of a recovery that did not last, and was not repeated by the deadline.
+    """Return the result of a condition that recovered, failed again, and did not recover again in time.
 
-    It is a violation, or unknown if another fault may have caused the relapse. ``lost`` has the times at
-    which the condition was met and lost again. The message counts times from the window's opening.
+    ``lost`` has the time at which the condition was met, and the time at which it failed again. The result is
+    a violation, or unknown if another fault may have caused that failure.
     """
     frame = window.frame
     since_relapse = [sample for sample in samples if sample.t >= lost.lost_at]
@@ -360,12 +394,12 @@ def _relapsed(window: Window, samples: Sequence[SampleResult], lost: Relapse) ->
         f"{failure.finding.reason}"
     )
     last_failure_at = max(sample.t for sample in since_relapse if sample.answer is Answer.VIOLATED)
-    suspects = (
-        disturbance.fault
-        for disturbance in frame.others.disturbances
-        if disturbance.explains(lost.lost_at, last_failure_at)
-    )
-    if suspected_fault := next(suspects, ""):
+    suspected_fault = ""
+    for disturbance in frame.others.disturbances:
+        if disturbance.explains(lost.lost_at, last_failure_at):
+            suspected_fault = disturbance.fault
+            break
+    if suspected_fault:
         return unknown(
             f"{text}; '{suspected_fault}' may have caused that", f"add '{suspected_fault}' to 'despite'"
         )
@@ -373,11 +407,16 @@ def _relapsed(window: Window, samples: Sequence[SampleResult], lost: Relapse) ->
 
 
 def _failure_at_deadline(frame: Frame, samples: Sequence[SampleResult]) -> SampleResult:
-    """Return the failure at the deadline (``frame.limit``), else the next one, else the last one."""
-    decided = [sample for sample in samples if sample.answer is not Answer.UNKNOWN]
-    timely_count = sum(sample.t <= frame.limit + EPSILON for sample in decided)
-    # Search forwards from the last result by the deadline, then backwards from the end.
-    search_order = [*decided[max(0, timely_count - 1) :], *reversed(decided)]
+    """Choose the failed sample whose reason a violation will quote. At least one must have failed.
+
+    The best choice is the last known result by the deadline. If that one passed, choose the first failure
+    after it. If there is no later failure either, choose the last failure before it.
+    """
+    deadline = frame.limit
+    known = [sample for sample in samples if sample.answer is not Answer.UNKNOWN]
+    count_by_deadline = sum(sample.t <= deadline + EPSILON for sample in known)
+    index_at_deadline = max(0, count_by_deadline - 1)
+    search_order = [*known[index_at_deadline:], *reversed(known)]
     return next(sample for sample in search_order if sample.answer is Answer.VIOLATED)
 
 

@@ -38,9 +38,14 @@ class NodeResults:
         *,
         is_average: bool = False,
     ) -> None:
-        """Record the result of one sample. A pass also covers unknown results since ``measured_from``.
+        """Record the node's result at the sample taken at ``t``. A changed result starts a new period.
 
-        ``is_average`` marks a result that shows failures late.
+        A rate is unknown until it has been measured for some time. If it then passes, the pass is backdated
+        to ``measured_from``, but not to before the unknown period. For example, a rate that is measured from
+        10 s and first passes at 15 s counts as passing from 10 s.
+
+        ``is_average`` means that the result is an average, which shows a new failure only after a delay. The
+        backdated time then does not prove that the pass lasted, so it is kept in ``hold_extension_s``.
         """
         self.reason = self.last[answer] = reason
         # ``_spans`` has the (start, result) of each period, and ``_ends`` the time of its last sample.
@@ -48,12 +53,11 @@ class NodeResults:
             self._ends[-1] = t
             return
         self.first.setdefault(answer, reason)
-        # A rate is unknown while it is being measured, so backdate a pass to the start of its measurement.
         start = t
         if measured_from is not None and answer is Answer.HELD and self._spans:
-            pending_since, previous_answer = self._spans[-1]
+            previous_start, previous_answer = self._spans[-1]
             if previous_answer is Answer.UNKNOWN:
-                start = min(t, max(measured_from, pending_since))
+                start = min(t, max(measured_from, previous_start))
         if is_average and answer is Answer.HELD:
             self.hold_extension_s = t - start
         self._spans.append((start, answer))

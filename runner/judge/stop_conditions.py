@@ -47,13 +47,15 @@ class WatchedCondition:
 
     @property
     def why_unknown(self) -> str:
-        """The reason why the condition could not be monitored.
+        """The reason why this stop condition may have been missed; empty if it was monitored well enough.
 
-        Empty if its result was known in at least half of the samples, or if it held in the last one.
+        It was monitored well enough if at least half of the samples had a known result, or if the condition
+        was met in the last sample.
         """
-        if self.last is None or self.held or self.known >= self.unknown:
+        last_unknown = self.last
+        if last_unknown is None or self.held or self.known >= self.unknown:
             return ""
-        return f"the condition {self.what} could not be evaluated: {self.last.reason}"
+        return f"the condition {self.what} could not be evaluated: {last_unknown.reason}"
 
 
 def conditions(scenario: Scenario, index: JournalIndex) -> Iterator[WatchedCondition]:

@@ -259,7 +259,12 @@ class LocalDriver:
                 raise
 
     def _with_node_lists(self, all_nodes: dict[str, dict[str, str]]) -> dict[str, Mapping[str, str]]:
-        """Return the nodes' variables plus the ``lists`` that differ by node, which are expanded on use."""
+        """Return each node's variables, plus those of its group's ``lists`` that differ by node.
+
+        Such a list is a variable that joins a value of several nodes, such as their addresses. Expanding it
+        for every node in advance would take quadratic time, so ``NodeLists`` expands it only when it is
+        looked up.
+        """
         variables: dict[str, Mapping[str, str]] = dict(all_nodes)
         for group in self.network.groups:
             if not any(map(command_variables.differs_by_node, group.lists.values())):

@@ -29,19 +29,32 @@ def model_at(
     model = healthy_model(plan, t)
     candidates = plan.index.within(t, t) if among is None else among
     for occurrence in candidates:
-        # Momentary faults are events, and leave the model unchanged.
-        if occurrence.fault.momentary or only not in (None, occurrence.name):
+        if occurrence.fault.momentary:  # an event, such as a restart, which leaves the model unchanged
             continue
-        # Start time → the units (nodes or links) faulted since then. None stands for all of the fault's.
+        if only is not None and occurrence.name != only:
+            continue
+        # Start time → the units (nodes or links) faulted since then. None stands for all of the targets.
         units_by_start = active_units(_candidate_spans(occurrence.spans, t), t)
-        # An ``undated`` effect does not depend on its start time, so apply it once to all units together.
-        if occurrence.fault.undated and units_by_start and None not in units_by_start.values():
-            unit_sets = (span_units for span_units in units_by_start.values() if span_units)
-            all_units: frozenset[Unit] = frozenset().union(*unit_sets)
-            units_by_start = {min(units_by_start): all_units}
+        if occurrence.fault.undated:  # its effect does not depend on the start time
+            units_by_start = _merged_units(units_by_start)
         for start_s, units in units_by_start.items():
             model = occurrence.fault.effect(model, Hit(occurrence.chosen, start_s, units))
     return model
+
+
+def _merged_units(
+    units_by_start: dict[float, frozenset[Unit] | None],
+) -> dict[float, frozenset[Unit] | None]:
+    """Merge the sets of faulted nodes or links into one, so that the fault can be applied in one call.
+
+    The merged set gets the earliest start time. Nothing is merged if an entry is None, which stands for all
+    of the fault's targets.
+    """
+    if not units_by_start or None in units_by_start.values():
+        return units_by_start
+    unit_sets = (units for units in units_by_start.values() if units)
+    all_units: frozenset[Unit] = frozenset().union(*unit_sets)
+    return {min(units_by_start): all_units}
 
 
 def _candidate_spans(spans: tuple[Span, ...], t: float) -> tuple[Span, ...]:
@@ -57,14 +70,19 @@ def _candidate_spans(spans: tuple[Span, ...], t: float) -> tuple[Span, ...]:
 
 
 def active_units(spans: Iterable[Span], t: float) -> dict[float, frozenset[Unit] | None]:
-    """Return the nodes or links faulted at ``t``, grouped by fault start time. None means all."""
+    """Return what a fault affects at ``t``, as start time → the units that are affected since then.
+
+    A unit is a node or a link. For example, a fault that stops n1 at 5 s and n2 at 8 s gives ``{5: {"n1"}, 8:
+    {"n2"}}`` while both are down. None in place of a set stands for all of the fault's targets.
+    """
     by_time: dict[float, frozenset[Unit] | None] = {}
     for span in spans:
         if span.start_s <= t and (span.end_s is None or t < span.end_s):
             earlier_units = by_time.get(span.start_s, frozenset())
-            by_time[span.start_s] = (
-                None if span.units is None or earlier_units is None else earlier_units | span.units
-            )
+            if span.units is None or earlier_units is None:
+                by_time[span.start_s] = None
+            else:
+                by_time[span.start_s] = earlier_units | span.units
     return by_time
 
 
@@ -120,10 +138,13 @@ def change_at(plan: Plan, at: float) -> PlannedChange:
 
 
 def phases(plan: Plan) -> list[PlannedPhase]:
-    """Predict the network state between consecutive changes, starting at the steady state.
+    """Split the timeline into phases in which nothing changes, and predict the network's state in each.
 
-    A component is a connected set of running nodes, without helpers. It is ``quorate`` if it holds more than
-    the quorum fraction of the stake of all started participants.
+    The first phase begins at the steady state. A new one begins whenever the faults or the stakes change.
+
+    Each phase lists its components, which are the connected sets of running nodes, without helpers. A
+    component is ``quorate`` if it holds more than the quorum fraction of the stake of all started
+    participants.
     """
     stake_change_times = {at for at, _, _ in stake_changes(plan)}
     starts = [0.0, *(at for at in sorted({*change_times(plan), *stake_change_times}) if at > 0)]
@@ -136,7 +157,8 @@ def phases(plan: Plan) -> list[PlannedPhase]:
     for start, end in zip(starts, [*starts[1:], None], strict=True):
         model = model_at(plan, start)
         if start in stake_change_times:
-            participants, components_cache = participants_at(plan, start), {}
+            participants = participants_at(plan, start)
+            components_cache = {}  # the cached votes used the old stakes
         running = tuple(name for name in model.running() if name not in helpers)
         cache_key = running, model.rules
         if cache_key not in components_cache:

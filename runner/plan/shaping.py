@@ -67,9 +67,11 @@ def _describe_region_delays(plan: Plan, region_set: str) -> str:
 
 
 def count_degraded_links(phase: PlannedPhase, plan: Plan) -> int:
-    """Count the directed links that are degraded in a phase, relative to the baseline.
+    """Count the directed links whose conditions in a phase differ from the baseline's.
 
-    Links are counted by block, which is a group of nodes whose links have the same conditions.
+    Checking every pair of nodes would be slow. Instead, the nodes are put into groups whose links have the
+    same conditions, and each pair of groups is checked once. For example, a delay from a group of 3 nodes to
+    a group of 4 degrades 12 links.
     """
     baseline = healthy_model(plan, phase.start_s)
     # A model's rules begin with the baseline's, so the remaining ones come from faults.
@@ -78,8 +80,8 @@ def count_degraded_links(phase: PlannedPhase, plan: Plan) -> int:
         return 0
     blocks, conditions = phase.model.on_links(LinkCondition)
     baseline_blocks, baseline_conditions = baseline.on_links(LinkCondition)
-    # Nodes that share their block both in the phase and in the baseline are interchangeable, so they are
-    # counted together: (block in the phase, block in the baseline) → number of nodes.
+    # The phase and the baseline each split the nodes into their own blocks. A group is the overlap of two
+    # such blocks: (index of the phase's block, index of the baseline's block) → number of nodes.
     sizes = {
         (i, j): len(block & baseline_block)
         for i, block in enumerate(blocks)
@@ -177,12 +179,18 @@ def _max_delay_s(plan: Plan) -> float:
 
 
 def all_cut(plan: Plan, occurrence: PlannedOccurrence, at: float) -> bool:
-    """Return whether other faults cut every link that this fault degrades at time ``at``."""
-    full_model, fault_with_baseline = model_at(plan, at), model_at(plan, at, among=[occurrence])
-    # Drop the baseline's rules, which come first, to leave only this fault's own.
+    """Return whether a link fault, such as a delay, has no effect at ``at`` because its links are all cut.
+
+    Return False if the fault degrades no links at that time.
+    """
+    full_model = model_at(plan, at)
+    fault_with_baseline = model_at(plan, at, among=[occurrence])
+    # The baseline's rules come first in a model. Drop them, to leave only this fault's own.
+    baseline_rule_count = len(healthy_model(plan, at).rules)
     fault_only = NetworkModel(
-        fault_with_baseline.nodes, rules=fault_with_baseline.rules[len(healthy_model(plan, at).rules) :]
+        fault_with_baseline.nodes, rules=fault_with_baseline.rules[baseline_rule_count:]
     )
+    # A block is a set of nodes. The pair (i, j) stands for all links from block i to block j.
     blocks, shaped_block_pairs = fault_only.on_links(LinkCondition)
     return bool(shaped_block_pairs) and all(
         full_model.is_cut(source, target)

@@ -71,16 +71,17 @@ class Available(Predicate, name="available", short="within"):
         return self.within.seconds(units)
 
     def examine(self, view: View) -> Evidence | Sequence[Evidence]:
-        """Collect the evidence of each workload and of the fact, while the fault model has a healthy quorum.
+        """Check that the network is available now, if the active faults leave it a quorum.
 
-        ``period.slowed`` has the nodes that would be a healthy quorum but for link, clock or resource faults.
-        An outage of theirs is a coverage gap. With neither kind of quorum, there is nothing to check.
+        A healthy quorum must serve each workload and raise ``fact``. A quorum that link, clock or resource
+        faults slow down need not do so, but its outage must not pass as availability either. Such an outage
+        is reported as a coverage gap. Without any quorum, there is nothing to check.
         """
         period = view.memory.quorum_at(view.now.t)
         if period.healthy:
             return self._examine_quorum(period, view)
         if period.slowed:
-            # A slowed quorum is not required to serve, but its outage must not pass as availability.
+            # Run the usual checks on the slowed quorum, only to learn whether it had an outage.
             as_if_healthy = period._replace(healthy=period.slowed, connected=period.slowed)
             if any(result.counterexample for result in self._examine_quorum(as_if_healthy, view)):
                 text = f"{names(period.slowed)} had an outage of more than {self.within}, {_SLOWED}"
@@ -89,9 +90,10 @@ class Available(Predicate, name="available", short="within"):
 
     def _examine_quorum(self, period: QuorumPeriod, view: View) -> list[Evidence]:
         """Check for outages while ``period`` has a quorum: one result per workload, and one for ``fact``."""
-        # The quorum may be older than the window. Count an outage only from the opening of the window
-        # (``since``) or the start of its fault (``begun``, ignored if 0), whichever is earlier.
-        counts_from = min(view.since, view.begun or inf)
+        window_opened_at = view.since
+        fault_began_at = view.begun or inf  # 0 stands for no time
+        # The quorum may be much older than the window and its fault. An outage from before both is ignored.
+        counts_from = min(window_opened_at, fault_began_at)
         period = period._replace(start=max(period.start, counts_from))
         results = [self._examine_workload(load, period, view) for load in view.memory.loads.values()]
         if self.fact:
@@ -126,9 +128,11 @@ class Available(Predicate, name="available", short="within"):
     def _examine_acknowledgements(
         self, load: WorkloadHistory, streams: Sequence[Stream], period: QuorumPeriod, now: float, view: View
     ) -> Evidence:
-        """Check that one of a workload's ``streams`` was served in the last ``within`` before ``now``.
+        """Check that the workload has not gone without an acknowledgement for longer than ``within``.
 
-        The evidence is pending if there is an outage, but the quorum ``period`` is too short to judge it.
+        ``streams`` are the workload's requests, one stream per node. An acknowledgement in any of them
+        counts. ``period`` is the time since the faults last changed, and only an outage inside it can be a
+        violation. If the period is still too short to contain such an outage, the evidence may be pending.
         """
         within_s = self.within.seconds(view.units)
         start = max(period.start, load.started_at)
@@ -141,7 +145,8 @@ class Available(Predicate, name="available", short="within"):
             return self._outage(load, period, (outage_start, now), view)
 
         if last_served_at is None:
-            # The period is too young for a violation, but the outage may have begun in earlier periods.
+            # Nothing was served in this period, which is still shorter than ``within``. Look further back, to
+            # see whether the outage began long before the faults last changed.
             long_outage_start = now - CHAINED * within_s
             is_long = (
                 long_outage_start > load.started_at
@@ -149,6 +154,7 @@ class Available(Predicate, name="available", short="within"):
             )
             return self._pending_evidence(symptom, start, view, is_long=is_long)
 
+        # Something was served, but a new outage may have begun just before the window closed.
         request_interval_s = load.every
         overdue_s = now - last_served_at - request_interval_s
         if self._ends_undecided(period, overdue_s, view):
@@ -189,9 +195,12 @@ class Available(Predicate, name="available", short="within"):
         return Evidence(counterexample=text, distance=excess_s, unit="s", causes=(Cause(workload=load.name),))
 
     def _examine_fact(self, fact: str, period: QuorumPeriod, view: View) -> Evidence:
-        """Check that the fact rose, beyond the quorum's earlier values, in the last ``within``.
+        """Check that a fact, such as the block height, reached a new maximum in the last ``within``.
 
-        ``period.healthy`` is the quorum, and ``period.connected`` adds the nodes that it reaches.
+        Each node's value is compared with its value at a baseline time, about ``within`` ago. A rise counts
+        at any node that the quorum reaches (``period.connected``), but only if it exceeds the quorum's
+        highest value at the baseline time. For example, if the quorum was at height 100, a node that catches
+        up from 80 to 95 shows no progress.
         """
         now, within_s = view.now.t, self.within.seconds(view.units)
         observation_delay_s = max(view.sample_s, view.memory.visibility.poll_interval_s(fact))
@@ -203,7 +212,8 @@ class Available(Predicate, name="available", short="within"):
         rising = {
             node: node_rise for node, node_rise in rises.items() if node_rise and node_rise.increase > 0
         }
-        if new_maxima := _beyond_quorum(series, rising, period, (baseline_time, now)):
+        new_maxima = _beyond_quorum(series, rising, period, (baseline_time, now))
+        if new_maxima:
             return self._examine_last_rise(fact, new_maxima, observation_delay_s, period, view)
         # The quorum has not been healthy for long enough to require a rise.
         if now - baseline_time < within_s:
@@ -216,7 +226,11 @@ class Available(Predicate, name="available", short="within"):
     def _examine_last_rise(
         self, fact: str, rises: Sequence[Rise], observation_delay_s: float, period: QuorumPeriod, view: View
     ) -> Evidence:
-        """Return the evidence for a fact that rose: passing, or pending if the window ends in a stall."""
+        """Return the evidence for a fact that rose in time, as the nodes' ``rises`` show.
+
+        The evidence normally passes. It is pending if the fact has since stopped rising for unusually long,
+        and the window closed too soon to tell whether that stall would have exceeded ``within``.
+        """
         last_rise_at = max(node_rise.paused_since for node_rise in rises)
         # A healthy chain may pause for ``INTERVALS`` of its usual intervals between two rises.
         interval = view.memory.interval(fact)
@@ -229,10 +243,11 @@ class Available(Predicate, name="available", short="within"):
     def _await_rise(
         self, fact: str, series: Mapping[str, Series[float]], period: QuorumPeriod, view: View
     ) -> Evidence:
-        """Return the evidence for a fact that has not risen in a quorum period that is too young to judge.
+        """Return the evidence for a fact that has not risen since the faults changed, a short time ago.
 
-        The outage may have begun in earlier periods. It is long if the fact rose at no connected node in the
-        last ``CHAINED`` times ``within``.
+        A violation needs a stall of ``within`` inside one ``period``, so it is too soon for one. However, the
+        stall may have begun before the change. So also check whether the fact rose at any connected node in a
+        longer time, ``CHAINED`` times ``within``. If it did not, the stall is reported as long.
         """
         now = view.now.t
         long_outage_start = now - CHAINED * self.within.seconds(view.units)
@@ -268,10 +283,13 @@ class Available(Predicate, name="available", short="within"):
         return Evidence(counterexample=text, distance=view.now.t - since - within_s, unit="s")
 
     def _ends_undecided(self, period: QuorumPeriod, overdue_s: float, view: View) -> bool:
-        """Return whether a ``during`` window closes in an outage that cannot have lasted ``within`` yet.
+        """Return whether a ``during`` window closed in an outage, too soon to tell if that is a violation.
 
-        ``overdue_s`` is how long the next acknowledgement or rise is overdue. More than the time resolution
-        counts as an outage.
+        For example, ``within`` is 10 s, but the fault lasts only 6 s, and nothing is served in its last 4 s.
+        The outage might have exceeded 10 s under a longer fault, so the check must not pass.
+
+        ``overdue_s`` is how long the next acknowledgement or rise is overdue. It counts as an outage if it
+        exceeds the resolution.
         """
         period_is_too_short = view.now.t - period.start <= self.within.seconds(view.units)
         return (
@@ -282,13 +300,14 @@ class Available(Predicate, name="available", short="within"):
         )
 
     def _pending_evidence(self, symptom: str, since: float, view: View, *, is_long: bool = False) -> Evidence:
-        """Return pending evidence for an outage that has not lasted ``within`` yet.
+        """Return the evidence for an outage that is still too short to be a violation.
 
-        ``symptom`` describes the outage, and ``since`` is the time from which it counts.
+        ``symptom`` describes the outage, which counts from ``since``. The evidence is normally pending.
 
-        Each change of the faults restarts the ``within`` timer, so frequent changes can hide an outage.
-        ``is_long`` means that, across such restarts, the outage has lasted ``CHAINED`` times ``within``. If a
-        quorum was healthy for all that time, return a coverage gap instead.
+        However, each change of the faults restarts the ``within`` timer. With ``within`` at 10 s and a change
+        every 5 s, even an endless outage would stay pending. So the caller sets ``is_long`` if the outage has
+        lasted ``CHAINED`` times ``within`` across such changes. If there was a healthy quorum all that time,
+        the evidence is a coverage gap.
         """
         span_s = CHAINED * self.within.seconds(view.units)
         if is_long and _was_healthy(view, view.now.t - span_s):
@@ -299,7 +318,13 @@ class Available(Predicate, name="available", short="within"):
         return Evidence(pending=Gap(f"{symptom} since {view.at(since)}", _TOO_SHORT))
 
     def _passing_evidence(self, summary: str, caveats: tuple[str, ...], view: View) -> Evidence:
-        """Return passing evidence. In ``always``, name the faults that were too short to show an outage."""
+        """Return the evidence that the network was available, with the limits of that finding.
+
+        A fault can show an outage only if a quorum is healthy during it for longer than ``within``. An
+        ``always`` window may contain many faults, so its evidence counts the faults that were long enough,
+        and a caveat names the others.
+        """
+        # Fault → how long a healthy quorum lasted during it.
         quorum_s_by_fault = (
             view.memory.quorum_by_fault(view.since, view.now.t) if view.phase == "always" else {}
         )
@@ -341,13 +366,17 @@ def _last_served(load: WorkloadHistory, streams: Sequence[Stream], start: float,
 
 
 def _was_healthy(view: View, start: float) -> bool:
-    """Return whether some quorum has been healthy at all times from ``start`` on, inside the window."""
+    """Return whether there has always been a healthy quorum from ``start`` until now.
+
+    The quorum's members may have changed meanwhile. Return False if ``start`` is before the window opened.
+    """
     period = view.memory.quorum_at(view.now.t)
-    # Walk back through the periods. The previous one ended at ``period.since``, so query the instant just
-    # before that.
+    # Walk back through the periods. ``period.since`` is when the previous one ended.
     while period.healthy and period.since > start:
-        period = view.memory.quorum_at(nextafter(period.since, -inf))
-    return bool(period.healthy) and start >= view.since
+        last_instant_of_previous = nextafter(period.since, -inf)
+        period = view.memory.quorum_at(last_instant_of_previous)
+    window_opened_at = view.since
+    return bool(period.healthy) and start >= window_opened_at
 
 
 def _beyond_quorum(

@@ -42,10 +42,14 @@ def compared(view: View, targets: Targets, judged: tuple[str, ...]) -> tuple[str
 
 
 def about_targets(evidence: Evidence, judged: tuple[str, ...]) -> Evidence:
-    """Restrict the evidence to the target, if a single target was compared with other nodes.
+    """Reduce the evidence of a comparison between nodes to the evidence about its single target.
 
-    ``judged`` are the targets. A lone target always matches itself, so its match counts only if another node
-    (a counterpart) matches too. With several targets, the evidence is returned unchanged.
+    ``judged`` are the targets. Several targets are compared among themselves, so their evidence is returned
+    unchanged. A single target is compared with other nodes, its counterparts, which are not judged themselves
+    and are removed here.
+
+    The target may be marked as a match only because it agrees with itself. So it stays a match only if at
+    least one counterpart is a match too.
     """
     if len(judged) != 1 or not evidence.nodes:
         return evidence

@@ -32,17 +32,18 @@ class Up(NodePredicate, name="up"):
             node = view.node(name)
             if not view.is_running(name):
                 return Observed.MISMATCH, f"is {node.status}"
-            # ``unready`` is why the readiness check has not passed. A node that does not respond is returned
-            # as a match here, because the required response (``needs``) is checked afterwards.
+            # A node that does not respond is a match here. Responses are checked later, as ``needs`` asks.
             if node.unready is not None and node.answers:
-                # During its start-up grace, a node that is not ready yet is undecided and not a mismatch. The
-                # grace does not apply in a window with a deadline, or to explicitly selected targets.
+                # The node has not passed its readiness check, and ``unready`` is the reason. If it has only
+                # just started, it is given time (grace), and its result is a gap. There is no grace in a
+                # window with a deadline, or for targets that the scenario selects explicitly.
                 in_grace = node.grace != "none" and not (view.has_deadline or has_selector(self))
                 outcome = Observed.GAP if in_grace else Observed.MISMATCH
                 return outcome, "is not ready" + (f" ({node.unready})" if node.unready else "")
             return Observed.MATCH, "answers"
 
         nodes = {name: examine_node(name) for name in view.chosen(self)}
+        # The distance from passing is the number of nodes that are down, not ready or not responding.
         down_count = sum(
             outcome is Observed.MISMATCH or view.node(name).answers is False
             for name, (outcome, _) in nodes.items()

@@ -47,35 +47,36 @@ class Visibility:
             spans.append((since, inf))
 
     def resume(self, t: float, *, node: str = "", fact: str = "") -> None:
-        """Record that a node (default: every node) or one of its facts is observed again from ``t``.
-
-        This ends the open interruption, whose end is inf, if there is one. When a whole node resumes, restore
-        the polls that ``fall_silent`` moved to ``_lone_polls``: they date the node's values until the next
-        poll.
-        """
+        """Record that a node (default: every node) or one of its facts is observed again from ``t``."""
         spans = self._spans.get((node, fact))
-        if spans and spans[-1][1] == inf:
+        if spans and spans[-1][1] == inf:  # the last interruption is still open
             start, _ = spans[-1]
             spans[-1] = start, t
-        if not fact:  # the whole node resumes
+        if not fact:
+            # The whole node resumes. Put back the polls that ``fall_silent`` set aside: until the next poll,
+            # they are the only record of how old the node's values are.
             for polled_fact, poll in self._lone_polls.get(node, {}).items():
                 self.polls[polled_fact][node] = [poll]
 
     def polled(self, t: float, node: str, requested: Mapping[str, float | None]) -> None:
-        """Record a node's response that arrived at ``t``, and an interruption if the response was overdue.
+        """Record that a node's response to a poll of some facts arrived at ``t``.
 
-        This concerns facts that may be polled less often than once per sample. ``requested`` maps each fact
-        to the time of its request, or to None if it now comes with every sample.
+        Some facts are polled less often than once per sample. Their poll times show how old each value is,
+        and when the next one is due. If this response is late, the delay is recorded as an interruption.
+
+        ``requested`` maps each fact to the time of its request. None means that the fact now comes with every
+        sample, so its poll times are forgotten.
         """
         for fact, requested_at in requested.items():
             polls_by_node = self.polls.setdefault(fact, {})
-            # If the only earlier poll is from before the node stopped responding, discard it: the time since
-            # then is not the polling interval.
-            if self._lone_polls.get(node, {}).pop(fact, None):
+            # The node may have been polled only once before it stopped responding. Discard that poll, or the
+            # length of the silence would be mistaken for the polling interval.
+            poll_before_silence = self._lone_polls.get(node, {}).pop(fact, None)
+            if poll_before_silence:
                 polls_by_node.pop(node, None)
-            # The fact was unobserved from when this response was due. Insert that interruption at the front,
-            # because the last one may still be open.
-            if (due := self.due(node, fact)) < t:
+            due = self.due(node, fact)
+            if due < t:
+                # Insert at the front, because the last place is for an interruption that is still open.
                 self._spans.setdefault((node, fact), []).insert(0, (due, t))
             if requested_at is None:
                 polls_by_node.pop(node, None)
@@ -85,8 +86,9 @@ class Visibility:
     def fall_silent(self, node: str, since: float) -> None:
         """Record that a node stopped responding; ``since`` is the time of the last sample before that.
 
-        A fact's polling interval is estimated from the times between its polls. If the node has had only one
-        poll of a fact, the silence would be mistaken for that interval, so move that poll to ``_lone_polls``.
+        A fact's polling interval is estimated from the times between its polls. If a node is polled once, is
+        silent for 60 s, and is then polled again, that estimate would be 60 s. To avoid this, a fact's only
+        poll is set aside in ``_lone_polls``.
         """
         self.silent[node] = since
         for fact, polls_by_node in self.polls.items():
@@ -128,18 +130,24 @@ class Visibility:
         return merged
 
     def first_current(self, node: str, fact: str, since: float) -> float:
-        """Return the first time from ``since`` on at which a node's value of a fact was up to date."""
+        """Return when a node's value of a fact first reflected the time ``since`` or later; inf if never.
+
+        For example, a fact is polled at 10 s and at 20 s. At ``since`` = 12 s, the known value is still that
+        of 10 s, so the result is the arrival of the second poll. A fact that comes with every sample is
+        current at ``since`` itself, unless its observation was interrupted then.
+        """
         polls = self.polls.get(fact, {}).get(node, ())
-        # A poll is (request time, arrival time). If one was requested before ``since``, its value is outdated
-        # until the next poll arrives.
+        # A poll is (request time, arrival time). Count those that were requested before ``since``.
         earlier_count = bisect_left(polls, (since,))
         if earlier_count:
-            if earlier_count == len(polls):
+            if earlier_count == len(polls):  # no poll has followed them yet
                 return inf
             _, next_arrival = polls[earlier_count]
             return next_arrival
-        # Otherwise, the value is outdated only until the end of an interruption that covers ``since``.
-        return next((end for start, end in self.interruptions(node, fact) if start < since < end), since)
+        for start, end in self.interruptions(node, fact):
+            if start < since < end:
+                return end
+        return since
 
 
 def _interval_s(polls: Sequence[Span]) -> float:

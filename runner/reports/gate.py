@@ -126,7 +126,11 @@ def rules(gate: Mapping[str, Any], *, most: int | None = None) -> list[tuple[str
 
 
 def headline(gate: Mapping[str, Any]) -> list[str]:
-    """Return a gate decision's reasons that its rule lines omit, and all caveats of a launch."""
+    """Return the reasons to print directly under a gate's decision.
+
+    The table of rules follows them, so a reason that the table already shows as evidence is left out. For a
+    launch, the reasons are caveats, and all of them are returned.
+    """
     if gate["answer"] == "launch":
         return list(gate["reasons"])
     in_rule_lines = {

@@ -8,8 +8,9 @@ _NEEDED = {"CAP_KILL": 5, "CAP_NET_ADMIN": 12, "CAP_SYS_PTRACE": 19, "CAP_SYS_AD
 def missing() -> str:
     """Return a one-line message with the missing capabilities and the remedy; empty if none."""
     with open("/proc/self/status") as file:
-        effective = next(int(row.split()[1], 16) for row in file if row.startswith("CapEff:"))
-    missing_names = [name for name, bit in _NEEDED.items() if not effective >> bit & 1]
+        # The line "CapEff: HEX" has the effective capabilities as a bit mask.
+        effective_mask = next(int(row.split()[1], 16) for row in file if row.startswith("CapEff:"))
+    missing_names = [name for name, bit in _NEEDED.items() if not effective_mask & (1 << bit)]
     if not missing_names:
         return ""
     return (

@@ -101,7 +101,11 @@ class RegisterClient:
         return Call(WRITE, key, value)
 
     def _on_response(self, key: Key, at: float, response: Response) -> None:
-        """Record an operation that finished at the time ``at``, and report its outcome to the stream."""
+        """Record a read, write or compare-and-set (CAS) that finished at ``at``, and report its outcome.
+
+        The operation is added to the history in ``_finished``. The value of a read is also remembered, so
+        that a later CAS can expect it.
+        """
         _, request_number = key
         call, register_index, started_at = self._pending.pop(key)
         response_kind, _ = response.outcome
@@ -109,19 +113,20 @@ class RegisterClient:
         value = None
         if call.kind == READ and response.value is not None:
             value = excerpt(response.value, _MAX_VALUE_LENGTH)
-            # Remember the value for a later compare-and-set to expect, but only if it has the form that this
-            # workload writes (it has an ``origin``). Other text from a node must never go into a request.
+            # A value has an ``origin`` if it has the form that this workload writes. Other text from a node
+            # must never go into a request, so it is not remembered.
             if origin(value):
                 self._last_read[register_index] = value, response.revision
         elif call.expected == NEVER_WRITTEN and outcome in (OK, CONFLICT):
-            # The self-test, a compare-and-set that expects a value that was never written, has a result.
+            # This CAS was the self-test, which expects a value that was never written. It has a definite
+            # result, so it need not be repeated.
             self._needs_self_test = False
         # Round outwards, so that the recorded interval contains the real one.
         start_us, end_us = int(started_at * 1e6), ceil(at * 1e6)
         read_or_expected = value or call.expected or None
         row = [request_number, call.kind, register_index, start_us, end_us, outcome, read_or_expected]
         self._finished.append(row)
-        # A rejected compare-and-set also counts as served.
+        # For availability, a CAS that found another value (``CONFLICT``) also counts as served.
         self._done(key, at, outcomes.DONE if outcome in (OK, CONFLICT) else response.outcome)
 
     def report(self) -> list[list[Any]]:

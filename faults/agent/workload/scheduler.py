@@ -63,17 +63,21 @@ class RequestScheduler:
         self._loop.at(0.0, self._send_due)
 
     def _send_due(self) -> None:
-        """Record this tick's lag, call the senders that are due, and set the timer for the next tick."""
+        """Handle one tick of the timer: call the senders whose requests are due, and set the timer again.
+
+        Also record the lag, which is how late this tick ran, so that the delay is not blamed on the network.
+        """
         now, heap = monotonic(), self._heap
         if not heap:
             return
         # Each heap entry is (due time, insertion order, sender).
         earliest_due_at, _, _ = heap[0]
+        # The tick was due when the timer was set to fire, or when the first request was due if earlier.
         lag_s = now - min(self._armed_for, earliest_due_at)
         for workload, max_lag_s in self._max_lags.items():
             if lag_s > max_lag_s:
                 self._max_lags[workload] = lag_s
-        while heap[0][0] <= now:
+        while heap[0][0] <= now:  # the first sender is due
             _, order, send = heap[0]
             next_due_at = send(now)
             # Requests that are still overdue wait for the next tick.
@@ -82,20 +86,29 @@ class RequestScheduler:
         self._arm(now)
 
     def max_lag(self, who: str) -> float:
-        """Return the maximum lag (s) since ``who`` last called, including a tick that is overdue now."""
+        """Return the scheduler's worst lag, in seconds, since the workload ``who`` last asked; then reset it.
+
+        The lag is how late a tick of the timer ran. A tick that is overdue and has not run yet counts too.
+        """
         recorded_lag_s = self._max_lags.get(who, 0.0)
         self._max_lags[who] = 0.0
         overdue_s = monotonic() - self._armed_for if self._heap else 0.0
         return max(recorded_lag_s, overdue_s)
 
     def _arm(self, now: float) -> None:
-        """Set the timerfd for the next due request, at least one tick and at most ``_MAX_SLEEP_S`` away."""
+        """Set the timer to fire when the next request is due.
+
+        It waits at least one tick (``TURN_S``), so that requests are sent in batches. It waits at most
+        ``_MAX_SLEEP_S``, so that a stall of this process is noticed even when no request is due.
+        """
         if not self._heap:
             return
         next_due_at, _, _ = self._heap[0]
-        self._armed_for = at = min(max(next_due_at, now + TURN_S), now + _MAX_SLEEP_S)
-        timer = self._timer
-        timer.at_s = whole_s = int(at)
+        at = min(max(next_due_at, now + TURN_S), now + _MAX_SLEEP_S)
+        self._armed_for = at
+        # The kernel takes the time as whole seconds and nanoseconds.
+        timer, whole_s = self._timer, int(at)
+        timer.at_s = whole_s
         timer.at_ns = int((at - whole_s) * 1e9)
         _libc.timerfd_settime(self._fd, _ABSOLUTE, ctypes.byref(timer), None)
 

@@ -64,12 +64,14 @@ def _natural_sort_key(path: Path) -> str:
 
 
 def _has_launched(stored: state.GateState) -> bool:
-    """Return whether a stored gate has finished with the decision to release."""
-    # ``cache`` is the gate.json that the gate wrote, whereas ``decision`` is recomputed from its trials.
-    cache = stored.cache
-    has_finished = cache is None or cache.is_over
-    # A launch whose trials have been deleted is still a launch; ``read`` decides if it is usable.
-    is_damaged_launch = bool(cache and cache.answer == "launch" and stored.history.problems)
+    """Return whether an earlier gate has finished with the decision to release (launch).
+
+    The decision is recomputed from the gate's trials. If some of them are damaged or deleted, a launch that
+    the gate recorded in its gate.json counts too. ``read`` decides later if such a gate is a usable baseline.
+    """
+    recorded = stored.cache  # the contents of gate.json, if there is one
+    has_finished = recorded is None or recorded.is_over
+    is_damaged_launch = bool(recorded and recorded.answer == "launch" and stored.history.problems)
     return (stored.decision.answer == "launch" or is_damaged_launch) and has_finished
 
 

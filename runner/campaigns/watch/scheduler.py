@@ -103,13 +103,17 @@ class WatchScheduler:
                 self.ended_by = self.ended_by or f"interrupted ({processes.stopped})"
 
     def _advance(self, pool: TrialPool, processes: TrialProcesses) -> None:
-        """Run the next trial if it is due, or else wait for it. Set ``spent`` or ``ended_by`` to stop."""
+        """Take one step of the watch: run the next trial if it is due, or else wait for it.
+
+        To stop the watch, this sets ``spent`` if an error budget is exhausted, or ``ended_by`` if the trial
+        can never run.
+        """
         now, past = self._now(), self._history.past_trials
-        # Each error budget gives the reason why it is exhausted, or an empty string.
-        exhaustion_reasons = (budget.spent(past, now) for budget in self._budgets)
-        self.spent = next(filter(None, exhaustion_reasons), "")
-        if self.spent:
-            return
+        self.spent = ""
+        for budget in self._budgets:
+            self.spent = budget.spent(past, now)  # why the budget is exhausted, or empty
+            if self.spent:
+                return
         trial = next_trial(list(self._series.values()), past)
         # The next period in which the trial may run, given the pace and the quiet hours.
         window = self._pace.next(past, trial.series, now)
@@ -126,7 +130,11 @@ class WatchScheduler:
             pool.wait(SIGNAL_POLL_S)
 
     def _recover(self) -> None:
-        """Add the trials that a killed watch did not list. Cancelled trials run again instead."""
+        """Add to the history the trials that ran, but that an earlier watch was killed too soon to record.
+
+        Such a trial has a folder but no history entry. It is added if it was conclusive, or if it has a
+        journal and was not interrupted. The other trials are left out, so they run again.
+        """
         for folder in self._history.unlisted():
             run = RunDirectory(folder)
             trial = next_trial(list(self._series.values()), self._history.past_trials)
@@ -153,13 +161,15 @@ class WatchScheduler:
         return replace(result, outcome="violated") if ended.is_violated else result
 
     def _changes(self, result: Result) -> tuple[str, ...]:
-        """Describe how a trial's inputs differ from those of its scenario's previous conclusive trial.
+        """Describe which inputs have changed since the same scenario's previous conclusive trial.
 
-        The trial's inputs are remembered for the next comparison.
+        The inputs identify what a trial tested. This trial's inputs are remembered for the next comparison.
+        An inconclusive trial is neither compared nor remembered.
         """
         if not result.counts:  # inconclusive
             return ()
-        series, current = result.trial.series, trial_identity.of_run(self._history.trials / result.run)
+        series = result.trial.series
+        current = trial_identity.of_run(self._history.trials / result.run)
         if series not in self._inputs:
             # Nothing is remembered yet, so use the history. The very first trial is compared with itself.
             runs = [
@@ -168,7 +178,8 @@ class WatchScheduler:
                 if entry.result.counts and entry.result.trial.series == series
             ]
             self._inputs[series] = trial_identity.of_run(self._history.trials / runs[-1]) if runs else current
-        before, self._inputs[series] = self._inputs[series], current
+        before = self._inputs[series]
+        self._inputs[series] = current
         return tuple(trial_identity.differences(before, current))
 
     def _wait(self, until: datetime, processes: TrialProcesses) -> None:
@@ -180,10 +191,11 @@ class WatchScheduler:
             processes.wait(min(remaining_s, SIGNAL_POLL_S))
 
     def _run_trial(self, trial: GateTrial, window: TrialWindow, pool: TrialPool) -> None:
-        """Run one trial, with a timeout that ends it before quiet hours. Raises HistoryError.
+        """Run one trial, wait for it, and add its result to the history. Raises HistoryError.
 
-        Add the result to the history, unless a signal cancelled the trial. A fault left behind ends the
-        watch.
+        ``window`` is the time until the next quiet hours, in which no trial may run. If the trial could
+        outlast the window, it gets a shorter timeout. A trial that leaves a fault behind ends the watch. A
+        trial that a signal cancels before it is conclusive is not recorded.
         """
         self._refuse_full_disk()
         began = self._now()
@@ -192,6 +204,7 @@ class WatchScheduler:
         available_s = window.left_s(began) - HEAL_S
         is_shortened = available_s < self._limits.get(trial.series, float("inf"))
         options = replace(self._options, timeout_s=available_s if is_shortened else None)
+        # If the trial dies before it names its folder, that folder is recognized as the new one.
         earlier_folders = self._history.unlisted()
         pool.offer(trial, request_for(series, self._history.trials, options), series.network_key)
         trial_exit = _await_exit(pool)
@@ -210,7 +223,7 @@ class WatchScheduler:
             self._note(f"{trial} was stopped because quiet hours are about to begin")
         elif trial_exit.code == BAD_INPUT or (trial_exit.code > 0 and not result.run):
             # The trial rejected its input, or failed before it had a run folder.
-            self._refuse_full_disk()
+            self._refuse_full_disk()  # do not blame the network for a full disk
             result = _failed_start(result, stderr=trial_exit.err)
         self._record_trial(HistoryEntry(began, ended, result))
 

@@ -71,47 +71,61 @@ def _lifecycle_times(index: JournalIndex, kind: str, node: str) -> list[float]:
 
 
 def _starts_around(index: JournalIndex, node: str, interval: Interval) -> tuple[float, float]:
-    """Return the times of the node's starts that enclose the downtime that a fault causes.
+    """Return when a node last started before a fault stopped it, and when it started again.
 
-    These are its last start before the middle of the fault's interval (-inf if none), and its first start
-    from then on (inf if none).
+    For example, if a node starts at 0 s and a fault keeps it down from 10 to 20 s, the result is about (0,
+    20). A start that does not exist is -inf or inf. The starts are split at the middle of the fault, so it
+    does not matter if the restart is a little early or late.
     """
     start_times = _lifecycle_times(index, "started", node)
-    fault_midpoint = (interval.start + (index.closed if interval.end is None else interval.end)) / 2
+    fault_end = index.closed if interval.end is None else interval.end  # ``closed`` ends the observation
+    fault_midpoint = (interval.start + fault_end) / 2
     previous_start = max((t for t in start_times if t < fault_midpoint), default=-inf)
-    return previous_start, min((t for t in start_times if t >= fault_midpoint), default=inf)
+    next_start = min((t for t in start_times if t >= fault_midpoint), default=inf)
+    return previous_start, next_start
 
 
 def _prove_operation(
     kind: str, index: JournalIndex, occurrence: Occurrence, interval: Interval
 ) -> ClaimResult:
-    """Verify a disk operation. It leaves nothing to heal; the ``down`` claim verifies the restart."""
-    events = {
-        node: _events(index, kind, node, *_starts_around(index, node, interval))
-        for node in _targets(occurrence, interval)
-    }
-    return replace(_result(events, _WHILE_DOWN[kind], "the agent reported no outcome"), healed=True)
+    """Verify that a disk operation, such as a truncation, was carried out on every target.
+
+    The agent does the operation while the node is down, so its report must lie between two starts of the
+    node. There is nothing to undo, so the result always counts as healed. The ``down`` claim verifies the
+    restart.
+    """
+    events_by_node: dict[str, list[StorageEvent]] = {}
+    for node in _targets(occurrence, interval):
+        previous_start, next_start = _starts_around(index, node, interval)
+        events_by_node[node] = _events(index, kind, node, previous_start, next_start)
+    result = _result(events_by_node, expected=_WHILE_DOWN[kind], absent="the agent reported no outcome")
+    return replace(result, healed=True)
 
 
 def _hits_and_removal(
     index: JournalIndex, kind: str, node: str, interval: Interval
 ) -> tuple[list[StorageEvent], StorageEvent | None]:
-    """Return the events of a system call rule, and the event that reports the rule's removal.
+    """Return the events that a system call fault caused at one node, as (hits, removal).
 
-    The events of this ``kind`` are the calls that the rule affected in the interval. The removal is None if
-    none was reported.
+    The fault installs a rule that intercepts some of the node's system calls. Each *hit* is an event of this
+    ``kind``, which reports an affected call. The *removal* is the event that reports the end of the rule, or
+    None if there is none.
     """
-    arming = index.model_timeline.near(interval.start)  # the network change that installed the rule
-    armed_at = arming.done if arming else interval.start
-    removal = next(iter(_events(index, f"{kind}_end", node, armed_at, inf)), None)
-    arming_began_at = arming.at if arming else armed_at
-    return _events(index, kind, node, arming_began_at, removal["t"] if removal else inf), removal
+    installation = index.model_timeline.near(interval.start)  # the network change that installed the rule
+    installed_at = installation.done if installation else interval.start
+    removals = _events(index, f"{kind}_end", node, installed_at, inf)
+    removal = removals[0] if removals else None
+    # A call can already be affected while the change is still being applied.
+    hits_from = installation.at if installation else installed_at
+    hits_until = removal["t"] if removal else inf
+    return _events(index, kind, node, hits_from, hits_until), removal
 
 
 def _prove_rule(kind: str, index: JournalIndex, occurrence: Occurrence, interval: Interval) -> ClaimResult:
-    """Verify a system call fault: it affected a call on every target, and its rule was removed.
+    """Verify a fault that intercepts system calls, such as a failing ``fsync``.
 
-    ``kind`` names the storage events that report the affected calls, the *hits*.
+    The fault was effective if it affected a call on every target. The storage events of this ``kind`` report
+    such calls, the *hits*. The fault was healed if every target also reported the removal of its rule.
     """
     events_by_node = {
         node: _hits_and_removal(index, kind, node, interval) for node in _targets(occurrence, interval)
@@ -183,8 +197,9 @@ def _prove_crash_pause(index: JournalIndex, occurrence: Occurrence, interval: In
     ]
     if not results:  # no target reached the crash point: report why
         return _prove_rule("crash_point", index, occurrence, interval)
-    # Disproved is worse than unverified, which is worse than confirmed.
-    worst = min(results, key=lambda result: (False, None, True).index(result.effective))
+    # Combine the nodes' results. The worst one decides whether the fault was effective.
+    rank: dict[bool | None, int] = {False: 0, None: 1, True: 2}  # disproved, unverified, confirmed
+    worst = min(results, key=lambda result: rank[result.effective])
     healed, heal_problem = all_healed([(result.healed, result.why_left) for result in results])
     return replace(
         worst,

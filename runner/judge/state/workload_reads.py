@@ -37,24 +37,26 @@ def control(loads: WorkloadHistories, event: LoadControlEvent) -> None:
 
 
 def read_back(loads: WorkloadHistories, event: ReadEvent) -> None:
-    """Record the responses of one node that was queried for newly acknowledged writes.
+    """Record the results of reading newly acknowledged writes back from one node.
 
-    A write that is missing or has a wrong value is a stale read. Reads are dated by when they were sent,
-    except in old journals (``load.has_final_audit`` is false), where the event's time is used.
+    The event sorts the writes into ``there``, ``missing`` and ``wrong`` (another value). The time of every
+    read is recorded. A read of a missing or wrong write is also recorded as a stale read.
     """
     load, t, reader = loads[event["load"]], float(event["t"]), event["node"]
     if event.get("why"):  # the reason why a read had no definite response
         load.reads.failures[reader] = str(event["why"])
-    # ``there`` has the writes that the node returned. Any of them shows that the lookup finds written keys.
+    # Any write that the node returned is a passed self-test: it shows that ``read`` can find written keys.
     load.controls["read"].finds_written |= bool(event["there"])
     _note_mismatch(load, "read", event)
     results = {"there": event["there"], "missing": event.get("missing"), "wrong": event.get("wrong")}
     for result, ranges in results.items():
         is_stale, is_wrong = result != "there", result == "wrong"
-        # Record the time of every read, in groups of ``count`` reads that begin with the request ``number``.
         for stream, first, last in _ranges(load, ranges, t):
-            times = load.reads.times_by_reader.setdefault(reader, {}).setdefault(stream.node, ReadTimes())
+            times_by_writer = load.reads.times_by_reader.setdefault(reader, {})
+            times = times_by_writer.setdefault(stream.node, ReadTimes())
+            # Reads are recorded in batches: ``count`` reads, beginning with that of request ``number``.
             for sent_at, number, count in _read_times(stream, first, last, t):
+                # Old journals, which have no final audit, date a read by its event instead.
                 at = sent_at if load.has_final_audit else t
                 times.add(at, count)
                 if is_stale:
@@ -63,12 +65,17 @@ def read_back(loads: WorkloadHistories, event: ReadEvent) -> None:
 
 
 def _note_mismatch(load: WorkloadHistory, lookup: str, event: ReadEvent | FoundEvent) -> None:
-    """Record the first wrong value that a lookup returned at each node, as one truncated line of text."""
-    if mismatch := event.get("mismatch"):
-        key, text = load.key(mismatch["stream"], mismatch["number"]), " ".join(str(mismatch["text"]).split())
-        load.controls[lookup].mismatches.setdefault(
-            event["node"], f"for {key} at {event['node']}, {text[:_MAX_MISMATCH_LENGTH]}"
-        )
+    """Keep an example of a wrong value that a node returned, if the event reports one.
+
+    ``lookup`` is the kind of request, "read" or "find". Only each node's first example is kept.
+    """
+    mismatch = event.get("mismatch")
+    if not mismatch:
+        return
+    key = load.key(mismatch["stream"], mismatch["number"])
+    one_line = " ".join(str(mismatch["text"]).split())
+    example_by_node, node = load.controls[lookup].mismatches, event["node"]
+    example_by_node.setdefault(node, f"for {key} at {node}, {one_line[:_MAX_MISMATCH_LENGTH]}")
 
 
 def _read_times(stream: Stream, first: int, last: int, t: float) -> Iterator[tuple[float, int, int]]:
@@ -85,9 +92,11 @@ def _read_times(stream: Stream, first: int, last: int, t: float) -> Iterator[tup
 
 
 def record_found(loads: WorkloadHistories, event: FoundEvent) -> None:
-    """Record the written keys that the workload's read-back (``find``) returned at one node.
+    """Record which of a workload's writes were found at one node, and when.
 
-    The event's field ``of`` has the keys that were found. ``height`` is how far the node's blocks were read.
+    The workload looks for its writes with its ``find`` request, while it runs and again in the final audit.
+    The event lists the writes by result, and ``of`` has those that were found. If ``find`` scans blocks,
+    ``height`` is how far the node's blocks were read.
     """
     load, t = loads[event["load"]], float(event["t"])
     read_back = load.node_read_backs.setdefault(event["node"], NodeReadBack())
@@ -98,9 +107,10 @@ def record_found(loads: WorkloadHistories, event: FoundEvent) -> None:
     if height is not None and (not read_back.heights or height > read_back.heights[-1]):
         read_back.times.append(t)
         read_back.heights.append(int(height))
-    # The final read-back (audit) replaces the earlier results.
     if event.get("audit"):
-        read_back.before_audit, read_back.audited_height = read_back.found, height
+        # The final audit reads everything again, so set the earlier results aside and start afresh.
+        read_back.before_audit = read_back.found
+        read_back.audited_height = height
         read_back.found, read_back.twice, read_back.wrong = {}, {}, {}
     elif load.scans_blocks:
         _note_waits(load, read_back, event)
@@ -130,48 +140,57 @@ def _note_block_times(load: WorkloadHistory, event: FoundEvent, t: float) -> Non
 
 
 def _note_waits(load: WorkloadHistory, read_back: NodeReadBack, event: FoundEvent) -> None:
-    """Record how many blocks the newly found writes took to appear, and when they were seen.
+    """Record how long the writes that a node has just shown in its blocks waited to be included.
 
-    In old journals, which have no final audit, the sighting also gives the inclusion time: within the last
-    ``SEEN_S`` seconds.
+    The wait is counted in blocks. For example, a write that was due at height 10 and is found at height 13
+    waited 3 blocks. The time at which each write was seen is recorded too.
     """
     t = float(event["t"])
     # ``of`` has the keys that were found, as ranges of request numbers per stream.
     for stream, first, last in _ranges(load, event.get("of"), t):
         already_found = read_back.found.get(stream.number, ())
-        if first in already_found and last in already_found:  # another host reads the same blocks
+        # Several hosts may read the same node's blocks. Count each write only once.
+        if first in already_found and last in already_found:
             continue
         if read_back.heights:
-            # Subtract the node's height when the last of these writes was due from its latest height.
-            blocks_waited = read_back.heights[-1] - read_back.height(stream.due(last))
+            height_when_due = read_back.height(stream.due(last))
+            blocks_waited = read_back.heights[-1] - height_when_due
             load.inclusion_delays[blocks_waited] += last - first + 1
         if not load.has_final_audit:
+            # An old journal has no block times. Assume that the block appeared in the last ``SEEN_S``.
             _note_inclusion(load, stream, range(first, last + 1), t - SEEN_S, t)
         else:
             _note_sighting(load, stream, range(first, last + 1), t)
 
 
 def _note_sighting(load: WorkloadHistory, stream: Stream, numbers: range, t: float) -> None:
-    """Record when writes were first seen, in ms since the workload began. 0 means not yet seen."""
+    """Record ``t`` as the time at which these writes were first seen, unless they were seen before.
+
+    ``numbers`` are the writes' request numbers in ``stream``.
+    """
+    # One time per request number, in ms since the workload began. 0 means not yet seen.
     first_seen_ms = load.first_seen.setdefault(stream.number, array("I"))
     # Pad the array with zeros, of four bytes each, up to the last of these writes.
     first_seen_ms.frombytes(bytes(4 * max(numbers.stop - len(first_seen_ms), 0)))
-    if not all(first_seen_ms[numbers.start : numbers.stop]):
+    has_unseen_writes = not all(first_seen_ms[numbers.start : numbers.stop])
+    if has_unseen_writes:
         seen_ms = max(1, round((t - load.started_at) * 1000))
         for number in numbers:
             first_seen_ms[number] = first_seen_ms[number] or seen_ms
 
 
 def _allow_for_unaudited_nodes(load: WorkloadHistory) -> None:
-    """Move the lower bound of each write's inclusion time back if some node saw the write before it.
+    """Correct the earliest time at which each write can have been included in a block.
 
-    ``load.block_absent_ms`` holds the lower bounds, and ``load.first_seen`` the times at which any node first
-    had each write in a block. Both are in ms since the workload began; 0 means never. A node that did not
-    complete its final read-back contributes no bounds, but it may have had the write's block before the other
-    nodes.
+    That time comes only from the nodes that completed the final audit, but another node may have had the
+    block sooner. For example, the audited nodes did not have a write's block at 20 s, but some node showed
+    the write at 15 s. The earliest time then moves back to shortly before 15 s.
+
+    Both arrays have one time per write, in ms since the workload began. 0 means never.
     """
     for stream_number, earliest_ms in load.block_absent_ms.items():
-        for index, seen_ms in enumerate(load.first_seen.get(stream_number, array("I"))[: len(earliest_ms)]):
+        first_seen_ms = load.first_seen.get(stream_number, array("I"))
+        for index, seen_ms in enumerate(first_seen_ms[: len(earliest_ms)]):
             if 0 < seen_ms < earliest_ms[index]:
                 # The block may have existed for up to ``SEEN_S`` seconds before it was seen.
                 earliest_ms[index] = max(1, seen_ms - round(1000 * SEEN_S))
@@ -180,9 +199,10 @@ def _allow_for_unaudited_nodes(load: WorkloadHistory) -> None:
 def _note_inclusion(
     load: WorkloadHistory, stream: Stream, numbers: range, earliest: float, latest: float
 ) -> None:
-    """Keep the interval in which the writes' block appeared, from the node at which it was seen first.
+    """Record that the block with these writes appeared at some node between ``earliest`` and ``latest``.
 
-    ``earliest`` is stored in ``load.block_absent_ms``, and ``latest`` in ``load.block_seen_ms``.
+    ``numbers`` are the writes' request numbers in ``stream``. Several nodes report the same block, and each
+    write keeps the interval that ends first. For example, a report of 8 to 9 s replaces one of 7 to 12 s.
     """
     # Each column has one time per write, in ms since the workload began. 0 means not yet seen.
     latest_column = load.block_seen_ms.setdefault(stream.number, array("I"))
@@ -207,26 +227,28 @@ def _note_inclusion(
 
 
 def record_read_back_end(loads: WorkloadHistories, event: SoughtEvent, line: ModelTimeline) -> None:
-    """Record the end of the final read-back, and the nodes at which it was complete.
+    """Record the end of the final audit, in which a workload's writes are read back from the nodes.
 
-    ``line`` is the history of commanded network states. The event maps each node to True if its read-back was
-    complete; a string is the error at that node.
+    ``event["nodes"]`` maps a node to True if its read-back was complete, or to an error message. ``line`` is
+    the timeline of the faults, which tells which nodes were stopped or wiped.
     """
     load, t = loads[event["load"]], float(event["t"])
     load.until, load.read_back = t, dict(event["nodes"])
     load.within = float(event.get("within") or 0.0)  # the time that was allowed for missing writes to appear
     _note_disturbed_readers(load, line, t)
-    # A node that scanned blocks but did not complete its read-back may have seen writes before the others.
-    if any(
+    # A node with ``heights`` had its blocks scanned. If it then missed the audit, its block times are
+    # lacking, although it may have had some blocks before the other nodes.
+    has_unaudited_node = any(
         read_back.heights and load.read_back.get(node) is not True
         for node, read_back in load.node_read_backs.items()
-    ):
+    )
+    if has_unaudited_node:
         _allow_for_unaudited_nodes(load)
-    # Report the first node's error as the failure of the lookup's self-test, unless that already has one.
-    controls = load.controls["find"]
-    if not controls.failure:
+    # The first error also explains why ``find`` does not work, unless its self-test already gave a reason.
+    self_test = load.controls["find"]
+    if not self_test.failure:
         errors = (result for result in load.read_back.values() if isinstance(result, str))
-        controls.failure = next(errors, "")
+        self_test.failure = next(errors, "")
 
 
 def _note_disturbed_readers(load: WorkloadHistory, timeline: ModelTimeline, t: float) -> None:

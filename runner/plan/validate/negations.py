@@ -12,15 +12,18 @@ GRAPH_FACTS = frozenset({"components", "diameter", "edge_connectivity"})
 
 
 def negation_warnings(plan: Plan) -> Iterator[str]:
-    """Warn about ``not`` around a per-node condition, which means "not all nodes" rather than "no node".
+    """Warn where ``not`` is applied to a condition on each node, because that is easily misread.
 
-    There is no warning if the condition sets ``share`` itself, or has only one target.
+    For example, ``not: isolated`` looks like "no node is isolated", but means "not all nodes are isolated".
+    There is no warning if the condition has only one target, or says with ``share`` how many nodes must meet
+    it.
     """
     nodes = {node.name for node in plan.nodes}
     if len(nodes) <= 1:
         return
     for expectation in plan.scenario.expect:
         for leaf in _negated(expectation.that):
+            # A leaf is a comparison (``Is``) or a named predicate. Its field ``of``, if any, has the targets.
             subject = leaf if isinstance(leaf, Is) else leaf.predicate
             selectors: tuple[str, ...] = vars(subject).get("of") or ()
             is_single = len(selectors) == 1 and (selectors[0] in nodes or _has_one_target(plan, selectors[0]))

@@ -161,13 +161,16 @@ class SwitchPartitions:
     def _port_cut_elements(
         self, desired: DesiredPartitions, locations: Mapping[str, LabLocation]
     ) -> Contents:
-        """Return the nftables elements of port-specific partitions between blocks (groups of nodes).
+        """Return the nftables elements that implement the cuts of selected ports, by name of map or set.
 
-        The ``port_block`` map gives each sender's address a packet mark. The ``to`` and ``from`` sets hold
-        the blocked triples of mark, destination address, and destination or source port.
+        The rules first mark a packet by its sender's address, using the ``port_block`` map. They drop it if
+        (mark, destination address, destination port) is in the ``to`` set, which blocks requests to a cut
+        port. They also drop it if (mark, destination address, source port) is in the ``from`` set, which
+        blocks replies from a cut port.
         """
         senders = self._marked_senders(desired, locations)
-        # A set is a mapping with empty values. ``numbers`` resolves the cut's ports for one node.
+        # A set is a mapping with empty values. A block is a group of nodes. ``numbers`` translates the cut's
+        # ports to the port numbers that one node uses.
         to_set: dict[bytes, bytes] = {}
         from_set: dict[bytes, bytes] = {}
         for from_block, to_block, cut_ports in desired.port_cut:

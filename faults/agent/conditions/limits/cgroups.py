@@ -140,19 +140,18 @@ class Cgroup:
         return {"folder": self.folder, "home": self.default_origin, "was": former_cgroups}
 
     def enter(self, find_pids: Callable[[], Iterable[int]]) -> list[int]:
-        """Move the processes that ``find_pids`` lists into this cgroup, until no new ones appear.
+        """Move the node's processes, which ``find_pids`` lists, into this cgroup. Return the pids moved.
 
-        Returns the pids that were outside it. When the cgroup is removed, a process returns to its recorded
-        original cgroup or, if it has no record, to the node's default one.
+        Each process's original cgroup is recorded first, so that the process can be moved back later. The
+        processes may fork meanwhile, so the move is repeated until none is left outside.
         """
         moved_pids: list[int] = []
-        for _ in range(_PASSES):  # repeat, because the processes may fork meanwhile
-            # Pid → its current cgroup, for the processes that still exist and are not in this one.
-            outside = {
-                candidate: cgroup
-                for candidate in find_pids()
-                if (cgroup := self.tree.group_of(candidate)) not in (None, self.folder)
-            }
+        for _ in range(_PASSES):
+            outside: dict[int, str] = {}  # pid → its current cgroup
+            for pid in find_pids():
+                cgroup = self.tree.group_of(pid)  # None if the process has exited
+                if cgroup is not None and cgroup != self.folder:
+                    outside[pid] = cgroup
             if not outside:
                 break
             # Pid → (start time, original cgroup), for those that no earlier pass has moved.
@@ -190,7 +189,12 @@ class Cgroup:
         _move(pid, self.folder)
 
     def enable(self, controller: str) -> None:
-        """Enable the controller in ``cgroup.subtree_control`` of all ancestors (cgroup v2 only)."""
+        """Make a controller, such as ``memory``, usable in this cgroup. Raises CgroupError.
+
+        In cgroup v2, the controller must be enabled in ``cgroup.subtree_control`` of every ancestor. Those
+        changes are recorded on this cgroup, so that they can be undone when it is removed. In cgroup v1,
+        there is nothing to do.
+        """
         if self.tree.version == 1:
             return
         ancestors = self._ancestors()
@@ -199,7 +203,8 @@ class Cgroup:
             for ancestor in ancestors
             if controller not in read(ancestor + "/cgroup.subtree_control").split()
         ]
-        # This cgroup may depend on a controller that was enabled for another Seatrial cgroup.
+        # In some ancestors, the controller is enabled only for another Seatrial cgroup. Record those too, so
+        # that whichever cgroup is removed last disables it.
         shared = [
             ancestor
             for other_cgroup in _owned_in(ancestors)
@@ -344,8 +349,12 @@ def _owner_has_exited(name: str) -> bool:
 
 
 def _find_parent(hierarchy: Hierarchy, group: str, pids: set[int]) -> str:
-    """Find the nearest cgroup, from ``group`` upward, that can enable controllers for a child."""
-    # In cgroup v2, only the root can do so while it contains processes. The node's ``pids`` will move out.
+    """Choose the parent for a node's new cgroup: ``group``, or its nearest suitable ancestor.
+
+    In cgroup v2, a cgroup that contains processes cannot enable controllers for its children, unless it is
+    the root. The node's own processes (``pids``) will move into the new cgroup, so only other processes make
+    a parent unsuitable.
+    """
     while hierarchy.version == 2 and group != hierarchy.mount and set(processes(group)) - pids:
         group = os.path.dirname(group)
     return group
@@ -394,7 +403,11 @@ def _record_enabled_controllers(folder: str, enabled: list[list[str]]) -> None:
 
 
 def _disable_controllers(folder: str) -> None:
-    """Disable, bottom up, the controllers enabled for this cgroup that no other one still needs."""
+    """Undo the enabling of controllers in the ancestors of the cgroup ``folder``, before it is removed.
+
+    A controller stays enabled in an ancestor while another Seatrial cgroup below that ancestor needs it. The
+    deepest ancestor comes first, because the kernel refuses to disable a controller that a child has enabled.
+    """
     for ancestor, controller in reversed(_enabled_controllers(folder)):
         dependents = [
             cgroup

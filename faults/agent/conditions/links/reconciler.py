@@ -115,9 +115,11 @@ class LinksReconciler:
         return choose_hook(self._interfaces, netem=self._uses_netem, queue=queue, note=self._owner_comment)
 
     def prepare(self, wanted: Any) -> Links:
-        """Parse and validate the requested link impairments, and open the namespaces that they affect.
+        """Parse the requested link impairments, and check that this host can apply them. Return them parsed.
 
-        The delay engine is started if netem cannot be used. Raises LookupError or ValueError.
+        No traffic is affected yet, but what the change will need is set up: the namespaces are opened, and
+        the userspace delay engine is started if the kernel's netem cannot be used. Raises LookupError or
+        ValueError.
         """
         links = read_links(wanted)
         if not links.shaped:  # no link is impaired
@@ -132,7 +134,7 @@ class LinksReconciler:
         self._check_rate_limit_count(links)
         if not self._interfaces.central:  # ``central`` means that one namespace routes all nodes' traffic
             self._require_distinguishable(links)
-        # Some kernels allow no other netem on an interface that has a duplicating one.
+        # On some kernels, a netem qdisc that duplicates packets cannot share an interface with another one.
         if self._uses_netem and not self._support.mixes:
             reject_mixed_duplication(links, by_source=self._interfaces.central)
         for name in self._shaping_nodes(links):
@@ -231,10 +233,15 @@ class LinksReconciler:
             self._current_change = None
 
     def _change_steps(self, done: Done, rebuild: bool) -> Iterator[None]:
-        """Apply the desired impairments to every namespace, yielding between steps.
+        """Bring every namespace's traffic shaping in line with the desired impairments, in small steps.
 
-        Traffic classes that are no longer needed are left to drain. ``done`` receives the error messages.
-        ``rebuild`` also rewrites the namespaces whose layout (the map from addresses to classes) is the same.
+        This generator yields between steps, so that the event loop can run. At the end, ``done`` receives the
+        error messages.
+
+        Each impairment is applied by a numbered traffic class, and a namespace's *layout* maps packets'
+        addresses to classes. New classes are created first, and then the layout is switched. Old classes are
+        deleted only after they have delivered their queued packets. A namespace whose layout is unchanged is
+        skipped, unless ``rebuild`` is set.
         """
         problems: list[str] = []
         previous_numbers, self._class_numbers = self._class_numbers, {}
@@ -286,7 +293,12 @@ class LinksReconciler:
                 self._draining[number] = now() + old_impairment.longest_s + _SETTLE_S
 
     def _run_callbacks(self) -> None:
-        """Run the callbacks of finished changes, once the engine has replied to every ``open``."""
+        """Report the finished changes to their ``done`` callbacks, unless the delay engine is not ready.
+
+        The engine opens each namespace's packet queues asynchronously, and a change takes effect only then.
+        So nothing is reported while a namespace is in ``_opening``. Errors from opening the queues are
+        reported with each change's own problems.
+        """
         if self._opening:
             return
         finished, self._finished = self._finished, []
@@ -296,12 +308,14 @@ class LinksReconciler:
     def _lay_out(
         self, previous_numbers: Mapping[Key, int], problems: list[str]
     ) -> list[tuple[ShapedNamespace, Layout]]:
-        """Assign class numbers and compute the layout of each namespace that is or will be shaped.
+        """Compute each namespace's new layout, which maps packets' addresses to numbered traffic classes.
 
-        A layout maps packets' addresses to traffic classes. It is empty for a namespace that is no longer
-        shaped. Errors are appended to ``problems``.
+        Return (namespace, layout) for all open namespaces. One that needs no more shaping gets an empty
+        layout. A class that already exists keeps its number from ``previous_numbers``. Errors are appended to
+        ``problems``.
         """
         class_number_of = partial(self._class_number, previous_numbers)
+        # Open the namespaces that need shaping, and note the nodes of each. An inode identifies a namespace.
         names_by_inode: dict[int, list[str]] = {}
         for name in self._shaping_nodes(self._links):
             try:
@@ -331,7 +345,11 @@ class LinksReconciler:
     def _classes_by_interface(
         self, shaped: ShapedNamespace, classes: Mapping[int, Impairment]
     ) -> dict[int, dict[int, Impairment]]:
-        """Return the traffic classes that each interface needs, by interface index."""
+        """Return the traffic classes that a namespace needs: interface index → class number → impairment.
+
+        A traffic class is a netem queue that applies one impairment. ``classes`` has all that the namespace
+        uses.
+        """
         # In a node's own namespace, every interface needs every class.
         if not self._interfaces.central:
             interfaces = {
@@ -341,15 +359,17 @@ class LinksReconciler:
             }
             return {link: dict(classes) for link in interfaces}
         # In the namespace that routes all nodes, an interface needs the classes of the links into its node.
-        impairments: dict[int, dict[int, Impairment]] = {}
+        # A block is a group of nodes.
+        classes_by_interface: dict[int, dict[int, Impairment]] = {}
         for from_block, to_block, condition in self._links.shaped:
-            # A rate limit has one class for each sender. Other impairments share one, without an owner.
+            # With a rate limit, each sender owns a class, so that senders do not share the bandwidth.
+            # Otherwise all senders share one class, whose owner is "".
             owners = self._links.blocks[from_block] if condition.rate_bit_s else [""]
-            class_numbers = [self._class_numbers[condition, owner] for owner in owners]
+            needed_classes = {self._class_numbers[condition, owner]: condition for owner in owners}
             for target in self._links.blocks[to_block]:
                 for interface in self._interfaces.ends(self._nodes[target]):
-                    impairments.setdefault(interface.link, {}).update(dict.fromkeys(class_numbers, condition))
-        return impairments
+                    classes_by_interface.setdefault(interface.link, {}).update(needed_classes)
+        return classes_by_interface
 
     def _addresses(self, name: str) -> list[bytes]:
         return pack(self._location_of(name).addresses)
@@ -359,25 +379,29 @@ class LinksReconciler:
         return self._nodes[name].location if name in self._nodes else self._peers[name]
 
     def _class_number(self, previous_numbers: Mapping[Key, int], key: Key) -> int:
-        """Return the key's existing class number, or allocate one that is not in use or draining."""
+        """Return the number of the traffic class ``key``, and assign one if this change has not done so yet.
+
+        A class that existed before this change keeps its number from ``previous_numbers``. A new class gets
+        an unused number.
+        """
         if key not in self._class_numbers:
-            self._class_numbers[key] = (
-                previous_numbers[key]
-                if key in previous_numbers
-                else self._allocate_class_number(previous_numbers)
-            )
+            if key in previous_numbers:
+                self._class_numbers[key] = previous_numbers[key]
+            else:
+                self._class_numbers[key] = self._allocate_class_number(previous_numbers)
         return self._class_numbers[key]
 
     def _allocate_class_number(self, previous_numbers: Mapping[Key, int]) -> int:
-        """Return an unused traffic class number, searching cyclically from the last one allocated.
+        """Return an unused number, from 1 to ``LAST_CLASS``, for a new traffic class.
 
-        A number is in use if it is in ``previous_numbers`` (the classes before the current change), if this
-        change has assigned it, or if its class was replaced but still holds packets (is draining).
+        Three kinds of class occupy a number: those from before this change (``previous_numbers``), those of
+        this change, and replaced ones that are still delivering their queued packets (draining). The search
+        continues from the last number allocated, and wraps around.
         """
         used = {*previous_numbers.values(), *self._class_numbers.values(), *self._draining}
         if len(used) >= LAST_CLASS:  # out of class numbers: delete the draining classes early
             self._release_idle(float("inf"))
-            # Keep only the numbers of the previous and the current classes.
+            # Their numbers are now free.
             used &= {*previous_numbers.values(), *self._class_numbers.values()}
         while self._next_class in used:
             self._next_class = self._next_class % LAST_CLASS + 1
