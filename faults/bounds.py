@@ -40,10 +40,10 @@ class Comparison(NamedTuple):
 
 
 def compare(bound: Bound, value: Any, units: Mapping[str, float]) -> Comparison:
-    """Compare a fact's value with a bound. Raises Incomparable.
+    """Check whether a fact's value satisfies a bound, such as ``peers >= 3``. Raises Incomparable.
 
-    ``units`` maps protocol units to seconds. 1 and 0 equal true and false, because metrics have no booleans.
-    Strings are compared case-insensitively, and sets by their size.
+    A duration in the bound may use a protocol unit, such as slots; ``units`` maps those to seconds. Strings
+    are compared case-insensitively. 1 and 0 equal true and false, because metrics have no booleans.
     """
     if bound.op is None:  # the bound is only a fact's name, so the fact must be a boolean
         truth = _as_bool(value)
@@ -56,16 +56,7 @@ def compare(bound: Bound, value: Any, units: Mapping[str, float]) -> Comparison:
             expected = expected.seconds(units)
         except KeyError as unit:
             raise Incomparable(f"the length of {unit} is not known") from None
-    # Reduce the value to the part that is compared. A point is a block's (height, hash).
-    if is_point(value):
-        height, block_hash = value
-        value = block_hash if isinstance(expected, str) else height
-    elif isinstance(value, str) and (items := fact_sets.members(value)) is not None:
-        if isinstance(expected, str):
-            raise Incomparable(f"reports {bound.fact} as a set: compare its size with a number")
-        value = len(items)
-    if bound.fact == "clock_error" and isinstance(value, int | float):
-        value = abs(value)  # ahead or behind
+    value = _compared_part(bound.fact, value, wants_text=isinstance(expected, str))
     left, right = _coerce(value, expected)
     if left is None:
         raise Incomparable(f"reports {bound.fact} {format_fact(value)}, which is not a number")
@@ -74,6 +65,24 @@ def compare(bound: Bound, value: Any, units: Mapping[str, float]) -> Comparison:
     has_distance = not satisfied and not bound.negated and not isinstance(left, str)
     distance = abs(left - right) if has_distance else 0.0
     return Comparison(holds=satisfied != bound.negated, value=value, missing=distance)
+
+
+def _compared_part(fact: str, value: Any, *, wants_text: bool) -> Any:
+    """Reduce a fact's value to the part that a bound is compared with. Raises Incomparable.
+
+    ``wants_text`` means that the bound has a string, and not a number. A block gives its hash for a string,
+    and its height for a number. A set gives its size, and a clock error its magnitude.
+    """
+    if is_point(value):
+        height, block_hash = value
+        value = block_hash if wants_text else height
+    elif isinstance(value, str) and (items := fact_sets.members(value)) is not None:
+        if wants_text:
+            raise Incomparable(f"reports {fact} as a set: compare its size with a number")
+        value = len(items)
+    if fact == "clock_error" and isinstance(value, int | float):
+        value = abs(value)  # ahead or behind
+    return value
 
 
 def _coerce(value: Any, expected: int | float | str) -> tuple[Any, Any]:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import functools
 import inspect
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from typing import Any
 
 from faults.fault import Fault
@@ -55,24 +55,27 @@ def _record_failures(action: Callable[..., dict[str, Any]]) -> Callable[..., dic
 
 
 def _build_action(kind: str, fault: type[Fault]) -> Callable[..., dict[str, Any]]:
-    """Build a fault's action, accepting only the step fields that are valid for that fault."""
-    # A ``momentary`` fault, such as a restart, has no duration. A ``timed`` one schedules its own changes.
-    invalid_fields = (DURATION_FIELDS if fault.momentary else ()) + (ROLLOUT_FIELDS if fault.timed else ())
+    """Generate the Chaos Toolkit action that injects one kind of fault, such as ``partition``.
+
+    The action is a function named ``kind`` in this module. It has an argument for each field of the
+    ``fault``, and for each step field (such as ``at`` or ``for``) that is valid for that fault.
+    """
+
+    def inject(arguments: Mapping[str, Any], configuration: Mapping[str, Any] | None) -> dict[str, Any]:
+        """Add the fault to the current run as a step."""
+        client = network_client.current(configuration)
+        return client.inject(step_arguments.step_of(kind, arguments))
+
+    invalid_fields: tuple[str, ...] = ()
+    if fault.momentary:  # such as a restart, which has no duration
+        invalid_fields += DURATION_FIELDS
+    if fault.timed:  # it schedules its own changes
+        invalid_fields += ROLLOUT_FIELDS
+    may_be_permanent = fault.stays
+    required_fields = () if fault.momentary or may_be_permanent else ("for",)
     docstring = f"{inspect.getdoc(fault)}\n\n{inspect.cleandoc(STEP)}"
-    # Generate a function named ``kind`` in this module, with one argument for each field of ``fault`` and of
-    # ``StepFields``. Calling it injects the fault as a step.
     action = function(
-        kind,
-        __name__,
-        docstring,
-        lambda arguments, configuration: network_client.current(configuration).inject(
-            step_arguments.step_of(kind, arguments)
-        ),
-        fault,
-        StepFields,
-        # The duration is mandatory, unless the fault has none or may be permanent (``stays``).
-        needed=() if fault.momentary or fault.stays else ("for",),
-        without=invalid_fields,
+        kind, __name__, docstring, inject, fault, StepFields, needed=required_fields, without=invalid_fields
     )
     return _record_failures(action)
 

@@ -29,10 +29,10 @@ class HealContext(EventLoop, Protocol):
 
 
 def heal(live: HealContext) -> list[str]:
-    """Heal the network as soon as its agents are reachable; describe anything left unhealed.
+    """Heal all faults at the end of a run, and return descriptions of whatever could not be healed.
 
-    ``link.awaited`` has the disconnected hosts that may still return. The heal is repeated until none is
-    left.
+    A disconnected host cannot be healed. If some hosts may still reconnect (``link.awaited``), wait for one
+    of them and then heal again, until no host is awaited.
     """
     link = live.driver.link
     unhealed: list[str] = []
@@ -58,9 +58,13 @@ def _can_continue(live: HealContext) -> bool:
 
 
 def _await_hosts(live: HealContext, hosts: frozenset[str]) -> None:
-    """Wait until one of the hosts reconnects, or heals itself because its lease expired."""
-    # ``awaited`` has the unreachable hosts that may still reconnect; a host leaves it in either case.
-    while live.driver.link.awaited >= hosts and hosts and _can_continue(live):
+    """Wait until one of these disconnected hosts is no longer awaited, or healing cannot continue.
+
+    A host is no longer awaited once it has reconnected, or has healed itself because its lease expired.
+    """
+    if not hosts:
+        return
+    while hosts.issubset(live.driver.link.awaited) and _can_continue(live):
         live.process_events()
         live.if_reachable(live.lease.renew_if_due)
 

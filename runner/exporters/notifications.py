@@ -184,8 +184,13 @@ class _Run:
         return self.notice(event, kind, text, **attributes)
 
     def _healing_notices(self, event: Event) -> Iterator[Notice]:
-        """Yield a notice if the changes that could not be undone differ from those last reported."""
-        previous, self._unhealed = self._unhealed, [str(text) for text in event.get("left") or ()]
+        """Yield a notice if the final heal left faults behind, or if a later attempt has removed them all.
+
+        ``event`` is a ``healed`` event, whose field ``left`` describes the remaining faults. The same list is
+        not announced twice in a row.
+        """
+        previous = self._unhealed
+        self._unhealed = [str(text) for text in event.get("left") or ()]
         if self._unhealed and self._unhealed != previous:
             text = (
                 f"some faults could not be undone (run 'seatrial heal' to retry): {'; '.join(self._unhealed)}"

@@ -132,16 +132,19 @@ def listed_nodes(
     all_nodes: Mapping[str, Mapping[str, str]],
     choose: Callable[[Targets], Sequence[str]],
 ) -> Sequence[str]:
-    """Return the nodes that the list ``one`` selects, with the variables of ``node`` in its selector.
+    """Return the nodes that belong in one of a group's ``lists`` (``one``), as seen from ``node``.
 
-    ``choose`` resolves a selector to node names. Only the exclusion field ``but`` may leave the list empty.
-    Raises UnknownVariable and ChoiceError.
+    The list's selector may contain variables, which get the values of ``node``. For example, ``but: $name``
+    excludes the node itself. ``all_nodes`` maps every node to its variables, and ``choose`` resolves a
+    selector to node names.
+
+    Selecting no node raises ChoiceError, unless ``but`` has excluded them all. Raises UnknownVariable too.
     """
-    fields = {
-        key: tuple(substitute_all(words, all_nodes[node], all_nodes))
-        for key in _SELECTOR_FIELDS
-        if (words := getattr(one, key))
-    }
+    fields: dict[str, tuple[str, ...]] = {}  # the selector's fields, with their variables expanded
+    for key in _SELECTOR_FIELDS:
+        words = getattr(one, key)
+        if words:
+            fields[key] = tuple(substitute_all(words, all_nodes[node], all_nodes))
     if "participant" in fields:
         fields["participant"] = tuple(map(participant_name, fields["participant"]))
     selector = one.model_copy(update=fields)

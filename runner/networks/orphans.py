@@ -30,7 +30,11 @@ class LocalAgent:
 
 
 def local_agents() -> list[LocalAgent]:
-    """Return the outermost processes of this user's local agents; of all users' agents for root."""
+    """Find the running agents of the ``local`` driver that this user may stop. Root may stop them all.
+
+    An agent's child processes can have the same command line, so a process counts only if its parent is not
+    an agent too. Each result has the PID of its runner, or None if the runner has exited.
+    """
     agent_processes: dict[int, tuple[int, int]] = {}  # PID → (parent PID, start time)
     for entry in Path("/proc").iterdir():
         pid = int(entry.name) if entry.name.isdigit() else 0  # no process has PID 0, so the entry is skipped

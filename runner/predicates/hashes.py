@@ -29,12 +29,15 @@ def canonical(digest: str) -> str:
 
 
 def short(value: Any, others: Iterable[Any] = ()) -> str:
-    """Abbreviate a set to its size, and a hash to its start and the parts where ``others`` first differ."""
+    """Abbreviate a hash for a message, but keep enough of it to tell it apart from ``others``.
+
+    The first ``SHOWN_CHARS`` characters are always shown. If another hash starts in the same way, the
+    characters around the first difference are shown too. A value that is a set is described by its size.
+    """
     if (items := fact_sets.members(value)) is not None:
         return f"a set of {len(items)}"
     text = str(value)
     shown_indexes = set(range(SHOWN_CHARS))
-    # If another hash has the same start, also show the characters around the first difference.
     for other in map(str, others):
         if other != text and other[:SHOWN_CHARS] == text[:SHOWN_CHARS]:
             first_difference = next(i for i, (a, b) in enumerate(zip_longest(text, other)) if a != b)
@@ -43,7 +46,7 @@ def short(value: Any, others: Iterable[Any] = ()) -> str:
             )
     # Replace each run of hidden characters by one ellipsis.
     parts = []
-    for is_shown, indexes in groupby(range(len(text)), key=shown_indexes.__contains__):
+    for is_shown, indexes in groupby(range(len(text)), key=lambda index: index in shown_indexes):
         parts.append("".join(text[i] for i in indexes) if is_shown else "…")
     return "".join(parts)
 

@@ -47,12 +47,16 @@ class LayersAgree(NodePredicate, name="layers_agree"):
         return Needs((HEAD,))
 
     def examine(self, view: View) -> Evidence:
-        """Compare the clients of each target's participant. Both get the outcome of their pair."""
+        """Check, for each participant that has a target, that its beacon node and execution client agree.
+
+        The outcome of a comparison is recorded for both clients.
+        """
         nodes: dict[str, NodeEvidence] = {}
         targets_with_partners = view.roster.participants.whole(view.targets(self))
         for clients in view.roster.participants.split(targets_with_partners):
             self._examine_participant(view, clients, nodes)
-        if self.share != "all":  # a share counts participants, so keep one outcome for each
+        if self.share != "all":
+            # ``share`` is a fraction of participants. Let each one's first client carry its worst outcome.
             participants = view.roster.participants.split(nodes)
             nodes = {clients[0]: worst(nodes[node] for node in clients) for clients in participants}
         return Evidence(summary="both layers agree", nodes=nodes, share=self.share, remedy=REMEDY)
@@ -62,25 +66,32 @@ class LayersAgree(NodePredicate, name="layers_agree"):
     ) -> None:
         """Compare each running beacon node of one participant with each of its running execution clients.
 
-        Each client's worst outcome is added to ``nodes``. If either kind of client is missing, that is a gap.
+        ``nodes`` collects the results: each client gets the worst outcome of its comparisons. If the
+        participant lacks one of the two kinds of client, nothing can be compared, and its running clients get
+        a gap.
         """
         layers = view.memory.layers
         beacons = [client for client in clients if layers.of(client).provides(PARENT)]
         executions = [client for client in clients if layers.of(client).provides(BEACON_PARENT)]
         if not beacons or not executions:
-            text = f"has no partner that reports {BEACON_PARENT if beacons else PARENT}"
-            nodes |= dict.fromkeys(filter(view.is_running, clients), (Observed.GAP, text))
+            missing_fact = BEACON_PARENT if beacons else PARENT
+            for client in filter(view.is_running, clients):
+                nodes[client] = (Observed.GAP, f"has no partner that reports {missing_fact}")
         for beacon in filter(view.is_running, beacons):
             for execution in filter(view.is_running, executions):
                 outcome = self._compare(view, beacon, execution)
                 for node in (beacon, execution):
-                    nodes[node] = worst((nodes.get(node, outcome), outcome))
+                    earlier_outcome = nodes.get(node, outcome)
+                    nodes[node] = worst((earlier_outcome, outcome))
 
     def _compare(self, view: View, beacon: str, execution: str) -> NodeEvidence:
-        """Check that the execution client's head belongs to one of the beacon node's latest blocks.
+        """Check that an execution client's head block is part of one of its beacon node's latest blocks.
 
-        An execution block names the parent of the beacon block that contains it (``beacon_parent``).
+        Each execution block is contained in a beacon block, and names that block's parent
+        (``beacon_parent``). For example, if the beacon chain ends in A, B, C, the execution block in C names
+        B. The execution client may be up to ``lag`` blocks behind the beacon node, or one block ahead.
         """
+        # Both clients must have reported their head and its parent fact.
         for node, fact in ((beacon, PARENT), (execution, BEACON_PARENT)):
             gap = observations.unobserved(view, (HEAD, fact)).get(node)
             if gap or view.fact(node, fact) is None:
@@ -93,9 +104,8 @@ class LayersAgree(NodePredicate, name="layers_agree"):
         chains = SlotChains(view.of_layer(beacon).memory)
         # The beacon node's head, and up to ``lag`` blocks below it.
         blocks = [link.block for link in islice(chains.walk(beacon, lowest=0), self.lag + 1)]
-        # Matching the root of the beacon head means that the execution client is one block ahead. Matching a
-        # block's parent means that it is at that block.
-        if blocks and beacon_parent in (blocks[0].root, *(block.parent for block in blocks)):
+        is_one_block_ahead = bool(blocks) and beacon_parent == blocks[0].root
+        if is_one_block_ahead or any(beacon_parent == block.parent for block in blocks):
             return Observed.MATCH, "agrees with its partner"
         if not blocks or any(block.parent is None for block in blocks):
             return Observed.GAP, f"cannot be compared: the last blocks of {beacon} were not observed"

@@ -80,11 +80,13 @@ def _trial_case(suite: str, trial: Mapping[str, Any], *, gate_passed: bool) -> E
 
 def _decision_suite(gate: Mapping[str, Any]) -> ET.Element:
     """Build a suite with a single case for the gate's decision (``answer``), whose output lists its rules."""
+    decision = str(gate["answer"])
     suite = ET.Element("testsuite", name="answer", tests="1", failures="0", errors="0")
-    outcome_tag = {"launch": "", "do not launch": "failure"}.get(str(gate["answer"]), "error")
-    case = _case("answer", str(gate["answer"]), outcome_tag, message="; ".join(map(str, gate["reasons"])))
+    outcome_tag = {"launch": "", "do not launch": "failure"}.get(decision, "error")
+    case = _case("answer", decision, outcome_tag, message="; ".join(map(str, gate["reasons"])))
     suite.append(case)
-    ET.SubElement(case, "system-out").text = _xml_text("\n".join(map(": ".join, rules(gate))))
+    rule_lines = [f"{rule}: {status}: {evidence}" for rule, status, evidence in rules(gate)]
+    ET.SubElement(case, "system-out").text = _xml_text("\n".join(rule_lines))
     if outcome_tag:
         suite.set("failures" if outcome_tag == "failure" else "errors", "1")
     return suite

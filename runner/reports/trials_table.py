@@ -18,7 +18,11 @@ MAX_SKIPPED = 8
 def render_text(
     summary: Mapping[str, Any], *, width: int = 80, paint: Paint | None = None, quantities: Sequence[str] = ()
 ) -> str:
-    """Format the tables as text, followed by notes and unreadable runs. Raises QuantityError."""
+    """Format a summary of many runs for a terminal of ``width`` columns. Raises QuantityError.
+
+    The main table comes first, then a table for each metric that ``quantities`` selects, and finally the
+    footnotes and the runs that could not be read.
+    """
     paint = paint or Paint()
     table = rows(summary)
     label_width, held_width, name_width = _column_widths(table, width)
@@ -33,8 +37,9 @@ def render_text(
 
     lines = [paint(format_row(HEADING), "dim"), *map(format_row, table)] if table else []
     for title, body in quantity_tables(summary, quantities).items():
-        heading, *figures = _align([("", *quantity_table.HEADING), *body], width)
-        lines += ["", f"  {paint(title, 'bold')}", paint(heading, "dim"), *figures]
+        column_names = ("", *quantity_table.HEADING)  # the column of labels has no name
+        heading_line, *body_lines = _align([column_names, *body], width)
+        lines += ["", f"  {paint(title, 'bold')}", paint(heading_line, "dim"), *body_lines]
     footnotes = notes(summary, quantities=quantities)
     unread = _skipped_runs(summary["unread"])
     if table and (footnotes or unread):
@@ -102,7 +107,12 @@ def _markdown_table(heading: Sequence[str], body: Sequence[Sequence[str]]) -> li
 def quantity_tables(
     summary: Mapping[str, Any], quantities: Sequence[str] = ()
 ) -> dict[str, list[tuple[str, ...]]]:
-    """Return a table per metric, by title. Each row has a group's label and ``quantity_table.HEADING``."""
+    """Return the rows of one table for each metric, such as a workload's latency, by the table's title.
+
+    A row describes one group of trials: its label, followed by the columns of ``quantity_table.HEADING``. A
+    table lists all groups of the scenarios in which its metric was measured. ``quantities`` selects the
+    metrics; without any, the default ones are used.
+    """
     groups, metrics = summary["groups"], _tabulated_metrics(summary, quantities)
     varied_names = [factor.name for factor in varied_factors(group["values"] for group in groups)]
     one_scenario = len({group["scenario"] for group in groups}) == 1
@@ -210,19 +220,31 @@ def notes(summary: Mapping[str, Any], *, quantities: Sequence[str] = ()) -> list
 
 
 def _quantity_notes(groups: Sequence[Mapping[str, Any]], metrics: Sequence[Metric]) -> list[str]:
-    """Return the footnotes of the quantity tables: resolution, confidence level and censoring."""
+    """Return the footnotes that explain the tables of these ``metrics``.
+
+    They state how precise the values are and the confidence level of the intervals. They also explain
+    censored values, which a trial could not measure but only bound, as when a node did not recover in time.
+    """
+    sentences = [*recovery_notes(groups), *precision_notes(groups, metrics)]
+    lines = [sentence[0].lower() + sentence[1:] for sentence in sentences]
+
     measured = [
         (metric, estimate)
         for group in groups
         for metric, estimate in estimates(group).items()
         if metric in metrics
     ]
-    lines = [
-        text[0].lower() + text[1:] for text in (*recovery_notes(groups), *precision_notes(groups, metrics))
-    ]
-    if confidences := [estimate["confidence"] for _, estimate in measured if estimate["trials"] > 1]:
+    # A single trial gives no confidence interval.
+    confidences = [estimate["confidence"] for _, estimate in measured if estimate["trials"] > 1]
+    if confidences:
         lines.append(
             f"interval: confidence interval of the median over trials (at least {percent(min(confidences))})"
         )
-    censored = dict.fromkeys(metric.quantity for metric, estimate in measured if estimate["censored"])
-    return [*lines, *(f"censored {quantity.label}: {quantity.censored}" for quantity in censored)]
+
+    censored_quantities = dict.fromkeys(
+        metric.quantity for metric, estimate in measured if estimate["censored"]
+    )
+    for quantity in censored_quantities:
+        explanation = quantity.censored
+        lines.append(f"censored {quantity.label}: {explanation}")
+    return lines

@@ -71,23 +71,24 @@ def _type_name(field: Mapping[str, Any], topics: Mapping[str, str]) -> str:
     ``topics`` maps the class names of nested models to the ``explain`` topics that describe them.
     """
     if "$ref" in field:
-        topic = topics.get(field["$ref"].rsplit("/", 1)[1])
+        model_name = field["$ref"].rsplit("/", 1)[1]
+        topic = topics.get(model_name)
         if topic == "targets":
             return _SELECTOR
         return f"mapping (see '{topic}')" if topic else "mapping"
     if "enum" in field or "const" in field:
         return ", ".join(f"``{value}``" for value in field.get("enum") or [field["const"]])
     if alternatives := field.get("anyOf") or field.get("oneOf"):
-        names = dict.fromkeys(
-            _type_name(alternative, topics)
-            for alternative in alternatives
-            if alternative.get("type") != "null"
-        )
-        return _union([name for name in names if name])
+        non_null = [alternative for alternative in alternatives if alternative.get("type") != "null"]
+        distinct_names = dict.fromkeys(_type_name(alternative, topics) for alternative in non_null)
+        return _union([name for name in distinct_names if name])
     # The schema of a condition has no type, only the title "that".
-    kind = field.get("type", "condition" if field.get("title") == "that" else "")
-    if isinstance(kind, list):  # several JSON types; scalars alone are shown as a string
-        return " or ".join(kind).replace("array", "list") if "array" in kind else "string"
+    is_condition = field.get("title") == "that"
+    kind = field.get("type", "condition" if is_condition else "")
+    if isinstance(kind, list):  # the field accepts several JSON types
+        if "array" not in kind:
+            return "string"  # a mix of scalar types is shown simply as a string
+        return " or ".join(kind).replace("array", "list")
     if examples := field.get("examples"):  # as in "duration (``20s``)"
         quoted_examples = ", ".join(f"``{example}``" for example in examples)
         return f"{_type_of_examples(examples) or kind} ({quoted_examples})"
@@ -106,7 +107,11 @@ def _type_of_examples(examples: list[Any]) -> str:
 
 
 def _union(names: list[str]) -> str:
-    """Join the names of alternative types, shortening node selectors and "X or list of X"."""
+    """Join the names of a field's alternative types with "or", and shorten two common cases.
+
+    A node selector stands for all the other alternatives, except that an integer is mentioned as an amount.
+    And ``["string", "list of string"]`` becomes "string, or a list of these".
+    """
     if _SELECTOR in names:
         return f"amount or {_SELECTOR}" if "integer" in names else _SELECTOR
     all_but_last = " or ".join(names[:-1])
@@ -116,14 +121,18 @@ def _union(names: list[str]) -> str:
 
 
 def _container(field: Mapping[str, Any], topics: Mapping[str, str]) -> str:
-    """Name an array or object type, together with the type of its items."""
-    items = (
+    """Name the type of a list or mapping field, such as "list of string" or "name → duration".
+
+    ``field`` is its JSON Schema. ``topics`` maps the names of nested models to their ``explain`` topics.
+    """
+    # JSON Schema has several keywords for the items of an array or object. The first schema found is used.
+    item_schemas = (
         field.get("items"),
         *field.get("prefixItems", ()),
         field.get("additionalProperties"),
         *field.get("patternProperties", {}).values(),
     )
-    item_type = next((_type_name(item, topics) for item in items if isinstance(item, dict)), "")
+    item_type = next((_type_name(item, topics) for item in item_schemas if isinstance(item, dict)), "")
     if field["type"] == "array":
         return f"list of {item_type}" if item_type else "list"
     return f"name → {item_type}" if item_type else "mapping"

@@ -107,16 +107,19 @@ class Tally:
 
 
 def tally(parts: Iterable[tuple[Stream, float, float]]) -> Tally:
-    """Count the outcomes of each stream's requests scheduled in ``[start, end)``."""
-    codes, due = Counter[int](), 0
+    """Count the outcomes of the requests that were scheduled in some periods.
+
+    Each of ``parts`` is a stream of requests, with the start and the (exclusive) end of a period.
+    """
+    outcome_counts = Counter[int]()
+    scheduled_count = 0
     for stream, start, end in parts:
-        # ``from_`` converts a time to the number of the first request scheduled at or after it.
-        first, stop = stream.from_(start), stream.from_(end)
-        codes.update(stream.outcomes[first:stop])
-        due += max(stop - first, 0)
+        first_request, stop_request = stream.from_(start), stream.from_(end)
+        outcome_counts.update(stream.outcomes[first_request:stop_request])
+        scheduled_count += max(stop_request - first_request, 0)
     # These requests have no outcome from a node, so they count as missed.
-    del codes[UNRECORDED], codes[CLIENT_FAILED]
-    return Tally(codes, due - codes.total())
+    del outcome_counts[UNRECORDED], outcome_counts[CLIENT_FAILED]
+    return Tally(outcome_counts, missed=scheduled_count - outcome_counts.total())
 
 
 @dataclass(frozen=True)
@@ -188,13 +191,15 @@ class Stream:
     def on_time(self, start: float, end: float, most_s: float) -> Iterator[tuple[Stream, float, float]]:
         """Yield (stream, start, end) for the parts of an interval in which the load generator kept up.
 
-        Periods in which it was more than ``most_s`` late, or its host was short of CPU (``busy``), are cut
-        out.
+        It did not keep up while it was more than ``most_s`` late, or while its host was short of CPU. For
+        example, if it was too late from 4 s to 6 s, the interval from 0 s to 10 s gives 0–4 s and 6–10 s.
         """
         late_spans = [
             (span_start, span_end) for span_start, span_end, delay_s in self.late if delay_s > most_s
         ]
-        for span_start, span_end in sorted(late_spans + self.busy):
+        cpu_shortage_spans = self.busy
+        # ``start`` advances past each span that is cut out.
+        for span_start, span_end in sorted(late_spans + cpu_shortage_spans):
             if span_start < end and span_end > start:
                 if span_start > start:
                     yield self, start, span_start
@@ -257,9 +262,11 @@ class NodeReadBack:
         return self.heights[index - 1] if index else self.heights[0] - 1
 
     def passed(self, more: int) -> float:
-        """Return when the block scan reached its last ``more`` heights, or -inf if it has read fewer.
+        """Return the time at which the block scan read the first of the chain's last ``more`` blocks.
 
-        Writes acknowledged before that time have had at least ``more`` blocks in which to be included.
+        For example, if the chain ends at height 100 and ``more`` is 3, that is the time at which height 98
+        was read. A write that was acknowledged earlier has had three blocks in which to be included. Return
+        -inf if the scan covers fewer than ``more`` blocks.
         """
         if not self.heights:
             return -inf

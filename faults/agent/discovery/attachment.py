@@ -136,11 +136,15 @@ class AttachedNodes:
         return changed
 
     def _parse_node(self, raw: Mapping[str, Any], taken_names: set[str]) -> Node:
-        """Build a node from its description, without locating it yet. Raises ValueError."""
-        # ``find`` says how to discover the node. An ``absent`` node, which was not created yet, may lack it.
-        # Such a node gets a placeholder container ID until a ``refind`` request.
+        """Build a node from its description in an ``attach`` request, without locating it. Raises ValueError.
+
+        The field ``find`` says how to discover the node. A node is ``absent`` if its container has not been
+        created yet, and it may then lack ``find``. ``taken_names`` are the names of the other nodes.
+        """
         undiscoverable = bool(raw.get("absent")) and "find" not in raw
-        raw = {**raw, "find": {CONTAINER: "0" * 64}} if undiscoverable else raw
+        if undiscoverable:
+            placeholder_id = "0" * 64  # until a ``refind`` request supplies the real container ID
+            raw = {**raw, "find": {CONTAINER: placeholder_id}}
         spec = _attached_spec(raw)
         if spec.name in taken_names:
             raise ValueError(f"there are two nodes named {spec.name!r}")
@@ -159,7 +163,8 @@ class AttachedNodes:
         if node.absent:
             location.addresses = (_placeholder_address(spec.name),)
         # A node is restarted by the agent (``run``), by a host command (``back``) or by its supervisor.
-        if bool(spec.run) + bool(spec.back) + spec.supervised > 1:
+        restart_method_count = bool(spec.run) + bool(spec.back) + spec.supervised
+        if restart_method_count > 1:
             raise ValueError(
                 f"{spec.name}: 'run', 'back' and 'supervised' are mutually exclusive; specify only one"
             )

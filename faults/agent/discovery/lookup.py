@@ -159,14 +159,19 @@ def command_line(pid: int) -> str:
 
 
 def _has_ancestor(pid: int, candidates: set[int], processes: Mapping[int, Member]) -> bool:
-    """Return whether any ancestor of a process is among ``candidates``."""
+    """Return whether the parent of a process, or any further ancestor, is among ``candidates``.
+
+    ``processes`` maps PIDs to processes. It is not an atomic snapshot, so its parent links may form a cycle.
+    """
     visited = {pid}
-    while (member := processes.get(pid)) and member.parent not in visited:
-        pid = member.parent
+    while True:
+        process = processes.get(pid)
+        if process is None or process.parent in visited:
+            return False
+        pid = process.parent
         if pid in candidates:
             return True
         visited.add(pid)
-    return False
 
 
 def _find_by_netns(name: str, excluded: ExcludedProcesses) -> FoundProcesses:

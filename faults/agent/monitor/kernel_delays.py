@@ -64,20 +64,27 @@ class KernelDelays:
         """The contents of ``/proc/PID/cgroup`` → the folders that they name."""
 
     def capacity(self) -> float:
-        """Return the cores that the nodes can use, given this process's CPU affinity and cgroup quotas.
+        """Return how many CPU cores are available to the nodes on this host.
 
-        The result is at least 1. The delays from a quota below one core then count as CPU shortage on the
-        host.
+        That is the number of CPUs on which this process may run, or the lowest CPU quota of its cgroups if
+        that is less. The result is at least 1, so that the delays from a smaller quota count as a CPU
+        shortage of the host.
         """
         quotas = filter(None, map(_quota, self._own_cgroups))
         return max(1.0, min([float(self._cpus), *quotas]))
 
     def host(self) -> HostDelays:
-        """Read the counters of the host and of the agent's own cgroups."""
-        throttled_s = max(map(self._throttled_s, self._own_cgroups), default=0.0)  # summed over the CPUs
+        """Read the total seconds for which the whole host has been delayed, by cause.
+
+        The causes are a CPU quota on a cgroup that contains the agent (throttling), the hypervisor (steal
+        time), and waiting for I/O or memory.
+        """
+        throttled_s = max(map(self._throttled_s, self._own_cgroups), default=0.0)
         io_s = _pressure_s(self._files.read("/proc/pressure/io"))
         memory_s = _pressure_s(self._files.read("/proc/pressure/memory"))
-        return HostDelays(throttled_s / self._cpus, _steal_s(self._files.read("/proc/stat")), io_s, memory_s)
+        steal_s = _steal_s(self._files.read("/proc/stat"))
+        # The kernel sums the throttled time over the CPUs.
+        return HostDelays(throttled=throttled_s / self._cpus, steal=steal_s, io=io_s, memory=memory_s)
 
     def node(self, pids: Iterable[int]) -> NodeDelays:
         """Read the counters of a node's processes. Processes that have exited are left out."""
@@ -150,9 +157,14 @@ class KernelDelays:
 
 def _quota(cgroup: str) -> float | None:
     """Return a cgroup's CPU limit in cores, if it has one."""
-    # cgroup v2 has both values in one file, and v1 in two. An unlimited quota is "max" or -1.
-    limit = read(cgroup + "/cpu.max").split()
-    quota, period = limit or [read(f"{cgroup}/cpu.cfs_{name}_us") for name in ("quota", "period")]
+    # The cgroup may use ``quota`` microseconds of CPU time in each ``period``.
+    cgroup_v2_limit = read(cgroup + "/cpu.max").split()
+    if cgroup_v2_limit:
+        quota, period = cgroup_v2_limit
+    else:
+        quota = read(f"{cgroup}/cpu.cfs_quota_us")
+        period = read(f"{cgroup}/cpu.cfs_period_us")
+    # An unlimited quota is "max" or -1.
     return int(quota) / int(period) if quota.isdecimal() and period.isdecimal() else None
 
 

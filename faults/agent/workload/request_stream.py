@@ -117,13 +117,18 @@ class Stream:
             return None
         acked, failures = sorted(self._acked), self._failures
         causes = _as_ranges(self._causes)
-        self._acked, self._failures, self._causes, self._reported = [], {}, {}, self.sent
+        # Start collecting for the next report.
+        self._acked, self._failures, self._causes = [], {}, {}
+        self._reported = self.sent
+        # A latency is measured from the request's scheduled time, which is ``first + number * interval``.
         first_at, interval_s = self.first, self._interval_s
+        latencies_ms = [
+            round((acked_at - first_at - number * interval_s) * 1000, 1) for number, acked_at in acked
+        ]
         return {
             "sent": self.sent,
             ACKED: number_ranges.format_ranges([number for number, _ in acked]),
-            # The latency of each acknowledged request, measured from its scheduled time.
-            "ms": [round((at - first_at - number * interval_s) * 1000, 1) for number, at in acked],
+            "ms": latencies_ms,
             **{kind: _as_ranges(numbers_by_reason) for kind, numbers_by_reason in failures.items()},
             **({"causes": causes} if failures else {}),
         }

@@ -44,17 +44,19 @@ class Retention:
     most_s: float | None = None
 
     def to_pack(self, stored: Collection[StoredRun], free: float) -> str:
-        """Return the oldest run with an uncompressed journal if space is short, otherwise "".
+        """Return the name of the run whose journal to compress next, or "" if there is none to compress.
 
-        ``free`` is the free disk space in bytes, which must fit one more trial.
+        Journals are compressed, oldest first, while space is short. That is so if the ``stored`` runs exceed
+        the size limit, or if the ``free`` bytes on the disk would not fit one more trial.
         """
-        limit = float("inf") if self.most_bytes is None else self.most_bytes
-        if sum(stored_run.size for stored_run in stored) <= limit and free >= required_bytes(stored):
+        size_limit = float("inf") if self.most_bytes is None else self.most_bytes
+        used_bytes = sum(stored_run.size for stored_run in stored)
+        if used_bytes <= size_limit and free >= required_bytes(stored):
             return ""
-        return min(
-            (stored_run.run for stored_run in stored if stored_run.size and not stored_run.is_packed),
-            default="",
-        )
+        uncompressed_names = [
+            stored_run.run for stored_run in stored if stored_run.size and not stored_run.is_packed
+        ]
+        return min(uncompressed_names, default="")  # a name starts with the run's timestamp
 
     def to_drop(self, stored: Iterable[StoredRun], now: datetime) -> list[str]:
         """Return the runs to prune: all expired ones, then enough to meet the size limit.

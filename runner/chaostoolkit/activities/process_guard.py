@@ -189,17 +189,15 @@ class _Guard:
         return response
 
     def _poll(self, within_s: float, *extra_fds: int) -> set[int]:
-        """Wait up to ``within_s``, read the worker's result and output, and return the ready descriptors.
+        """Wait up to ``within_s`` for a descriptor to become readable, and return all that are.
 
-        The server's liveness pipe and ``extra_fds`` are polled too, but not read. At EOF, the descriptor of
-        the result or output pipe is set to -1, so that it is no longer polled.
+        Any data in the worker's result and output pipes is read here. The server's liveness pipe and
+        ``extra_fds`` are only watched, and the caller must handle them.
         """
         poll = select.poll()
-        for descriptor in (
-            self._liveness_fd,
-            *extra_fds,
-            *(fd for fd in (self._result_fd, self._output_fd) if fd >= 0),
-        ):
+        # The descriptor of a worker's pipe is set to -1 below, once the pipe has reached EOF.
+        open_worker_pipes = [fd for fd in (self._result_fd, self._output_fd) if fd >= 0]
+        for descriptor in (self._liveness_fd, *extra_fds, *open_worker_pipes):
             poll.register(descriptor, select.POLLIN)
         ready = {fd for fd, _ in poll.poll(math.ceil(within_s * 1000))}
         if self._result_fd in ready:

@@ -101,7 +101,11 @@ class _Export:
     """The steps that start only when the method reaches them."""
 
     def __post_init__(self) -> None:
-        """Derive the remaining fields from the scenario, and omit the abort rules that name a step."""
+        """Prepare the configuration, the secrets and the scenario data from which the experiment is built.
+
+        Only the timeline and the expectations may name steps, because the rest of the scenario is exported
+        without the steps. Definitions that name a step are therefore inlined, and such abort rules omitted.
+        """
         toolkit_section = self.scenario.resolved.get("chaostoolkit") or {}
         configuration = {**self._parameters(), **toolkit_section.get("configuration", {})}
         context = {"configuration": configuration, "secrets": toolkit_section.get("secrets")}
@@ -111,6 +115,10 @@ class _Export:
         )
         steps = {step.name for step in self.scenario.timeline}
         self.resolved = inline_definitions(self.scenario.resolved, steps)
+        self._omit_abort_rules_naming(steps)
+
+    def _omit_abort_rules_naming(self, steps: set[str]) -> None:
+        """Remove the abort rules whose condition names one of these steps, and record each omission."""
         for number, rule in enumerate(self.resolved.get("abort", ()), 1):
             if mentions(rule.get("when"), steps):
                 self.omit(f"abort rule {number}", "it names a step; select its nodes by name or group")
@@ -121,9 +129,10 @@ class _Export:
         self.left_out.append(Omission(label, why))
 
     def _parameters(self) -> dict[str, Any]:
-        """Return the scenario parameters that its Chaos Toolkit parts use as variables.
+        """Return the scenario's parameters that stay adjustable in the exported experiment.
 
-        The values of the others are already inlined, so each of those is recorded as an omission.
+        Those are the parameters that an embedded Chaos Toolkit part uses as a variable. Every other parameter
+        has already been replaced by its value, which is recorded as an omission.
         """
         used = set(variables(self.scenario.resolved))
         for name, value in self.scenario.parameters.items():
@@ -132,20 +141,25 @@ class _Export:
         return {name: value for name, value in self.scenario.parameters.items() if name in used}
 
     def control(self) -> dict[str, Any]:
-        """Build the control, which holds the resolved scenario without timeline or expectations.
+        """Build the Chaos Toolkit control (a plug-in) through which Seatrial takes part in the experiment.
 
-        ``self.shared_sections`` holds the configuration and secrets, which the scenario's Chaos Toolkit
-        probes need.
+        Its argument is the scenario without the timeline and the expectations. Those are exported separately,
+        as the experiment's method and probes.
         """
         excluded = ("timeline", "expect", "about", "chaostoolkit", "resolved")
-        embedded = {k: v for k, v in self.resolved.items() if k not in excluded}
-        providers = [probe["provider"] for probe in _probes(self.scenario.resolved)]
-        if self.shared_sections and providers:
+        embedded = {key: value for key, value in self.resolved.items() if key not in excluded}
+
+        # The scenario's own Chaos Toolkit probes need the configuration and secrets.
+        probe_providers = [probe["provider"] for probe in _probes(self.scenario.resolved)]
+        if self.shared_sections and probe_providers:
             embedded["chaostoolkit"] = self.shared_sections
-        folder = self.scenario.folder
+
         # Relative paths and local modules can be resolved only from the scenario's folder.
-        if _keys(embedded["network"]) & _PATH_KEYS or any(_is_local(each, folder) for each in providers):
+        folder = self.scenario.folder
+        network_has_paths = bool(_keys(embedded["network"]) & _PATH_KEYS)
+        if network_has_paths or any(_is_local(probe_provider, folder) for probe_provider in probe_providers):
             embedded["resolved"] = {"folder": folder}
+
         provider = {"type": "python", "module": f"{MODULES}.controls", "arguments": {"scenario": embedded}}
         return {"name": "seatrial", "provider": provider}
 
@@ -163,58 +177,70 @@ class _Export:
                 )
                 self.omit(f"expectation '{expectation.name}'", reason)
             else:
-                arguments = self._escape_dollars(unescape_dollars(fields))
+                # A scenario always writes a literal ``$`` as ``$$``, but an experiment only sometimes does.
+                literal_fields = unescape_dollars(fields)
+                arguments = self._escape_dollars(literal_fields)
                 yield seatrial_activity(
                     "probe", expectation.name, "probes.expect", arguments, tolerance=TOLERANCE
                 )
 
     def method(self) -> Iterator[dict[str, Any]]:
-        """Yield the timeline's steps as activities, in start order.
+        """Yield the timeline's steps, in start order, as the activities of the experiment's method.
 
-        Seatrial's actions start at their scheduled times and return once the fault is active. Third-party
-        activities and their dependents start when the method reaches them, so pauses provide their timing.
+        Chaos Toolkit runs these activities one after another. Most are Seatrial actions, which Seatrial
+        schedules itself, so they start on time. A third-party activity starts only when the method reaches
+        it, and so may a step that is timed relative to one. These *sequential* steps are timed by a pause
+        before them.
         """
         names = (step.name for step in self.scenario.timeline)
         raw = dict(zip(names, self.resolved.get("timeline", ()), strict=True))
         previous_start_s, previous_step = 0.0, ""
-        unbounded_step = ""  # the last third-party activity, of unknown duration, that later steps wait for
+        last_third_party_step = ""  # since the last step that Seatrial schedules
         for start_s, step in in_order(self.scenario):
-            if (schedule_fields := self._schedule_fields(step)) is not None:  # Seatrial can schedule it
+            schedule_fields = self._schedule_fields(step)
+            if schedule_fields is not None:  # Seatrial can schedule the step
                 func, arguments = arguments_of({**raw[step.name], **schedule_fields, "name": step.name})
                 yield seatrial_activity(
                     "action", step.name, f"actions.{func}", self._escape_dollars(arguments)
                 )
-                unbounded_step = ""
+                last_third_party_step = ""
             else:
                 self.sequential_steps.add(step.name)
-                self._note_inexact_start(step, previous_step=previous_step, unbounded_step=unbounded_step)
+                self._note_inexact_start(
+                    step, previous_step=previous_step, last_third_party_step=last_third_party_step
+                )
                 yield self._sequential_activity(step, raw[step.name], start_s - previous_start_s)
                 if step.name in self.third_party_steps:
-                    unbounded_step = step.name
+                    last_third_party_step = step.name
             previous_start_s, previous_step = start_s, step.name
 
-    def _note_inexact_start(self, step: Step, *, previous_step: str, unbounded_step: str) -> None:
-        """Record an omission if a third-party activity of unknown duration makes a step's start inexact.
+    def _note_inexact_start(self, step: Step, *, previous_step: str, last_third_party_step: str) -> None:
+        """Record an omission if a step that is timed by a pause may not start exactly on time.
 
-        ``previous_step`` names the step before it in the method. ``unbounded_step`` names the last
-        third-party activity since a step that Seatrial schedules, or is empty.
+        The cause is always a third-party activity, because its duration is unknown. ``previous_step`` is the
+        step directly before this one in the method. ``last_third_party_step`` is the latest third-party
+        activity, or "" if there is none since the last step that Seatrial schedules.
         """
         awaited_step = step.at.name if step.at is not None and step.at.anchor == "end" else ""
         if awaited_step in self.third_party_steps:
-            # The method waits for an activity's end only if it is the previous step.
-            uncertain_step = awaited_step if awaited_step != previous_step else ""
+            if awaited_step == previous_step:
+                return  # the pause begins exactly when the awaited activity ends
+            uncertain_step = awaited_step
         else:
-            # The pause before the step may follow an activity of unknown duration.
-            uncertain_step = unbounded_step
+            # The pause begins only after that activity has ended, however long it takes.
+            uncertain_step = last_third_party_step
         if uncertain_step:
             self.omit(f"exact start time of '{step.name}'", f"the duration of '{uncertain_step}' is unknown")
 
     def _schedule_fields(self, step: Step) -> dict[str, Any] | None:
-        """Return the fields to override so that Seatrial can schedule a step in advance; None if it cannot.
+        """Decide whether Seatrial can schedule a step in advance, and with which changes to its fields.
 
-        Chaos Toolkit runs third-party activities itself, when its method reaches them. Those, and the steps
-        that must wait for them, are the ``sequential_steps``. A step that is timed relative to a sequential
-        step can be scheduled only if its ``at`` can be rewritten relative to something else.
+        Return an empty dict if the step needs no change, ``{"at": …}`` if its start time must be rewritten,
+        and None if it cannot be scheduled.
+
+        Seatrial cannot schedule a third-party activity, which starts when Chaos Toolkit reaches it. Nor can
+        it count from a step that starts in that way (one of the ``sequential_steps``). It then tries to count
+        from that step's own anchor: ``b + 2s`` becomes ``a + 5s`` if ``b`` starts at ``a + 3s``.
         """
         if step.name in self.third_party_steps:
             return None
@@ -225,9 +251,10 @@ class _Export:
         ):
             return {}
         anchor_step = next(s for s in self.scenario.timeline if s.name == step.at.name)
-        # For example, ``b + 2s`` becomes ``a + 5s`` if the anchor step ``b`` starts at ``a + 3s``.
-        start = without(step, anchor_step)
-        return None if start is None or start.name in self.sequential_steps else {"at": str(start)}
+        rewritten_start = without(step, anchor_step)
+        if rewritten_start is None or rewritten_start.name in self.sequential_steps:
+            return None
+        return {"at": str(rewritten_start)}
 
     def _sequential_activity(self, step: Step, raw: Mapping[str, Any], wait_s: float) -> dict[str, Any]:
         """Build the activity for a step that starts ``wait_s`` seconds after the method reaches it.
@@ -264,14 +291,18 @@ class _Export:
             self.omit(f"module '{provider['module']}' of {label}", why)
 
     def _escape_dollars(self, arguments: Any) -> Any:
-        """Escape ``$`` if there are configuration or secrets, which enable substitution."""
+        """Protect the strings nested in an activity's arguments from Chaos Toolkit's variable substitution.
+
+        Each ``$`` becomes ``$$``. Chaos Toolkit substitutes variables only if the experiment has a
+        configuration or secrets (``shared_sections``), so without those the strings are unchanged.
+        """
         if isinstance(arguments, Mapping):
             return {k: self._escape_dollars(v) for k, v in arguments.items()}
         if isinstance(arguments, list):
             return [self._escape_dollars(v) for v in arguments]
-        return (
-            arguments.replace("$", "$$") if self.shared_sections and isinstance(arguments, str) else arguments
-        )
+        if self.shared_sections and isinstance(arguments, str):
+            return arguments.replace("$", "$$")
+        return arguments
 
 
 def _local_module_path(module: str, folder: str) -> str:
@@ -310,7 +341,13 @@ def _is_local(provider: Mapping[str, Any], folder: str) -> bool:
 
 
 def _keys(raw: Any) -> set[str]:
-    """Return all keys nested in part of a scenario."""
+    """Return the keys of all mappings, at any depth, in part of a scenario."""
+    keys: set[str] = set()
     if isinstance(raw, Mapping):
-        return {str(k) for k in raw}.union(*map(_keys, raw.values()))
-    return set().union(*map(_keys, raw)) if isinstance(raw, list | tuple) else set()
+        for key, value in raw.items():
+            keys.add(str(key))
+            keys |= _keys(value)
+    elif isinstance(raw, list | tuple):
+        for item in raw:
+            keys |= _keys(item)
+    return keys

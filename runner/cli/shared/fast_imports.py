@@ -14,10 +14,12 @@ _RARELY_CALLED = frozenset({"__repr__", "__eq__", "__hash__", "__setattr__", "__
 
 @contextmanager
 def lazy_dataclass_methods() -> Iterator[None]:
-    """Compile the generated methods of new dataclasses on their first call.
+    """Make the dataclasses that are defined in the ``with`` block cheaper to import.
 
-    Python 3.11 and 3.12 compile each method separately in ``dataclasses._create_fn``, which takes a sixth of
-    the command's time. Later versions compile them together, and are left alone.
+    Python 3.11 and 3.12 compile each generated method separately, in ``dataclasses._create_fn``. That takes a
+    sixth of the time of ``seatrial check``. The function is therefore patched, so that rarely used methods
+    such as ``__repr__`` are compiled only on their first call. Later Python versions compile all methods
+    together, and need no patch.
     """
     if sys.version_info >= (3, 13):
         yield
@@ -25,13 +27,14 @@ def lazy_dataclass_methods() -> Iterator[None]:
     create = vars(dataclasses)["_create_fn"]
 
     def create_lazily(name: str, *source: Any, **options: Any) -> Callable[..., Any]:
-        compiled: Callable[[], Callable[..., Any]] = cache(lambda: create(name, *source, **options))
+        """Return a stub that compiles a rarely used method when called. Compile any other method now."""
+        compile_once: Callable[[], Callable[..., Any]] = cache(lambda: create(name, *source, **options))
 
         def method(*arguments: Any) -> Any:
-            return compiled()(*arguments)
+            return compile_once()(*arguments)
 
         method.__name__ = name
-        return method if name in _RARELY_CALLED else compiled()
+        return method if name in _RARELY_CALLED else compile_once()
 
     vars(dataclasses)["_create_fn"] = create_lazily
     try:

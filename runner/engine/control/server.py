@@ -76,13 +76,18 @@ class ControlServer:
             connection.sendall(json.dumps(reply).encode() + b"\n")
 
     def _hold_session(self, connection: socket.socket, reply: Mapping[str, Any]) -> Mapping[str, Any]:
-        """Confirm a session, wait for the client's EOF, and return the reply to ``leave``."""
+        """Keep a client's session open until the client stops sending, and then end the session.
+
+        ``reply`` is the confirmation that opens the session, and is sent first. At EOF or on a socket error,
+        a ``leave`` request withdraws the session's steps. Return the reply to that request.
+        """
         with contextlib.suppress(OSError):
             connection.sendall(json.dumps(reply).encode() + b"\n")
             connection.settimeout(None)
             while connection.recv(1 << 16):
                 pass
-        return self._await_reply({"do": "leave", "whose": reply["whose"]})
+        session_id = reply["whose"]
+        return self._await_reply({"do": "leave", "whose": session_id})
 
     def _await_reply(self, message: Mapping[str, Any]) -> Mapping[str, Any]:
         """Queue a request for the event loop and wait for its reply."""

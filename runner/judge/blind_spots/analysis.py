@@ -37,10 +37,14 @@ REQUESTS_PER_UNIT = 20
 def with_blind_spots(
     verdict: Verdict, scenario: Scenario, journal: Iterable[Event], *, requested: bool = False
 ) -> Verdict:
-    """Return a held verdict with its blind spots, and any other verdict unchanged.
+    """Add to a held verdict the defects that its scenario would have missed, and those it would have caught.
 
-    ``journal`` is read from its start. A large run is skipped unless ``requested``. The limit counts work,
-    not time, so the same journal always gives the same result.
+    Any other verdict is returned unchanged. The analysis inserts (plants) each defect into the run's
+    ``journal``, and judges that again. Each such judgement is a replay.
+
+    Replays are expensive, so the analysis is skipped if their number times the journal's size exceeds
+    ``BUDGET``. If the user ``requested`` the analysis, there is no limit. The limit counts work, not time, so
+    the same journal always gives the same result.
     """
     if verdict.verdict != "held":
         return verdict
@@ -64,10 +68,11 @@ def with_blind_spots(
 
 
 def _read(journal: Iterable[Event], limit: float) -> tuple[Events, float]:
-    """Return the events up to the end of the run, and their size. Raise OverBudgetError above ``limit``.
+    """Read the journal up to the end of the run, and return its events and its size.
 
-    The size estimates the work of one replay. It counts one unit for each event, for each node in a sample,
-    and for every ``REQUESTS_PER_UNIT`` requests of a workload.
+    The size estimates the work of judging the journal once. It counts one unit for each event, for each node
+    in a sample, and for every ``REQUESTS_PER_UNIT`` requests of a workload. Read-back events add a little
+    more. Raise OverBudgetError as soon as the size exceeds ``limit``.
     """
     events, size, node_count = [], 0.0, 0
     for event in journal:
@@ -81,9 +86,9 @@ def _read(journal: Iterable[Event], limit: float) -> tuple[Events, float]:
             # ``ms`` lists the requests' latencies.
             request_count = sum(len(outcomes.get("ms", ())) for outcomes in event["nodes"].values())
             size += request_count / REQUESTS_PER_UNIT
-        # A read-back event adds half a unit for each request stream in which it found keys.
-        elif event["event"] in ("found", "read"):
-            size += len(event.get("of") or event.get("there") or ()) / 2
+        elif event["event"] in ("found", "read"):  # the two kinds of read-back event
+            streams_with_found_keys = event.get("of") or event.get("there") or ()
+            size += len(streams_with_found_keys) / 2
         # A network with very many nodes is rejected at the header, before its samples are read.
         if max(size, node_count * MIN_REPLAYS) > limit:
             raise OverBudgetError
@@ -133,77 +138,87 @@ class Analysis:
         """The sampled facts whose values are blocks, that is, [height, hash] pairs."""
 
     def examine(self, defect: Defect) -> list[BlindSpot | CaughtDefect]:
-        """Plant a defect in each period of the run, and report where it is caught and where it is missed.
+        """Report in which periods of the run, and at which nodes, the scenario would have caught a defect.
 
-        Return one entry for each period, or one for the whole run if all periods are alike.
+        A period is a part of the run, such as the time during or after a fault. Each period gets a
+        CaughtDefect if the defect is always caught in it, and otherwise a BlindSpot. If all periods have the
+        same result, a single entry stands for the whole run.
         """
         attempts = [attempt for attempt in self._attempts(defect) if attempt.outcome.result != "impossible"]
         if attempts and all(attempt.outcome.result == "caught" for attempt in attempts):
             return [CaughtDefect(defect, ALWAYS)]
         blind_spot = self._whole_run_blind_spot(defect, attempts)
-        period_names = dict.fromkeys(
-            attempt.onset.period.name for attempt in sorted(attempts, key=_period_start)
-        )
-        # Per period, the nodes at which the defect is not caught: None for no node, and empty for all.
+
+        attempts_by_period: dict[str, list[Attempt]] = {}
+        for attempt in sorted(attempts, key=_period_start):
+            attempts_by_period.setdefault(attempt.onset.period.name, []).append(attempt)
+        # The nodes at which the defect is not caught. None means no node, and an empty tuple every node.
         blind_nodes_by_period = {
-            period_name: self._blind_nodes(
-                [attempt for attempt in attempts if attempt.onset.period.name == period_name]
-            )
-            for period_name in period_names
+            period: self._blind_nodes(period_attempts)
+            for period, period_attempts in attempts_by_period.items()
         }
+
         distinct_results = set(blind_nodes_by_period.values())
         if len(distinct_results) <= 1:  # all periods are alike
             blind_nodes = next(iter(distinct_results), None)
             return [replace(blind_spot, nodes=blind_nodes or ())]
-        return [
-            CaughtDefect(defect, period_name)
-            if nodes is None
-            else replace(blind_spot, period=period_name, nodes=nodes)
-            for period_name, nodes in blind_nodes_by_period.items()
-        ]
+        entries: list[BlindSpot | CaughtDefect] = []
+        for period, nodes in blind_nodes_by_period.items():
+            if nodes is None:
+                entries.append(CaughtDefect(defect, period))
+            else:
+                entries.append(replace(blind_spot, period=period, nodes=nodes))
+        return entries
 
     def _whole_run_blind_spot(self, defect: Defect, attempts: list[Attempt]) -> BlindSpot:
         """Return the blind spot of a defect that is not always caught, with the advice on how to catch it.
 
-        The defect was either planted and missed in some of the ``attempts``, or nothing observes it.
+        ``attempts`` are the results of inserting (planting) the defect into the journal. If the expectations
+        missed it in one of them, the advice is to add an expectation. Otherwise the defect would leave no
+        trace in the journal, and its blind spot has the cause "unobserved".
         """
         missed = [attempt for attempt in attempts if attempt.outcome.result == "missed"]
         if missed:
             latest_miss = max(missed, key=lambda attempt: attempt.onset.at)
             return BlindSpot(defect, ALWAYS, self._remedy(defect, latest_miss))
-        # Without any attempt, the defect could not be planted even in the blocks or heights that the nodes do
-        # report, which needs a different remedy.
+        # The usual advice is to observe more. But if the defect could never be planted although the nodes
+        # report blocks or heights, the advice may be to let the chain grow.
+        was_never_planted = not attempts
         remedy = remedies.for_unobserved(
             defect,
             self._index,
-            has_chain=not attempts and bool(self._block_facts),
-            has_height=not attempts and self._has_height,
+            has_chain=was_never_planted and bool(self._block_facts),
+            has_height=was_never_planted and self._has_height,
         )
         return BlindSpot(defect, ALWAYS, remedy, cause="unobserved")
 
     def _blind_nodes(self, attempts: list[Attempt]) -> tuple[str, ...] | None:
-        """Return the nodes at which some of these attempts were not caught, in network order.
+        """Return the nodes at which a planted defect went undetected, as the value for ``BlindSpot.nodes``.
 
-        Return None if every attempt was caught. If all attempted nodes are affected, return an empty tuple,
-        which is how ``BlindSpot.nodes`` says "at every node".
+        There are three results: None if all ``attempts`` were caught, an empty tuple ("at every node") if the
+        defect went undetected at all the nodes that were tried, and otherwise those nodes in network order.
         """
         blind = {node for attempt in attempts if attempt.outcome.result != "caught" for node in attempt.nodes}
         if not blind:
             return None
-        if blind == {node for attempt in attempts for node in attempt.nodes}:
+        tried = {node for attempt in attempts for node in attempt.nodes}
+        if blind == tried:
             return ()
         return tuple(node.name for node in self._index.nodes if node.name in blind)
 
     def _attempts(self, defect: Defect) -> Iterator[Attempt]:
-        """Plant a defect at one node of each class of equivalent nodes; yield each onset time's outcome.
+        """Insert (plant) a defect into the journal at various nodes and times, and yield each outcome.
 
-        A momentary defect is planted only at times when the node is running. A lost write is tried for each
-        workload that is read back.
+        Nodes that the scenario treats alike form a class, and only the first node of each class is tried. An
+        onset is a time at which the defect begins. A momentary defect (a crash or a rollback) can begin only
+        while the node is running. A lost write is tried once for each workload that is read back.
         """
         is_momentary = defect in MOMENTARY
         stall_s = self._stall_s if defect in ("halt", "stuck_node") else MIN_STALL_S
         onsets = onsets_of(self._index, self._periods, is_permanent=not is_momentary, stall_s=stall_s)
-        loads = [name for name, load in self._index.loads.items() if load.readers and defect == "lost_write"]
+        loads: list[str] = []
+        if defect == "lost_write":
+            loads = [name for name, workload in self._index.loads.items() if workload.readers]
         for load in loads or (None,):  # None: a single pass that concerns no workload
             search = Search(self._replays, defect, has_finality="finalized" in self._block_facts, load=load)
             for nodes in self._eligible_classes(defect, load):
@@ -217,12 +232,14 @@ class Analysis:
                     yield Attempt(nodes, load, onset, outcome)
 
     def _eligible_classes(self, defect: Defect, load: str | None) -> list[tuple[str, ...]]:
-        """Return the classes of equivalent nodes to plant a defect in, without the nodes that cannot have it.
+        """Return the classes of nodes in which a defect is worth trying.
 
-        ``load`` names the workload of a lost write.
+        A class consists of nodes that the scenario treats alike. Nodes that cannot have the defect are
+        removed from their class. If the defect is a lost write, ``load`` names its workload.
         """
         # A permanent defect is planted only at nodes that run until the end.
-        classes = [nodes for nodes in self._classes if defect in MOMENTARY or nodes[0] in self._lasting]
+        is_momentary = defect in MOMENTARY
+        classes = [nodes for nodes in self._classes if is_momentary or nodes[0] in self._lasting]
         exempt = self._exempt(defect, load)
         without_exempt = [tuple(node for node in nodes if node not in exempt) for nodes in classes]
         eligible = [nodes for nodes in without_exempt if nodes]
@@ -230,20 +247,23 @@ class Analysis:
         return eligible[:1] if defect == "halt" else eligible
 
     def _exempt(self, defect: Defect, load: str | None) -> frozenset[str]:
-        """Return the nodes at which a defect cannot be planted, because a partner client has that role.
+        """Return the nodes that cannot have a defect, because it concerns the job of one of their partners.
 
-        Partners are the clients of one participant. Only some of them hold the chain, the peers or the writes
-        of the workload ``load``, but each can crash or fall silent.
+        Partners are the nodes of one participant, such as a beacon node and its validator client. For
+        example, the validator client has no chain, so it cannot fork. Any node can crash or fall silent. If
+        the defect is a lost write, ``load`` names its workload.
         """
         layers = self._replays.layers
         if defect == "lost_write":
+            # A write can be lost only where it is read back, and not at the partners of those nodes.
             readers = self._index.loads[load].readers if load else ()
             partners = frozenset(partner for node in readers for partner in layers.partners(node))
             return partners.difference(readers)
         if defect in ("crash", "silence"):
             return frozenset()
-        # The empty fact name stands for the observed connection graph.
-        return layers.exempt("" if defect == "lost_connections" else "height")
+        if defect == "lost_connections":
+            return layers.exempt("")  # the nodes that are not part of the peer graph
+        return layers.exempt("height")  # the nodes that report no height, but have a partner that does
 
     def _is_running(self, node: str, onset: Onset) -> bool:
         return self._index.model_timeline.status(onset.at, node) == "running"

@@ -13,25 +13,32 @@ EMPTY_DISK_SUFFICES = frozenset({"churn"})
 
 
 def wipe_evidence(index: JournalIndex, occurrence: Occurrence) -> tuple[Evidence, ...]:
-    """Return evidence of whether the disks that a fault occurrence should wipe were wiped.
+    """Return one piece of evidence for each disk wipe that was attempted for a fault occurrence.
 
-    Journals that predate this check have none.
+    A journaled wipe is attributed to the occurrence by its node and time. The occurrence must restart that
+    node, and the wipe must come before the next fault that does so. Old journals record no wipes.
     """
     # A disk may be observed a few seconds after the fault's end, when its node restarts.
     restart_allowance_s = 5.0  # in addition to one sampling interval, ``index.every()``
-    end = inf if occurrence.end is None else occurrence.end + index.every() + restart_allowance_s
-    return tuple(
-        Evidence(
-            what=f"disk of {event['node']}",
-            expected="wiped",
-            seen=str(event.get("why") or ("wiped" if event.get("gone") else "not wiped")),
-            at_s=float(event["t"]),
-            agrees=event.get("gone"),  # whether all the node's data is gone
-        )
-        for event in index.wipes
-        if _restarts(occurrence, event["node"])
-        and occurrence.start <= event["t"] <= min(end, _next_restart(index, occurrence, event["node"]))
-    )
+    deadline = inf if occurrence.end is None else occurrence.end + index.every() + restart_allowance_s
+    evidence: list[Evidence] = []
+    for wipe in index.wipes:
+        node = wipe["node"]
+        if not _restarts(occurrence, node):
+            continue
+        if occurrence.start <= wipe["t"] <= min(deadline, _next_restart(index, occurrence, node)):
+            is_data_gone = wipe.get("gone")  # None if unknown
+            finding = str(wipe.get("why") or ("wiped" if is_data_gone else "not wiped"))
+            evidence.append(
+                Evidence(
+                    what=f"disk of {node}",
+                    expected="wiped",
+                    seen=finding,
+                    at_s=float(wipe["t"]),
+                    agrees=is_data_gone,
+                )
+            )
+    return tuple(evidence)
 
 
 def _restarts(occurrence: Occurrence, node: str) -> bool:
@@ -40,18 +47,25 @@ def _restarts(occurrence: Occurrence, node: str) -> bool:
 
 
 def _next_restart(index: JournalIndex, occurrence: Occurrence, node: str) -> float:
-    """Return the start of the next fault that restarts the node, to which any later wipe belongs."""
-    later_occurrences = (
-        other
+    """Return the start of the first fault after this occurrence that restarts the node; inf if none does.
+
+    A wipe of the node's disk after that time belongs to that fault, and not to this occurrence.
+    """
+    if occurrence.end is None:
+        return inf
+    restart_times = [
+        other.start
         for other in index.occurrences.values()
-        if occurrence.end is not None and other.start > occurrence.end
-    )
-    return min((other.start for other in later_occurrences if _restarts(other, node)), default=inf)
+        if other.start > occurrence.end and _restarts(other, node)
+    ]
+    return min(restart_times, default=inf)
 
 
 def unverified_wipe(occurrence: Occurrence, evidence: tuple[Evidence, ...]) -> str:
-    """Return the reason why a required wipe is unverified, or an empty string."""
-    unverified = [
-        item for item in evidence if item.agrees is None and occurrence.kind not in EMPTY_DISK_SUFFICES
-    ]
-    return f"{unverified[0].what}: {unverified[0].seen}" if unverified else ""
+    """Describe the first disk for which ``evidence`` neither proves nor disproves a wipe; "" if none."""
+    if occurrence.kind in EMPTY_DISK_SUFFICES:  # such a fault needs no proof that data was deleted
+        return ""
+    for item in evidence:
+        if item.agrees is None:
+            return f"{item.what}: {item.seen}"
+    return ""

@@ -227,14 +227,13 @@ def _check_samples(
     or None. A sample in any interval of the occurrence counts as having sampled the node, because a single
     interval of a flapping fault can be too short to be sampled.
     """
-    # Use only samples that were taken well within a period in which the model has the node down or paused.
-    samples = [
-        (sample.t, sample.state)
-        for sample in index.process_samples(node)
-        if index.model_timeline.status(sample.t - TOLERANCE_S, node)
-        == index.model_timeline.status(sample.t + TOLERANCE_S, node)
-        == claim
-    ]
+    samples: list[tuple[float, str]] = []
+    for sample in index.process_samples(node):
+        # A sample close to the start or end of the fault could show either state, so it is not used.
+        planned_before = index.model_timeline.status(sample.t - TOLERANCE_S, node)
+        planned_after = index.model_timeline.status(sample.t + TOLERANCE_S, node)
+        if planned_before == planned_after == claim:
+            samples.append((sample.t, sample.state))
     contradiction = _first_contradiction(index, node, claim, samples, start, end)
     was_sampled = any(
         interval.start <= t and (interval.end is None or t <= interval.end)
@@ -308,42 +307,44 @@ def _was_faulted_again(
 
 
 def _vanished(index: JournalIndex, node: str, t: float, state: str, claim: ProcessClaim) -> bool:
-    """Check whether a paused node had no process at ``t`` although no exit was reported."""
+    """Return whether a paused node lost its processes without any report of an exit or a kill.
+
+    ``state`` is the node's process state in the sample at ``t``, and "none" means that it had no process.
+    Such a sample contradicts a pause, unless a report explains it.
+    """
     if claim != "paused" or state != "none":
         return False
-    # No exit was reported if the node's latest start or exit event is a start, or if it has none.
-    earlier_kinds = [
-        event["event"]
-        for event in index.lifecycle_events
-        if event.get("node") == node and event["t"] <= t + TOLERANCE_S
-    ]
-    latest_kind = next(
-        (kind for kind in reversed(earlier_kinds) if kind in ("started", "exited", "down")), None
-    )
-    return latest_kind in ("started", None)
+    was_reported_gone = False
+    for event in index.lifecycle_events:
+        if event.get("node") == node and event["t"] <= t + TOLERANCE_S:
+            if event["event"] in ("exited", "down"):
+                was_reported_gone = True
+            elif event["event"] == "started":
+                was_reported_gone = False
+    return not was_reported_gone
 
 
 def _had_exited(index: JournalIndex, event: LifeEvent, claim: ProcessClaim) -> bool:
-    """Check whether the node had already exited by itself, so that the fault proves nothing.
+    """Return whether a node had already exited by itself when the agent tried to kill or pause it.
 
-    An exit caused by another fault, including a restart, does not count.
+    The fault then proves nothing. ``event`` is the agent's report of the kill or pause. An exit that another
+    fault caused, such as a restart, is expected and does not count.
     """
-    # The event lists the processes that were killed (``gone``) or paused (``pids``).
-    if event.get("gone" if claim == "down" else "pids"):
+    affected_pids = event.get("gone" if claim == "down" else "pids")
+    if affected_pids:
         return False
     earlier_events = [
         earlier
         for earlier in index.lifecycle_events
         if earlier.get("node") == event.get("node") and earlier["t"] <= event["t"]
     ]
-    last_start_or_exit = next(
-        (earlier for earlier in reversed(earlier_events) if earlier["event"] in ("started", "exited")), None
-    )
-    return (
-        last_start_or_exit is not None
-        and last_start_or_exit["event"] == "exited"
-        and last_start_or_exit.get("expected") is False
-    )
+    # The node's latest start or exit decides.
+    for earlier in reversed(earlier_events):
+        if earlier["event"] == "started":
+            return False
+        if earlier["event"] == "exited":
+            return earlier.get("expected") is False
+    return False
 
 
 def _was_already_stopped(index: JournalIndex, node: str, claim: ProcessClaim, start: float) -> bool:
@@ -377,23 +378,28 @@ def _premature_return(
 def _verify_heal(
     index: JournalIndex, nodes: list[str], claim: ProcessClaim, start: float, end: float
 ) -> tuple[bool | None, float | None, str]:
-    """Check that the nodes run again after a fault that lasted from ``start`` to ``end``.
+    """Check that killed or paused nodes run again after a fault that lasted from ``start`` to ``end``.
 
-    Return whether they do (None if unknown), the time of the heal, and the problem if there is one. Without
-    later samples, the agent's report is accepted. A node that another fault keeps down or paused is checked
-    once that fault ends.
+    Return three values: whether they do (None if unknown), the time of the heal, and the problem or "".
+
+    The agent must report that each node runs again, and the next sample, if any, must not contradict that. If
+    another fault keeps a node down or paused, the node is due to run only when that fault ends.
     """
     due_times = {node: _due_to_run_at(index, node, end) for node in nodes}
     if not nodes or None in due_times.values():
         return None, None, "another fault keeps the targets down or paused"
-    # Node → the time at which it ran again, or None. An expired lease may have restored it early.
-    resume_times = {
-        node: _resumed_at(index, node, claim, end, due=float(due_at or end))
-        or _restored_early(index, node, claim, start, due=due_at)
-        for node, due_at in due_times.items()
-    }
-    resumed = {node: t for node, t in resume_times.items() if t is not None}
-    not_resumed = [node for node in resume_times if node not in resumed]
+
+    resumed: dict[str, float] = {}  # node → the time at which it ran again
+    not_resumed: list[str] = []
+    for node, due_at in due_times.items():
+        reported_at = _resumed_at(index, node, claim, end, due=float(due_at or end))
+        # An expired lease may have restored the node before it was due.
+        resumed_at = reported_at or _restored_early(index, node, claim, start, due=due_at)
+        if resumed_at is None:
+            not_resumed.append(node)
+        else:
+            resumed[node] = resumed_at
+
     for node, t in resumed.items():
         if reason := _heal_contradiction(index, node, claim, start, t):
             return False, None, f"{node} was reported to run again, but {reason}"
@@ -412,19 +418,20 @@ def _verify_heal(
 
 
 def _heal_contradiction(index: JournalIndex, node: str, claim: ProcessClaim, start: float, t: float) -> str:
-    """Describe how the first sample after ``t`` contradicts the report at ``t`` that a node runs again.
+    """Describe how the next sample contradicts the agent's report that a node runs again; "" if it does not.
 
-    ``start`` is the start of the fault. Return an empty string if the sample agrees, if there is none, or if
-    another fault has stopped the node by then.
+    The agent made the report at ``t``, and the fault began at ``start``. There is no contradiction without a
+    later sample, or if another fault has stopped the node by the time of that sample.
     """
     sample = first_sample_after(index, node, t)
     if sample is None or index.model_timeline.status(sample.t, node) != "running":
         return ""
     if claim == "down":
-        # Only the absence of any process (the state "none") contradicts the heal. A surviving pre-fault
-        # process also fails this check, but then the node was never down, and nothing needs healing.
         has_new_processes, finding = verify_new_processes(index, node, start, t)
-        return finding if has_new_processes is False and sample.state == "none" else ""
+        # A node may lack new processes because an old one survived the kill. That disproves the kill, but
+        # not the heal. The heal has failed only if the node has no process at all.
+        has_no_process = sample.state == "none"
+        return finding if has_new_processes is False and has_no_process else ""
     return "its processes were still stopped" if sample.state == "stopped" else ""
 
 
@@ -452,10 +459,12 @@ def _resumed_at(index: JournalIndex, node: str, claim: ProcessClaim, end: float,
 def _restored_early(
     index: JournalIndex, node: str, claim: ProcessClaim, start: float, due: float | None
 ) -> float | None:
-    """Return the scheduled heal time ``due`` if the node ran again by then, otherwise None.
+    """Return ``due`` if a killed or paused node was already running again at that time, otherwise None.
 
-    This happens when an expired lease restores the node before the scheduled heal. ``start`` is the start of
-    the fault. ``due`` is None if no heal is scheduled.
+    ``start`` is the start of the fault, and ``due`` the time of its scheduled heal, or None without one.
+
+    For example, a pause should end at 20 s, but the lease expires and the agent resumes the node at 15 s. No
+    resumption is then reported at 20 s, yet the node counts as healed at that time.
     """
     if due is None:
         return None
@@ -463,7 +472,8 @@ def _restored_early(
     if sample is None or sample.state != "running":
         return None
     if claim == "paused":
-        return due if _first_event(index, "resumed", node, start, due) else None
+        early_resumption = _first_event(index, "resumed", node, start, due)
+        return due if early_resumption else None
     has_new_processes, _ = verify_new_processes(index, node, start, due)
     return due if has_new_processes else None
 

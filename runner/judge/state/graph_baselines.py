@@ -26,22 +26,27 @@ class GraphBaselines:
         self._recent: deque[Snapshot] = deque(maxlen=64)
 
     def add_sample(self, seen: Snapshot, nodes: tuple[str, ...]) -> None:
-        """Record a sample (``seen``), after measuring the baseline of each fault that began before it."""
+        """Remember a sample (``seen``), and first add a baseline for each fault that has just begun.
+
+        A baseline records how many peers each node had before a fault, for comparison with later samples. It
+        is measured from the last few samples before the fault's start.
+        """
         baselines = self._memory.graph_baselines
         # Faults get baselines only once the steady state has one.
         faults = self._memory.faults if baselines else ()
         for start, _ in faults:
             if baselines[-1].t < start < seen.t:  # the fault has begun, and has no baseline yet
-                # A sample from before a gap in the observations may show an earlier fault.
+                # Skip old samples. After a gap in the observations, they could still show an earlier fault.
                 oldest = start - resolution_s(self._memory.sample_s)
                 before = [snapshot for snapshot in self._recent if oldest <= snapshot.t <= start]
                 self._measure(start, before[-FAULT_SAMPLES:], nodes)
         self._recent.append(replace(seen, nodes={}))  # baselines need only the graphs
 
     def add_steady_state(self, t: float, hold_s: float, nodes: tuple[str, ...]) -> None:
-        """Measure the baseline of a steady state that was reached at ``t``, after holding for ``hold_s``.
+        """Add a baseline with the number of peers that each node has in the steady state.
 
-        Use the samples of those ``hold_s`` seconds, or else the latest sample.
+        The steady state was confirmed at ``t``, after it had lasted for ``hold_s`` seconds. The baseline is
+        measured from the samples of those seconds, or from the latest sample if there are none.
         """
         oldest = t - hold_s - 1e-6  # with a margin for rounding errors
         steady = [snapshot for snapshot in self._recent if snapshot.t >= oldest]
@@ -50,9 +55,10 @@ class GraphBaselines:
         self._recent = deque(self._recent, maxlen=2 * FAULT_SAMPLES)
 
     def _measure(self, t: float, samples: Sequence[Snapshot], nodes: tuple[str, ...]) -> None:
-        """Add a baseline with each node's median degree. A median of 0 keeps the earlier value.
+        """Add a baseline for time ``t``: each node's median degree (number of peers) in each graph.
 
-        The baseline also accumulates ``mutual``: the reported graphs in which all peers listed each other.
+        The new baseline starts as a copy of the previous one. A node whose median in ``samples`` is 0, for
+        example because it is down, keeps its previous degree.
         """
         baselines = self._memory.graph_baselines
         degrees = dict(baselines[-1].degrees) if baselines else {}
@@ -67,6 +73,7 @@ class GraphBaselines:
                 medians = _median_degrees(sampled_degrees)
                 nonzero_medians = {node: degree for node, degree in medians.items() if degree}
                 degrees[kind] = {**degrees.get(kind, {}), **nonzero_medians}
+        # Also remember the reported graphs in which, in some sample, all peers listed each other.
         mutual |= {
             name for snapshot in samples for name, graph in snapshot.reported.items() if graph.is_mutual
         }
@@ -84,7 +91,11 @@ def _median_degrees(samples: Sequence[dict[str, int]]) -> dict[str, int]:
 
 
 def _degrees(snapshot: Snapshot, kind: str, nodes: tuple[str, ...]) -> dict[str, int] | None:
-    """Return each node's degree in the graph named ``kind``; None if the sample lacks that graph."""
+    """Return each node's degree (number of peers) in one graph of a sample; None if it lacks that graph.
+
+    ``kind`` names the graph. Seatrial observes ``reach``, ``overlay`` and ``sockets`` itself. Any other graph
+    consists of the peer lists that the nodes report. Only edges between ``nodes`` count.
+    """
     if kind not in OBSERVED_GRAPHS:
         return _reported_degrees(snapshot, kind, nodes)
     if kind == "reach":
@@ -112,9 +123,10 @@ def _reported_degrees(snapshot: Snapshot, name: str, nodes: tuple[str, ...]) -> 
 
 
 def _reach_degrees(snapshot: Snapshot, nodes: tuple[str, ...]) -> dict[str, int] | None:
-    """Return how many other nodes each node reaches in both directions; None if that was not measured.
+    """Return how many of the other ``nodes`` each node reaches in both directions; None if not measured.
 
-    ``snapshot.reach`` has groups of nodes (blocks), and the pairs of block indexes whose links are cut.
+    The reachability scan groups nodes with the same reachability into blocks. A pair (i, j) in its cuts means
+    that the nodes of block i cannot reach those of block j.
     """
     if snapshot.reach is None:
         return None
@@ -123,8 +135,10 @@ def _reach_degrees(snapshot: Snapshot, nodes: tuple[str, ...]) -> dict[str, int]
     blocks = [block & members for block in all_blocks]
     degrees = dict.fromkeys(nodes, 0)
     for i, block in enumerate(blocks):
-        linked = (j for j in range(len(blocks)) if (i, j) not in cut and (j, i) not in cut)
-        # In its own block, a node does not count itself.
-        degree = sum(len(block) - 1 if j == i else len(blocks[j]) for j in linked)
+        degree = 0
+        for j, other_block in enumerate(blocks):
+            if (i, j) not in cut and (j, i) not in cut:
+                # In its own block, a node does not count itself.
+                degree += len(block) - 1 if j == i else len(other_block)
         degrees |= dict.fromkeys(block, degree)
     return degrees

@@ -40,7 +40,11 @@ class HealthyQuorums:
     """Finds the healthy quorum at any time of a run. ``timeline`` and ``line`` may still grow."""
 
     def __init__(self, header: RunEvent, timeline: Timeline, line: ModelTimeline) -> None:
-        """``timeline`` has the run's fault occurrences, and ``line`` the states that they command."""
+        """Prepare to find the quorums of the run whose first event is ``header``.
+
+        ``timeline`` has the run's fault occurrences. ``line`` is the model timeline: the states into which
+        those faults should put the network.
+        """
         self._timeline, self._model_timeline = timeline, line
         self._participants = participants_of(header)
         self._nodes = [node["name"] for node in header.get("nodes", ()) if not node.get("helper")]
@@ -51,11 +55,11 @@ class HealthyQuorums:
         """The cache of ``by_fault``."""
 
     def at(self, t: float) -> QuorumPeriod:
-        """Return the period that contains ``t``, with its healthy quorum if there is one.
+        """Return the period around ``t`` in which nothing changes, with its healthy quorum if there is one.
 
-        A period ends when the fault model or the membership changes, and when an activity begins or ends. An
-        activity is a ``request`` step, which impairs its targets while it runs, or a Chaos Toolkit activity.
-        The model does not describe the effect of the latter, so no quorum is claimed during one.
+        A new period begins when a fault or the membership changes, and when an activity starts or ends. There
+        are two kinds of activity. A ``request`` step impairs its targets while it runs. A Chaos Toolkit
+        activity has an unknown effect, so there is no healthy quorum while it runs.
         """
         # ``start`` becomes the latest membership change, or start or end of an activity.
         start = self._model_timeline.membership.since(t)
@@ -70,9 +74,12 @@ class HealthyQuorums:
                 return QuorumPeriod(activity.start, since=activity.start)
         change_index = self._model_timeline.index(t)  # of the fault model's last change; -1 without any
         period = self._cached_period(t, change_index, busy_nodes)
-        # The previous period ended (``since``) when the last change began. This one starts once it is done.
-        since = max(start, self._model_timeline.changes[change_index].at) if change_index >= 0 else start
-        return period._replace(start=max(period.start, start), since=since)
+        # A change of the faults takes time to apply. The previous period ends when the change begins, and
+        # this period starts when the change is done.
+        previous_period_end = start
+        if change_index >= 0:
+            previous_period_end = max(start, self._model_timeline.changes[change_index].at)
+        return period._replace(start=max(period.start, start), since=previous_period_end)
 
     def _activities_started_by(self, t: float) -> Iterator[tuple[Occurrence, float]]:
         """Yield each request or Chaos Toolkit activity that started by ``t``, and its end (inf if unknown).
@@ -91,10 +98,13 @@ class HealthyQuorums:
                 yield occurrence, max(float(result["t"]), occurrence.end)
 
     def _cached_period(self, t: float, change_index: int, busy_nodes: frozenset[str]) -> QuorumPeriod:
-        """Return the quorum for the membership at ``t`` and the fault model's changes up to ``change_index``.
+        """Return the quorum period at ``t``, which is computed once for each state of the network.
 
-        ``busy_nodes`` are handling a request. If there is no healthy quorum, the result's ``slowed`` has the
-        nodes that would be one without the faults that only slow nodes down.
+        ``change_index`` is the index of the fault model's last change by ``t``. ``busy_nodes`` are handling a
+        request.
+
+        If there is no healthy quorum, the search is repeated without the link, clock and resource faults,
+        which only slow nodes down. A quorum that is found then is stored in the period's ``slowed``.
         """
         membership = self._model_timeline.membership
         # The key has everything that the quorum depends on. The lengths change while a live run goes on.
@@ -106,11 +116,13 @@ class HealthyQuorums:
             busy_nodes,
         )
         if key not in self._periods:
-            changes, possible_members = self._model_timeline.changes[: change_index + 1], membership.at(t)
+            changes = self._model_timeline.changes[: change_index + 1]
+            possible_members = membership.at(t)
             period = self._period(changes, possible_members, busy_nodes)
             if changes and not period.healthy:
-                unslowed = [*changes[:-1], self._without_slowdowns(changes)]
-                period = period._replace(slowed=self._period(unslowed, possible_members, busy_nodes).healthy)
+                unslowed_changes = [*changes[:-1], self._without_slowdowns(changes)]
+                unslowed_period = self._period(unslowed_changes, possible_members, busy_nodes)
+                period = period._replace(slowed=unslowed_period.healthy)
             self._periods[key] = period
         return self._periods[key]
 
@@ -145,11 +157,15 @@ class HealthyQuorums:
     def _period(
         self, changes: Sequence[AppliedState], possible: Members, busy: frozenset[str]
     ) -> QuorumPeriod:
-        """Find the running, unimpaired and fully connected nodes that hold a quorum after ``changes``.
+        """Search for a healthy quorum in the state that follows the fault model's ``changes``.
 
-        An unconfirmed membership request leaves a node's stake uncertain, so ``possible`` has its lowest and
-        highest value. The result is certain if the nodes are a quorum whatever the stakes are. ``busy`` nodes
-        are handling a request and count as impaired. Without a quorum, the period has no healthy nodes.
+        A healthy quorum is a set of nodes that run, are not impaired, have no faulty link between them, and
+        hold enough stake. If there is none, the returned period has no ``healthy`` nodes. The ``busy`` nodes
+        are handling a request and count as impaired.
+
+        A node's stake is uncertain after an unconfirmed membership request, so ``possible`` has its lowest
+        and highest value. The worst case is tried first. A quorum that exists only in the best case is marked
+        as uncertain.
         """
         last_change = changes[-1] if changes else AppliedState(-inf, -inf, -inf, {})
         join_times = self._model_timeline.joins()
@@ -157,11 +173,13 @@ class HealthyQuorums:
         started = [node for node in self._nodes if join_times.get(node, -inf) <= last_change.at]
         # The total stake is that of the started nodes and of those that a membership request has touched.
         members = [*started, *(node for node in self._nodes if node in possible.highest)]
-        # ``status()`` has only the nodes that are not running.
-        running = [node for node in started if node not in last_change.status()]
+        down_or_paused = last_change.status()
+        running = [node for node in started if node not in down_or_paused]
         links = _Links(state, self._baseline(changes))
-        impaired = _impaired(state) | busy | {node for change in changes for node in _lost_data(change)}
-        gone = _certainly_departed(possible)
+        with_lost_data = {node for change in changes for node in _lost_data(change)}
+        impaired = _impaired(state) | busy | with_lost_data
+        departed = _certainly_departed(possible)
+
         for assumption in _assumptions(possible):
             candidates = [
                 node for node in running if node not in impaired and node not in assumption.departed
@@ -170,17 +188,19 @@ class HealthyQuorums:
                 if not self._is_quorum(clique, members, assumption):
                     continue
                 healthy = tuple(node for node in running if node in clique)
-                connected = (node for node in running if node in clique or links.reaches(node, clique))
-                serving = tuple(node for node in connected if node not in gone)
+                # An impaired node is still connected if it has an uncut link to the quorum.
+                linked = [node for node in running if node in clique or links.reaches(node, clique)]
+                connected = tuple(node for node in linked if node not in departed)
                 return QuorumPeriod(
-                    last_change.done, healthy, connected=serving, is_certain=assumption.is_worst_case
+                    last_change.done, healthy, connected=connected, is_certain=assumption.is_worst_case
                 )
         return QuorumPeriod(last_change.done)
 
     def _is_quorum(self, clique: frozenset[str], members: Sequence[str], assumption: _Assumption) -> bool:
-        """Return whether the nodes in ``clique`` hold more than the quorum fraction of the members' stake.
+        """Return whether the nodes in ``clique`` hold enough of the stake of ``members`` to be a quorum.
 
-        ``assumption`` gives the stakes of the nodes whose stake a membership request may have changed.
+        Some stakes may be uncertain because of a membership request. ``assumption`` has two values for each
+        of them: one to use if the node votes with the clique, and one to use if it does not.
         """
         voters = {*self._participants.whole(clique)}  # all clients of the clique's participants
         stakes = {
@@ -213,7 +233,12 @@ def _certainly_departed(possible: Members) -> frozenset[str]:
 
 
 def _assumptions(possible: Members) -> Iterator[_Assumption]:
-    """Yield the worst case for a candidate quorum and then, if any stake is uncertain, the best case."""
+    """Yield the ways to resolve uncertain stakes when testing whether some nodes (the voters) are a quorum.
+
+    The worst case comes first: the voters have their lowest possible stakes, all other nodes have their
+    highest, and every node that may have left has left. The best case is the opposite. It is yielded only if
+    some stake is uncertain.
+    """
     yield _Assumption(
         is_worst_case=True,
         departed=possible.away,
@@ -249,10 +274,10 @@ class _Section:
     """One kind of link condition, as blocks of nodes and the conditions between them."""
 
     def __init__(self, state: State, kind: str) -> None:
-        """Index the link conditions of one ``kind`` in ``state``.
+        """Index the link conditions of one ``kind``, such as ``cuts``, for lookup by pair of nodes.
 
-        The state groups nodes with the same conditions into blocks, and has a row for each affected pair of
-        blocks: their two indices, followed by the condition.
+        ``state`` stores them compactly. It groups the nodes whose links are alike into numbered blocks. A row
+        ``[0, 1, …]`` then gives the condition of every link from a node in block 0 to a node in block 1.
         """
         described = state.get(kind) or {}
         self.block = {
@@ -278,10 +303,11 @@ class _Links:
 
     def _is_unchanged(self, a: str, b: str, kinds: Iterable[str]) -> bool:
         """Return whether the link between two nodes is as before the faults, for these kinds of condition."""
-        return all(
-            now.between(a, b) == before.between(a, b)
-            for now, before in map(self._sections.__getitem__, kinds)
-        )
+        for kind in kinds:
+            now, before_faults = self._sections[kind]
+            if now.between(a, b) != before_faults.between(a, b):
+                return False
+        return True
 
     def reaches(self, node: str, others: Collection[str]) -> bool:
         """Return whether a node has an uncut link to one of the others, however slow or lossy."""

@@ -45,11 +45,14 @@ class StepTargets:
         """A cache, keyed by the names of the first and last relevant occurrence of each varying step."""
 
     def roster_at(self, t: float, begun: float, occurrence: str) -> Roster:
-        """Return the roster, which resolves names to nodes, for a window at time ``t``.
+        """Return the roster that resolves step names to nodes at time ``t`` of an expectation's window.
 
-        The window judges the fault ``occurrence``, which began at ``begun``. The name of that occurrence's
-        step selects only that occurrence's targets. The name of another step that repeats with different
-        targets selects those of all its occurrences from the latest at ``begun`` to the latest at ``t``.
+        A step that repeats may have different targets each time, so its name is ambiguous. Suppose that the
+        window judges the ``occurrence`` ``split.2``, which began at ``begun``. The name ``split`` then
+        selects only the targets of ``split.2``.
+
+        The name of another step, such as ``kill``, may cover several occurrences. It selects the targets of
+        the last ``kill`` that had begun by ``begun``, and of every further one that has begun by ``t``.
         """
         if not self._varying_steps:
             return self.roster

@@ -299,11 +299,15 @@ class ComposeBackend(Backend):
                 MountCopies(engine, Path(record["copies"], name + SUFFIX), record["image"]).remove()
 
     def _file_image(self) -> str:
-        """Return the image of the container that copies and deletes bind mounts: the agent's, if it is set.
+        """Return the image of a helper container that copies and deletes bind mounts; "" to use no helper.
 
-        A runner that is root handles those files itself, and gets "". ``place`` holds the driver settings.
+        Only root can keep the files' owners, and delete what a node wrote. An unprivileged runner therefore
+        does that in a container with the agent's image, if one is configured.
         """
-        return "" if os.geteuid() == 0 else str(self.network.place.get("agent", {}).get("image") or "")
+        if os.geteuid() == 0:
+            return ""
+        driver_settings = self.network.place
+        return str(driver_settings.get("agent", {}).get("image") or "")
 
     def _project_directory(self) -> Path:
         """Return the folder of the first Compose file.

@@ -76,17 +76,19 @@ class DeployedDriver:
         self._fingerprint_other_images(digests)
 
     def _fingerprint_other_images(self, digests: Mapping[str, str]) -> None:
-        """Record the fingerprints of the images that no node runs yet: those of upgrades and of helpers.
+        """Record which images the deployment uses besides those that its nodes start with.
 
-        ``digests`` maps the images of upgrades to their digests.
+        These are the images to which nodes can be upgraded, and those of helper containers. A fingerprint
+        identifies an image by its name and digest. ``digests`` has the digests of the upgrade images.
         """
         backend = self._backend
-        upgrade_programs = [
-            replace(fingerprints.of_image(group.name, image, digests.get(image, "")), version=version)
-            for group in self.network.groups
-            for version in group.versions
-            if (image := backend.image_of(group, version))
-        ]
+        upgrade_programs = []
+        for group in self.network.groups:
+            for version in group.versions:
+                image = backend.image_of(group, version)
+                if image:
+                    fingerprint = fingerprints.of_image(group.name, image, digests.get(image, ""))
+                    upgrade_programs.append(replace(fingerprint, version=version))
         helper_programs = [
             fingerprints.of_image(group="", name=helper_image, digest=digest)
             for helper_image, digest in backend.helper_digests().items()

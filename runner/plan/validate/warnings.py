@@ -90,18 +90,17 @@ def _no_op_faults(plan: Plan) -> Iterator[str]:
         {"shaped", "port_cut"} & occurrence.fault.claims() for occurrence in plan.occurrences
     )
     for occurrence in plan.occurrences:
-        # ``beside`` marks an activity, whose effect is not modeled.
-        if occurrence.fault.beside:
+        is_activity = occurrence.fault.beside
+        if is_activity:  # its effect is not modeled
             continue
-        # In a fault with its own schedule (``timed``), such as churn, a span of zero length is a node that
-        # joins. That always has an effect.
-        if occurrence.fault.timed and any(span.start_s == span.end_s for span in occurrence.spans):
-            continue
-        reason = (
-            _no_op_event(plan, occurrence)
-            if occurrence.fault.momentary
-            else _no_op_effect(plan, occurrence, times, compares_shaping)
-        )
+        # A fault with its own schedule, such as churn, can add nodes. Each addition is a span of zero length.
+        has_own_schedule = occurrence.fault.timed
+        if has_own_schedule and any(span.start_s == span.end_s for span in occurrence.spans):
+            continue  # a new node always has an effect
+        if occurrence.fault.momentary:
+            reason = _no_op_event(plan, occurrence)
+        else:
+            reason = _no_op_effect(plan, occurrence, times, compares_shaping)
         if not reason:
             reason = _no_op_upgrade(plan, occurrence)
         if reason:
@@ -142,47 +141,49 @@ def _no_op_upgrade(plan: Plan, occurrence: PlannedOccurrence) -> str:
 
 
 def _no_op_skew(occurrence: PlannedOccurrence) -> str:
-    """Return a reason if the clock skew is zero or its first jump comes after the fault ends."""
+    """Return a reason if a clock fault never makes any clock wrong; otherwise, or for other faults, "".
+
+    That happens if the skew is zero, or if its first jump would come only after the fault has ended.
+    """
     if "clock" not in occurrence.fault.claims() or not occurrence.spans:
         return ""
     for span in occurrence.spans:
-        skewed = occurrence.fault.effect(
-            NetworkModel(occurrence.chosen.targets), Hit(occurrence.chosen, span.start_s, span.units)
-        )
+        # Apply this period of the fault to a healthy network that consists only of its targets.
+        healthy = NetworkModel(occurrence.chosen.targets)
+        skewed = occurrence.fault.effect(healthy, Hit(occurrence.chosen, span.start_s, span.units))
         end = math.inf if span.end_s is None else span.end_s
         clocks = skewed.on_nodes(ClockCondition).values()
-        if any(clock.differs(ClockCondition(), span.start_s, end) for clock in clocks):
+        correct_clock = ClockCondition()
+        if any(clock.differs(correct_clock, span.start_s, end) for clock in clocks):
             return ""
     return "the clock skew is zero for its whole duration"
 
 
 def _no_op_effect(plan: Plan, occurrence: PlannedOccurrence, times: Sequence[float], shaped: bool) -> str:
-    """Return why a sustained fault never changes the model, or an empty string if it does.
+    """Return why a fault with a duration never changes the network, or "" if it does change it.
 
-    ``times`` are the plan's change times, at which the model is compared with and without the fault. With
-    ``shaped``, link conditions are compared too.
+    The network is predicted with and without the fault at each of ``times``, the times at which the plan
+    changes something. If the two predictions never differ, the fault has no effect. ``shaped`` says whether
+    to compare all link conditions, such as latency, and not only cuts.
     """
     if reason := _no_op_skew(occurrence):
         return reason
-    # Two possible explanations, each of which must be true at every time: the fault would not change even a
-    # healthy network, or it shapes only links that other faults cut.
-    is_no_op_alone = True
-    is_masked_by_cuts = "shaped" in occurrence.fault.claims()
-    outlasts_step = any(span.end_s is None for span in occurrence.spans)
+    # Two possible explanations. Each is ruled out as soon as it is false at one of the times.
+    is_no_op_alone = True  # the fault would not change even a healthy network
+    is_masked_by_cuts = "shaped" in occurrence.fault.claims()  # it shapes only links that other faults cut
+    is_permanent = any(span.end_s is None for span in occurrence.spans)
     for at in times[bisect_left(times, occurrence.start_s) :]:
-        if occurrence.end_s is not None and at >= occurrence.end_s and not outlasts_step:
+        if occurrence.end_s is not None and at >= occurrence.end_s and not is_permanent:
             break
         others = [other for other in plan.index.within(at, at) if other is not occurrence]
         with_fault, without_fault = model_at(plan, at), model_at(plan, at, among=others)
         if not _equivalent(with_fault, without_fault, shaped):
             return ""
-        is_no_op_alone = is_no_op_alone and _equivalent(
-            model_at(plan, at, among=[occurrence]), healthy_model(plan, at), shaped
-        )
-        # A time at which the fault applies to no target does not contradict the second explanation.
-        is_masked_by_cuts = is_masked_by_cuts and (
-            not active_units(occurrence.spans, at) or shaping.all_cut(plan, occurrence, at)
-        )
+        if is_no_op_alone:
+            with_only_this_fault = model_at(plan, at, among=[occurrence])
+            is_no_op_alone = _equivalent(with_only_this_fault, healthy_model(plan, at), shaped)
+        if is_masked_by_cuts and active_units(occurrence.spans, at):  # the fault applies to some target now
+            is_masked_by_cuts = shaping.all_cut(plan, occurrence, at)
     if not occurrence.spans:
         return ""
     # The fault never makes a difference. Report the most specific reason.
@@ -206,21 +207,22 @@ def _equivalent(model: NetworkModel, other: NetworkModel, shaped: bool) -> bool:
 
 
 def _parts(model: NetworkModel, shaped: bool) -> Iterator[object]:
-    """Yield the comparable parts of a model: its node conditions by kind, then its link conditions.
+    """Yield the parts of a network model that decide whether it is equivalent to another model.
 
-    Without ``shaped``, the link conditions are only the cuts. Parts are computed lazily, so that a comparison
-    of two models can stop at the first difference.
+    There is one part for each kind of node condition, and a last part for the links. With ``shaped``, that
+    part has all link conditions, and otherwise only the cuts. The parts are yielded one by one, so that a
+    comparison can stop at the first difference.
     """
-    all_nodes = set(model.nodes)
-    for kind in node_condition_kinds().values():  # a version also applies to nodes that start later
+    started_nodes = set(model.nodes)
+    for kind in node_condition_kinds().values():
+        # Of the conditions of a node that starts later, only its version matters.
         yield {
             node: condition
             for node, condition in model.on_nodes(kind).items()
-            if condition and (node in all_nodes or kind is Version)
+            if condition and (node in started_nodes or kind is Version)
         }
-    # ``felt_blocks`` gives all link conditions between groups of nodes, and ``cut_blocks`` only the cuts.
-    blocks, conditions = model.felt_blocks() if shaped else model.cut_blocks()
-    yield (blocks, conditions) if conditions else None
+    node_groups, link_conditions = model.felt_blocks() if shaped else model.cut_blocks()
+    yield (node_groups, link_conditions) if link_conditions else None
 
 
 def _too_short(plan: Plan) -> Iterator[str]:
@@ -322,15 +324,20 @@ def _quorum_killed(plan: Plan, predicted: Sequence[PlannedPhase]) -> Iterator[st
 
 
 def _undecided_quorums(plan: Plan, predicted: Sequence[PlannedPhase]) -> Iterator[str]:
-    """Warn about cuts of only some layers if the network does not name the layer that carries the votes."""
+    """Warn if a predicted quorum depends on which of a participant's clients carries its votes.
+
+    A participant may run several clients, one per layer, such as a beacon node and an execution client. A
+    fault may cut the links of only some layers. Its effect on the quorum is then unknown, unless the scenario
+    names the layer that carries the votes (``consensus``).
+    """
     participants = plan.participants
     if not participants.declared or participants.consensus:
         return
     for phase in predicted:
         running = [node for node in phase.model.nodes if any(node in part for part in phase.components)]
-        # With ``lenient``, one uncut layer suffices to link two participants. The prediction is in doubt if
-        # that gives fewer components.
-        if len(voting.components(participants, phase.model, running, lenient=True)) < len(phase.components):
+        # Predict again, now assuming that one uncut layer suffices to link two participants.
+        optimistic_components = voting.components(participants, phase.model, running, lenient=True)
+        if len(optimistic_components) < len(phase.components):
             yield (
                 f"{', '.join(phase.active)}: only some layers are cut, so the predicted quorum may be wrong: "
                 f"write 'participants: {{of: [{', '.join(participants.layers)}], consensus: GROUP}}'"
@@ -338,18 +345,22 @@ def _undecided_quorums(plan: Plan, predicted: Sequence[PlannedPhase]) -> Iterato
 
 
 def _unsatisfiable(plan: Plan, predicted: Sequence[PlannedPhase]) -> Iterator[str]:
-    """Warn about expectations that contradict the predicted phases."""
+    """Warn about expectations that cannot hold in the network that the plan predicts.
+
+    An example is ``connected`` during a partition. ``predicted`` has the phases of the run, in each of which
+    the faults do not change.
+    """
     for expectation in plan.scenario.expect:
         for window in occurrence_windows(plan, expectation):
             overlapping = _phases_in(window, predicted)
             occurrence = next(iter(plan.index.by_name(window.occurrence)), None)
             for leaf in _leaves(expectation.that):
-                reasons = [
-                    reason for phase in overlapping if (reason := _contradicts(plan, leaf, phase, occurrence))
-                ]
-                # For `after`, the hold period may lie anywhere in the window. Otherwise every sample must
-                # hold.
-                if reasons and (expectation.phase != "after" or len(reasons) == len(overlapping)):
+                findings = [_contradicts(plan, leaf, phase, occurrence) for phase in overlapping]
+                reasons = [finding for finding in findings if finding]
+                # An ``after`` expectation needs to hold for only part of its window, so one phase without a
+                # contradiction may suffice. Any other expectation must hold in every phase.
+                may_hold_in_some_phase = expectation.phase == "after" and len(reasons) < len(overlapping)
+                if reasons and not may_hold_in_some_phase:
                     yield f"{_subject(expectation, window)} {reasons[0]}"
 
 
@@ -383,10 +394,11 @@ def _leaves(expression: That) -> Iterator[Is | Named]:
 def _contradicts(
     plan: Plan, leaf: Is | Named, phase: PlannedPhase, occurrence: PlannedOccurrence | None
 ) -> str:
-    """Return why a predicate cannot hold in a phase, or an empty string if it may hold.
+    """Return why one condition of an expectation cannot hold in a predicted phase; "" if it may hold.
 
-    Three cases are detected: a bound on the number of components, a predicate that needs a quorum which its
-    targets cannot reach, and ``connected`` across a partition. The last two must apply to all targets.
+    Three contradictions are detected: a wrong number of components, a predicate such as ``progress`` on nodes
+    without a quorum, and ``connected`` across a partition. ``occurrence`` is the fault that the expectation
+    is about, if any.
     """
     if isinstance(leaf, Is):
         return _component_mismatch(leaf, phase)
@@ -395,7 +407,8 @@ def _contradicts(
     if predicate.name not in QUORUM_PREDICATES and not may_span_partition:
         return ""
     nodes = _running_targets(plan, predicate, phase, occurrence)
-    if getattr(predicate, "share", "all") != "all" or not nodes:
+    must_hold_on_all_targets = getattr(predicate, "share", "all") == "all"
+    if not must_hold_on_all_targets or not nodes:
         return ""
     problem = (
         _missing_quorum(nodes, phase) if predicate.name in QUORUM_PREDICATES else _separation(nodes, phase)

@@ -105,11 +105,13 @@ class Rules:
         return None
 
     def commit(self, layout: Layout, per_packet: frozenset[int], now: float) -> None:
-        """Replace the classification in one transaction, reinstalling the table if it was modified.
+        """Replace the assignment of packets to traffic classes, in one nftables transaction.
 
         ``layout`` maps packets' addresses to traffic classes. For the classes in ``per_packet``, the delay
-        engine needs entire packets and not only headers. ``now`` is monotonic time in seconds. Raises
-        OSError, in which case nothing has changed.
+        engine needs entire packets and not only headers. ``now`` is monotonic time in seconds.
+
+        Usually only the contents of the table's sets are replaced. The whole table is installed on the first
+        call, and again if another program has changed it. Raises OSError, in which case nothing has changed.
         """
         sets = self._set_elements(layout, per_packet)
         reinstall = self._sets is None or self._find_damage(now) is not None
@@ -117,7 +119,8 @@ class Rules:
         for name, content in sets.items():
             if not reinstall:
                 commands.append(nft.flush(TABLE, name, family=self._hook.family))
-            elements = content if any(content.values()) else list(content)  # a map, or the keys of a set
+            is_map = any(content.values())  # the elements of a plain set have empty values
+            elements = content if is_map else list(content)
             commands += nft.elements(TABLE, name, elements, family=self._hook.family)
         self._nft.commit(commands)
         self._sets = sets

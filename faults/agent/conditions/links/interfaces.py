@@ -86,21 +86,24 @@ class AttachedInterfaces:
 
 
 def choose_hook(ground: InterfaceSource, *, netem: bool, queue: str, note: str) -> NetfilterHook:
-    """Choose the netfilter hook for the table that assigns packets to traffic classes.
+    """Choose where in a packet's path the nftables table assigns it to a traffic class.
 
-    If one namespace routes all nodes' traffic (``ground.central``), it is forward, after the partition rules.
-    A node's own namespace uses postrouting for netem and prerouting for NFQUEUE. ``queue`` is the kind of
-    NFQUEUE rule, and ``note`` the table's ownership comment. The result is ``grouped`` if all nodes' packets
-    pass the hook. A lower ``priority`` runs earlier; ``_RAW`` and ``_MANGLE`` are standard priorities.
+    ``ground`` has the interfaces at which traffic is shaped. ``netem`` says whether netem shapes it, rather
+    than the agent's delay engine. ``queue`` is the kind of NFQUEUE rule that passes packets to that engine.
+    ``note`` is the comment that identifies the table's owner.
     """
     if ground.central:
+        # One namespace routes the packets of all nodes (``grouped``). Classify them as they are forwarded.
+        # The priority 1 makes that happen after the partition rules.
         return NetfilterHook(
             ground.family, nft.HOOK_FORWARD, priority=1, queue=queue, grouped=True, note=note
         )
-    if netem:
+    # Otherwise, the table is in a node's own namespace.
+    if netem:  # netem shapes packets as they leave
         return NetfilterHook(
             ground.family, nft.HOOK_POSTROUTING, priority=_MANGLE, queue="", grouped=False, note=note
         )
+    # The delay engine takes packets as they arrive, before chains with the standard priority "raw" see them.
     return NetfilterHook(
         ground.family, nft.HOOK_PREROUTING, priority=_RAW - 10, queue=queue, grouped=False, note=note
     )

@@ -56,14 +56,18 @@ class RouteSurvey:
             self._udp_sockets.popitem()[1].close()
 
     def _listen(self) -> None:
-        """Open the missing sockets. If one is unavailable, its probes do not pass."""
+        """Open the sockets that each local node needs to send and receive probes, unless they are open.
+
+        A socket that cannot be opened is skipped. The survey then finds that its probes do not pass.
+        """
+        ephemeral_port = 0  # for sending
+        receiving_ports = probe_ports(alike=1)  # the heartbeat and scan ports of a single node
         for node in self._nodes:
-            # An ephemeral port (0) for sending, and the heartbeat and scan ports for receiving. ``alike=1``
-            # gives the ports of a single node, without those of others that share its address.
-            for port in (0, *probe_ports(alike=1)):
+            for port in (ephemeral_port, *receiving_ports):
                 if (node.name, port) not in self._udp_sockets:
                     with contextlib.suppress(Refused):
                         self._udp_sockets[node.name, port] = self._nodes.udp(node, port, "probes")
+            # These sockets receive the probes that are sent to specific TCP and UDP ports.
             for protocol in (TCP, UDP):
                 with contextlib.suppress(OSError):
                     self._route_sockets.listen(node.name, protocol)

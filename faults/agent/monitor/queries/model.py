@@ -149,6 +149,7 @@ class Entry:
     """
 
     def __init__(self, described: Mapping[str, Any]) -> None:
+        """Validate and parse the runner's description of one query. Raises Refused."""
         if not isinstance(described, Mapping):
             raise Refused(f"a query must be a mapping, not {described!r}")
         self.node = _string_field(described, "node")
@@ -165,7 +166,7 @@ class Entry:
         """Whether the query contains ``$height``, so that it is sent only when a block height is supplied."""
         self.may_skip_rounds = self.by_height or self.every is not None
         """Whether the query need not be sent in every round of polling."""
-        # A query by height is validated with the height 0.
+        # The real height is not known yet. Build the query with the height 0, so that it is validated now.
         self.query = self.of(height=0) if self.by_height else self._parse_query(described)
 
     @property
@@ -218,7 +219,11 @@ LARGE = 8 << 20
 
 
 def substitute_height(value: Any, height: int | str) -> Any:
-    """Substitute ``$height`` recursively. A string that is exactly ``$height`` takes its type too."""
+    """Replace ``$height`` by a block height in all strings nested in a JSON value.
+
+    A string that is exactly ``$height`` becomes the height itself. For example, with the height 7,
+    ``["$height", "/block/$height"]`` becomes ``[7, "/block/7"]``.
+    """
     if isinstance(value, str):
         return height if value == HEIGHT else value.replace(HEIGHT, str(height))
     if isinstance(value, Mapping):
@@ -253,11 +258,11 @@ def _is_valid_variable(name: str, value: Any) -> bool:
 def read_request(
     node: str, described: Mapping[str, Any], most: int | None, protocol: str = "http/1.1"
 ) -> HttpQuery:
-    """Build a request from ``{"port", "path", "host", "method", "post", "body", "headers", "tls"}``.
+    """Validate the description of an HTTP query to a node, and build the query. Raises Refused.
 
-    ``post`` is sent as JSON, ``body`` as text. ``protocol`` is offered by ALPN. Raises Refused.
-
-    ``most`` is the maximum response size in bytes, or None for the default.
+    ``described`` has a ``port``, and optionally ``path``, ``host``, ``method``, ``headers``, ``tls``,
+    ``once`` and a payload: ``post`` for JSON or ``body`` for text. ``most`` is the maximum response size in
+    bytes, or None for the default. ``protocol`` is the protocol to offer in the TLS handshake (ALPN).
     """
     port, path = described.get("port"), str(described.get("path") or "/")
     host = str(described.get("host") or "127.0.0.1")
