@@ -9,19 +9,25 @@ from typing import Any
 
 
 def add_old_members(module: ModuleType, renames: Mapping[str, Mapping[str, str]]) -> None:
-    """Apply ``renames``: ``Class``, ``function()`` or ``Class.method()`` → old name → current name."""
+    """Make the old names of a module's renamed attributes and parameters work again.
+
+    ``renames`` maps a definition to its {old name: current name}. For a definition such as ``Class``, these
+    are attributes, and each old name becomes a property. For ``function()`` or ``Class.method()``, they are
+    parameters, and the function is wrapped to accept the old keywords.
+    """
     for definition, names in renames.items():
         *enclosing_classes, name = definition.removesuffix("()").split(".")
         owner: Any = vars(module).get(enclosing_classes[0]) if enclosing_classes else module
         target = getattr(owner, "__dict__", {}).get(name)
         if target is None:  # a stale row must not break the import; tests/released reports it
             continue
-        # A class has renamed attributes. A function or method has renamed parameters.
-        if not definition.endswith("()"):
+        is_class = not definition.endswith("()")
+        if is_class:
             for old, new in names.items():
                 setattr(target, old, _forwarding_property(new))
         elif isinstance(target, (classmethod, staticmethod)):
-            setattr(owner, name, type(target)(_accept_old_keywords(target.__func__, names)))
+            decorator = type(target)
+            setattr(owner, name, decorator(_accept_old_keywords(target.__func__, names)))
         else:
             setattr(owner, name, _accept_old_keywords(target, names))
 
@@ -31,9 +37,10 @@ def _forwarding_property(name: str) -> property:
 
 
 def _accept_old_keywords(function: Any, names: Mapping[str, str]) -> Any:
-    """Wrap a function so that it accepts both names of each parameter.
+    """Wrap a function so that it also accepts the old names of its parameters.
 
-    The old name takes precedence, because ``dataclasses.replace`` adds the current one by itself.
+    ``names`` maps each old name to the current one. If a call passes both, the old one wins. That happens in
+    ``dataclasses.replace(x, old=1)``, which also passes the field's existing value under its current name.
     """
 
     @wraps(function)

@@ -224,9 +224,11 @@ class Network:
             self.close()
         elif not self._is_closed:
             # A failed ``expect`` ends the run normally. Any other exception marks it as interrupted.
-            is_failed_expectation = isinstance(error, NotHeldError) and self._raised
-            self._finish("" if is_failed_expectation else type(error).__name__)
-            abort(self._process, error)
+            expect_has_raised = bool(self._raised)
+            is_failed_expectation = isinstance(error, NotHeldError) and expect_has_raised
+            stop_reason = "" if is_failed_expectation else type(error).__name__
+            self._finish(stop_reason)
+            abort(self._process, error)  # raises if the heal failed; else adds the run directory to ``error``
 
     def _finish(self, stop_reason: str) -> None:
         """End the run and wait for its reports. A ``stop_reason`` marks it as interrupted."""
@@ -248,7 +250,11 @@ class Network:
             self._process.wait()
 
     def _await_result(self, document: Mapping[str, Any], *, brief: bool) -> ExpectationVerdict:
-        """Poll the journal until the expectation's result is final or, with ``brief``, it has recovered."""
+        """Wait for the result of an expectation, by judging the growing journal repeatedly.
+
+        ``document`` is a scenario that contains the expectation. Normally, wait until the result is final.
+        With ``brief``, return as soon as the network has recovered.
+        """
         loaded = load(document, file="the expectation", allow_exec=self._allow_exec)
         if loaded.scenario is None:
             raise InputError(*(problem.message for problem in loaded.problems))
@@ -257,7 +263,8 @@ class Network:
             status = check_status(loaded.scenario, self._journal)
             if status.is_final or (brief and status.has_recovered):
                 return status.result
-            self._pause(cpu_time_before, 0.0 if brief else status.remaining_s)
+            min_wait_s = 0.0 if brief else status.remaining_s  # a recovery may come at any time
+            self._pause(cpu_time_before, min_wait_s)
 
     def _await_evidence(self) -> None:
         """Wait for pending fault measurements. ``expect`` and ``close`` report any that stay missing."""

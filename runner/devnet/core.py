@@ -179,8 +179,8 @@ class Core(Consensus):
         link.version = -1  # matches no version of this node's state, and marks the next frame as the first
         # ``news`` holds the transactions that are still to be sent to the peer.
         link.news = dict(self.pool)
-        # A node without a vote history may vote again once it has seen enough fresh votes. Votes are fresh if
-        # their layer is after ``recall_after``, which the first connection sets.
+        # A node that lost its disk does not know how it voted before, so it must see fresh votes of other
+        # nodes before it votes again. Its first connection sets the layer after which votes are fresh.
         if self.recall_after is None:
             self.recall_after = self.layer + 1
 
@@ -199,18 +199,17 @@ class Core(Consensus):
                 link.head = (block.height, block.hash)
 
     def on_range(self, link: PeerLink, blocks: list[Block], now: Now) -> None:
-        """Handle the response to a range request.
+        """Handle a peer's response to a request for a range of blocks, and decide where to continue.
 
-        If the blocks do not connect, retry from the finalized height. If the request already started there,
-        stop syncing to this peer's head.
-
-        ``syncing`` is the ID of the link whose response is awaited, and ``sync_from`` the height for the next
-        request, where 0 means just above the finalized block.
+        If the blocks fit this node's chain, the next request starts after them. If not, the peer may be on a
+        fork, so start again just above the finalized block. If even that failed, give up on the peer's chain.
         """
-        if link.id != self.syncing:
+        awaited_link_id = self.syncing
+        if link.id != awaited_link_id:
             return
         self.syncing = None
-        from_height, self.sync_from = self.sync_from, 0
+        from_height = self.sync_from
+        self.sync_from = 0  # means just above the finalized block
         if self._accept_range(link, blocks, now):
             self.sync_from = blocks[-1].height + 1
         elif from_height <= self.ledger.finalized.height + 1:
@@ -322,25 +321,24 @@ class Core(Consensus):
         self._add_tallies(link, frame)
 
     def _add_blocks_and_head(self, link: PeerLink, frame: Frame) -> None:
-        """Add as many recent blocks as fit, and announce the head if the peer still lacks it.
-
-        ``link.has`` holds the hashes of the blocks that the peer has. A ``link.version`` below this node's
-        version makes the next flush send blocks again.
-        """
-        unsent_blocks = [block for block_hash, block in self.recent.items() if block_hash not in link.has]
+        """Add to a frame as many recent blocks as fit, and announce the head if the peer still lacks it."""
+        peer_hashes = link.has
+        unsent_blocks = [block for block_hash, block in self.recent.items() if block_hash not in peer_hashes]
         frame.blocks = portion(unsent_blocks)
-        link.has.update(dict.fromkeys(block.hash for block in frame.blocks))
+        peer_hashes.update(dict.fromkeys(block.hash for block in frame.blocks))
         if len(frame.blocks) < len(unsent_blocks):
-            link.version -= 1  # the remaining blocks go in the next frame
+            link.version -= 1  # mark the peer as out of date, so that the next flush sends the rest
         head = self.ledger.head
-        if head.hash not in link.has and link.announced_head != head.hash:
+        if head.hash not in peer_hashes and link.announced_head != head.hash:
             link.announced_head = head.hash
             frame.head = (head.height, head.hash)
 
     def _add_tallies(self, link: PeerLink, frame: Frame) -> None:
-        """Add the recent acks and votes that the peer lacks, unless it already knows a quorum of them.
+        """Add to a frame the recent acks and votes that the peer does not have yet.
 
-        ``link.known`` records which acks (keys with "a") and votes (keys with "v") the peer has.
+        A set of signers is a bitmap with one bit per node, so ``ours & ~theirs`` is the signers that the peer
+        lacks. ``link.known`` has the peer's bitmaps, under keys that start with "a" for acks and "v" for
+        votes. A peer that already has a quorum needs no more signers.
         """
         for layer, tally in self.tallies.items():
             if layer < self.layer - 1:
@@ -411,16 +409,16 @@ class Core(Consensus):
     # -- scheduling --
 
     def due_s(self, now: Now) -> float:
-        """Return the seconds until the next tick: at least 0.002, and at most 0.25, as the clock may jump.
+        """Return the seconds until this node next needs a tick.
 
-        A layer is the time slot for one block, and a phase is the fraction of it that has passed. While the
-        layer lacks a block or this node's ack, the tick is due at the next proposer's turn. Otherwise it is
-        due at the end of the layer.
+        A layer is the time slot for one block. While the layer lacks a block or this node's ack, wake up at
+        the next proposer's turn. Otherwise, sleep until the layer ends. The result is at least 0.002, and at
+        most 0.25 because the clock may jump.
         """
         config = self.config
         layer_s = config.layer_s
         start = config.start_of(self.layer)
-        phase = (now.wall - start) / layer_s
+        phase = (now.wall - start) / layer_s  # the fraction of the layer that has passed
         # Proposers take turns in tenths of the layer, during its first half.
         next_turn_phase = (int(phase / 0.1) + 1) * 0.1 if phase < 0.5 else 1.0
         awaits_block_or_ack = self.ledger.head.layer < self.layer or self.acked != self.layer

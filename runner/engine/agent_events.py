@@ -207,15 +207,14 @@ class AgentEvents:
             self._longest_restart_delay_s = max(self._longest_restart_delay_s, delay_s)
 
     def _set_alive(self, event: Mapping[str, Any], alive: bool) -> None:
-        """Record whether a node's process is alive; a new process starts as not ready.
-
-        ``runs`` maps each node to whether it is alive, and ``logged`` is the size of the node's log in bytes.
-        """
+        """Record whether a node's process is alive, and tell the readiness checks if it started or ended."""
         node = event["node"]
-        if event["event"] == "started" or (alive and not self.runs.get(node)):
-            self._live.readiness.started(node, event["at"], event.get("logged"))
+        was_alive = self.runs.get(node)
+        log_size = event.get("logged")
+        if event["event"] == "started" or (alive and not was_alive):
+            self._live.readiness.started(node, event["at"], log_size)
         elif not alive:
-            self._live.readiness.ended(node, event.get("logged"))
+            self._live.readiness.ended(node, log_size)
         self.runs[node] = alive
 
     def _journal(self, event: Mapping[str, Any]) -> None:
@@ -253,8 +252,9 @@ class AgentEvents:
             self.drops_samples = True
         if self.drops_samples:
             return
-        is_stale = event["at"] < reachability.changed_at  # the heartbeat state is newer than this sample
-        # Unless each sample includes a scan of all pairs, infer reachability from the heartbeats.
+        # A sample may include a scan of which nodes reach each other. Otherwise, infer that from the present
+        # heartbeats, unless they have changed since the sample was taken.
+        is_stale = event["at"] < reachability.changed_at
         inferred_reachability = None
         if not reachability.scans_every_sample and not is_stale:
             inferred_reachability = infer_reachability(live.scheduler.model, reachability.heartbeats)

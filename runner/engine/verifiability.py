@@ -36,17 +36,22 @@ def describe_unreachable(pairs: Collection[Pair]) -> str:
 def unverifiable(
     plan: Plan, occurrence: PlannedOccurrence, routes: ProbeRoutes, host_of: Callable[[str], str]
 ) -> Unverifiable | None:
-    """Return why a fault occurrence on several hosts cannot be verified, or None."""
+    """Predict whether a fault cannot be verified on a network with several hosts; return why, or None.
+
+    There are two such cases. Traffic shaping, such as latency, is measured only between nodes on the same
+    host, so it must affect such a link. And a partition cannot be seen where the probes are blocked even
+    without a fault.
+    """
     nodes = [node.name for node in plan.nodes]
     prefix = f"step '{occurrence.step}' cannot be verified"
+    # For each period in which the fault is active, a model of the network with only this fault applied.
     effects = (own_effect(occurrence, nodes, span.start_s) for span in occurrence.spans)
-    # Traffic shaping can be measured only if it affects a link between two nodes on the same host.
     if "shaped" in occurrence.fault.claims():
         same_host_pairs = [(a, b) for a, b in permutations(nodes, 2) if host_of(a) == host_of(b)]
-        if not any(effect.link(*pair) for effect in effects for pair in same_host_pairs):
+        shapes_same_host_link = any(effect.link(*pair) for effect in effects for pair in same_host_pairs)
+        if not shapes_same_host_link:
             return Unverifiable(f"{prefix}: {LINKS_UNMEASURED}", fixable=False)
-    elif routes.routed or routes.unreachable:
-        # Some UDP probes are blocked even without a fault, so a partition may be invisible.
+    elif routes.routed or routes.unreachable:  # some node pairs cannot exchange the usual UDP probes
         for effect in effects:
             problem = next(_partition_problems(plan, effect, routes), None)
             if problem is not None:
@@ -77,9 +82,11 @@ def _partition_problems(plan: Plan, effect: NetworkModel, routes: ProbeRoutes) -
 
 
 def _port_cut_problems(plan: Plan, cut: PortCut, pairs: list[Pair], routes: ProbeRoutes) -> Iterator[str]:
-    """Yield a reason if none of these node pairs, probed only through their own ports, can verify a port cut.
+    """Yield a message if a cut of selected ports cannot be verified between any of these node pairs.
 
-    Verification needs probes of the blocked ports and of one control port that stays open.
+    To verify the cut, probes must show that the blocked ports stop passing while another port, the control
+    port, still passes. These pairs can be probed only through the nodes' own ports, so one pair must have all
+    those ports open.
     """
     declared_ports = ports_of(plan)
     for source, target in pairs:

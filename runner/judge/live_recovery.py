@@ -34,22 +34,27 @@ class LiveRecovery:
         self.hold = Hold(length_s=times.hold_s - SLACK_S, limit=times.limit + late_s)
         self.last = NOTHING_SEEN
         self._watched_until = self.closes + late_s
-        self._known_at = times.opens
+        self._last_observed_at = times.opens
 
     def wants(self, t: float) -> bool:
         """Return whether a sample taken at ``t`` can change the result."""
         return self.opens <= t <= self._watched_until or self.hold.is_open or self.is_undecided(t)
 
     def feed(self, t: float, finding: Finding, sample_s: float, excused_from: float = inf) -> None:
-        """Process the condition's result. From ``excused_from`` on, another fault excuses a relapse."""
+        """Update the recovery with the condition's result (``finding``) in the sample taken at ``t``.
+
+        ``sample_s`` is the sampling interval. If the recovered condition fails again at ``excused_from`` or
+        later, another fault is to blame, and the recovery still counts.
+        """
         self.last = finding
         self.hold.sample_s = sample_s
         self.hold.excused_from = excused_from
+        # An unknown result means a gap in the observations, unless it is marked as ``neutral``.
         is_gap = finding.answer is Answer.UNKNOWN and not finding.neutral
         if not is_gap:
-            self._known_at = t
+            self._last_observed_at = t
         # A gap shorter than the resolution does not interrupt the recovery.
-        if not is_gap or exceeds_resolution(t - self._known_at, sample_s):
+        if not is_gap or exceeds_resolution(t - self._last_observed_at, sample_s):
             self.hold.feed(t, finding)
 
     @property

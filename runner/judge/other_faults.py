@@ -52,11 +52,13 @@ def other_faults(
     opens: float,
     despite: Collection[str] = (),
 ) -> OtherFaults:
-    """Describe how other faults bear on the recovery window of ``own_faults``, which opens at ``opens``.
+    """Describe the other faults that may interfere while the network recovers from ``own_faults``.
 
-    Faults that were over before the own faults ended are ignored. Of the others, only one that begins after
-    that end, or one named in ``despite``, excuses a relapse: if a recovered condition fails again from then
-    on, the failure is attributed to that fault.
+    The recovery window opens at ``opens``. Faults that were over before ``own_faults`` ended are ignored.
+
+    A relapse is a condition that fails again after it has recovered. It is excused if another fault explains
+    it. For example, a partition heals at 10 s and a crash begins at 15 s: a relapse at 16 s is blamed on the
+    crash. A fault that began before the heal excuses a relapse only if ``despite`` names it.
     """
     all_occurrences = list(occurrences)
     own_occurrences = [occurrence for occurrence in all_occurrences if occurrence.name in own_faults]
@@ -107,27 +109,26 @@ def _first_excuse(others: list[Occurrence], own_end: float, despite: Collection[
 
 
 def _excuses_from(occurrence: Occurrence, own_end: float, despite: Collection[str]) -> float:
-    """Return the time from which another fault excuses a relapse; infinite if it never does.
+    """Return the time from which another fault is an excuse if the recovered network fails again.
 
-    A fault that began before the window's own fault ended (``own_end``) must be listed in ``despite``.
+    The network is recovering from a fault that ended at ``own_end``. The excuse begins with the first
+    interval of the other fault, ``occurrence``, that was not over by then. A fault that began before
+    ``own_end`` is an excuse only if the expectation names it in ``despite``. Return infinity if it is no
+    excuse.
     """
     if occurrence.start < own_end and {occurrence.step, occurrence.name}.isdisjoint(despite):
         return inf
-    return min(
-        (
-            interval.start
-            for interval in occurrence.intervals
-            if interval.end is None or interval.end >= own_end
-        ),
-        default=inf,
-    )
+    starts = [
+        interval.start for interval in occurrence.intervals if interval.end is None or interval.end >= own_end
+    ]
+    return min(starts, default=inf)
 
 
 def _disturbances(occurrence: Occurrence, own_end: float) -> Iterator[Disturbance]:
-    """Yield the periods in which another fault acts again, from the end of the window's own fault on.
+    """Yield the periods in which another fault may upset a recovery that begins at ``own_end``.
 
-    These are its intervals that start from ``own_end`` on, and the instants at which it brings stopped nodes
-    back.
+    Each interval of the fault that starts during the recovery is such a period. So is the instant at which an
+    earlier interval ends, if killed or paused nodes come back then.
     """
     for interval in occurrence.intervals:
         if interval.start >= own_end:
@@ -137,10 +138,13 @@ def _disturbances(occurrence: Occurrence, own_end: float) -> Iterator[Disturbanc
 
 
 def _stopped(own: list[Occurrence], others: list[Occurrence], opens: float) -> Iterator[str]:
-    """Yield the nodes that ``others`` kill or pause from the start of the ``own`` faults on.
+    """Yield the nodes that other faults kill or pause, which may hide whether those nodes recovered.
 
-    Stops that ended before the window ``opens`` are ignored. A permanent stop counts only if it covers all
-    targets of the own faults.
+    The network is recovering from the faults ``own``, in a window that opens at ``opens``. A stop is ignored
+    if it began before those faults, or ended before the window.
+
+    A stop that never ends is ignored too, unless it takes down every target of the ``own`` faults. Then no
+    target is left to show a recovery.
     """
     own_start = min((occurrence.start for occurrence in own), default=inf)
     own_targets = {node for occurrence in own for node in occurrence.targets}
@@ -153,5 +157,6 @@ def _stopped(own: list[Occurrence], others: list[Occurrence], opens: float) -> I
             if interval.start < own_start or ended_before_window:
                 continue
             is_temporary = interval.end is not None
-            if is_temporary or (own_targets and own_targets <= nodes):
+            stops_all_own_targets = bool(own_targets) and own_targets <= nodes
+            if is_temporary or stops_all_own_targets:
                 yield from nodes

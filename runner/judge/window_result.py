@@ -16,13 +16,18 @@ from runner.predicates.soundness import FIX_CUSTOM_CODE
 
 
 def resolve(window: Window) -> Resolution:
-    """Compute the result of an expectation's window that has received all its samples."""
+    """Compute the result of an expectation's window that has received all its samples.
+
+    An expectation has one or more conditions. A track is a series of results, one per sample. Each condition
+    has a member track, and several conditions also have a joint track for "all of them at once". Judge each
+    track, take the worst result, and add the reasons and the evidence.
+    """
     frame = window.frame
     if frame.why_unknown:
         return unknown(frame.why_unknown, frame.remedy)
-    # A track is a condition's series of results, one per sample. Each condition has a member track, and the
-    # joint track is their conjunction.
-    resolve_track = resolve_deadline if window.phase == "after" else resolve_invariant
+    # A recovery must happen by a deadline. In any other window, the conditions must be true throughout.
+    is_recovery = window.phase == "after"
+    resolve_track = resolve_deadline if is_recovery else resolve_invariant
     results = [resolve_track(window, track) for track in window.tracks()]
     # Skip the joint track's result, which comes first if it is included.
     member_results = results[-len(window.member_tracks) :]
@@ -31,9 +36,9 @@ def resolve(window: Window) -> Resolution:
     if window.phase == "before" and resolution.answer is Answer.VIOLATED:
         # A network that was unhealthy to begin with shows nothing about its fault tolerance.
         return unknown(f"no steady state: {resolution.reason}", "fix the network, or relax 'before: faults'")
-    if window.phase != "after" and resolution.answer is not Answer.UNKNOWN:
+    if not is_recovery and resolution.answer is not Answer.UNKNOWN:
         resolution = _with_all_reasons(resolution, member_results)
-    caveat_sources = results if window.phase == "after" else member_results
+    caveat_sources = results if is_recovery else member_results
     caveats = [text for part in caveat_sources for text in part.caveats]
     return _with_evidence(window, resolution, member_results, caveats)
 
@@ -52,10 +57,13 @@ def _with_evidence(
     member_results: Sequence[Resolution],
     condition_caveats: Sequence[str],
 ) -> Resolution:
-    """Return a window's result with its coverage, its caveats and the causes of a violation.
+    """Complete a window's result with its coverage, its caveats and the causes of a violation.
 
-    ``member_results`` are the results of the window's individual conditions. A held result becomes unknown
-    if some nodes were never checked because observations are missing.
+    ``member_results`` are the results of the window's individual conditions.
+
+    A window may have held although some nodes were never checked. That normally adds a caveat. The result
+    becomes unknown instead if the window began with a gap in the observations, and the expectation does not
+    allow gaps.
     """
     sample_results = window.joint_track.sample_results
     sample_coverage = [samples(sample_results)] if sample_results else []
@@ -63,11 +71,10 @@ def _with_evidence(
     if sample_coverage:
         caveats += window.frame.caveats
     unchecked = window.unchecked_nodes()
-    # A window that held without any result for some nodes gets a caveat. It becomes unknown instead if it
-    # began with a gap, and the expectation allows no ``missing`` observations.
     if unchecked and resolution.answer is Answer.HELD:
         text = f"no result in this window for {names(unchecked)}"
-        if not window.expectation.missing and _starts_with_gap(window):
+        allows_gaps = bool(window.expectation.missing)
+        if not allows_gaps and _starts_with_gap(window):
             return unknown(text, "check that these nodes report the facts, or lengthen the window")
         caveats.append(text)
     if resolution.answer is Answer.HELD:

@@ -149,9 +149,10 @@ def describe_targets(occurrence: PlannedOccurrence, plan: Plan) -> list[str]:
 
 
 def _describe_sides(chosen: Chosen, plan: Plan) -> list[str]:
-    """Return a line for a fault's targets, for each side of its partition, or both.
+    """Return the lines that list a fault's nodes: its targets, the sides of its partition, or both.
 
-    The counts are of participants, each of which may consist of several nodes.
+    They look like ``targets 2 of 9: n1 n2`` and ``left (2): n1 n2``. If the network declares participants,
+    each of which may have several nodes, the numbers count participants.
     """
     count = plan.participants.count
     member_count = count(node.name for node in plan.nodes if not node.helper)
@@ -182,10 +183,12 @@ def describe_churn(occurrence: PlannedOccurrence) -> list[str]:
     """Describe when each target of a churn-like fault is absent from the network or joins it."""
     absences, joins = [], []
     for span in occurrence.spans:
+        # A span applies to the nodes in its ``units``, or to all targets if that is None.
         nodes = format_names(
             target for target in occurrence.chosen.targets if span.units is None or target in span.units
         )
-        if span.end_s == span.start_s:
+        is_join = span.end_s == span.start_s  # a join is an instant, and an absence is a period
+        if is_join:
             joins.append(f"{nodes} at {format_time(span.start_s)}")
         else:
             until = "onwards" if span.end_s is None else f"to {format_time(span.end_s)}"

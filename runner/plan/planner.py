@@ -54,12 +54,16 @@ def make(
 def activate(
     plan: Plan, step_name: str, at_s: float, *, facts: Facts | None = None, graphs: GraphReader | None = None
 ) -> Plan:
-    """Start an open step at ``at_s`` and plan its occurrences and any dependent steps this resolves.
+    """Return the plan with a start time, ``at_s``, for a step that had to be decided at run time.
 
-    A step is open if only the run can decide its start or targets. With ``redraw``, each repeat chooses new
-    targets, so the step stays open for each later occurrence that depends on facts. ``facts`` (node → fact →
-    value) are used to evaluate ``where``, and ``graphs`` to select by the live graph. Raises PlanError if no
-    node matches or a limit would be exceeded, and KeyError if the step is not open.
+    Such a step is "open": it waits for a trigger, or needs observations to choose its targets. ``facts``
+    (node → fact → value) are used for ``where``, and ``graphs`` to select by the live peer graph. Steps that
+    depend on this one are planned too.
+
+    A step with ``redraw`` chooses new targets for each repeat, so it may need to be activated once per
+    repeat.
+
+    Raises PlanError if no node matches or a limit would be exceeded, and KeyError if the step is not open.
     """
     if step_name not in plan.open_steps:
         raise KeyError(step_name)
@@ -76,19 +80,16 @@ def finish(plan: Plan, occurrence_name: str, at_s: float) -> Plan:
     keep their start times.
     """
     _occurrence(plan, occurrence_name)  # raises KeyError for an unknown occurrence
-    # The first start of each step that has begun; reversed, so that the earliest occurrence wins.
+    # Pin the start of each step that has begun, so that replanning cannot move it. The order is reversed, so
+    # that a step's first occurrence overwrites its later ones.
     start_by_step = {
         occurrence.step: occurrence.start_s
         for occurrence in reversed(plan.occurrences)
         if occurrence.start_s <= at_s
     }
-    return again(
-        replace(
-            plan,
-            finished={**plan.finished, occurrence_name: spans.round_time(at_s)},
-            activated={**start_by_step, **plan.activated},
-        )
-    )
+    end_times = {**plan.finished, occurrence_name: spans.round_time(at_s)}
+    start_times = {**start_by_step, **plan.activated}
+    return again(replace(plan, finished=end_times, activated=start_times))
 
 
 def activate_batch(plan: Plan, occurrence_name: str, at_s: float) -> Plan:
@@ -250,10 +251,12 @@ def _plan_steps(waiting: list[Step], state: _PlannerState) -> tuple[list[Step], 
 
 
 def _plan_occurrences(step: Step, state: _PlannerState) -> list[PlannedOccurrence]:
-    """Plan the fault occurrences of a step. Raises Undecided, ChoiceError and TimeError.
+    """Plan each repeat of a step: find its start time, choose its targets, and lay it out in time.
 
-    Planning stops at a cancelled (``withdrawn``) repeat, or at one whose targets only the run can choose. The
-    latter is recorded in ``state.index.next_draws``.
+    Stop at a repeat that was cancelled. Also stop at a later repeat whose targets can be chosen only at run
+    time, and note it in ``state.index.next_draws`` so that the run can continue from there.
+
+    Raises Undecided if the step cannot be planned yet, and ChoiceError or TimeError if it is invalid.
     """
     start = _start_time(step, state)
     repeat_count, every_s = 1, 0.0
@@ -269,8 +272,9 @@ def _plan_occurrences(step: Step, state: _PlannerState) -> list[PlannedOccurrenc
         at_s = nominal_s
         if planned:
             previous = planned[-1]
-            # An activity (``beside``) or a rolling fault with pending batches has no known end to wait for.
-            if not (previous.pending or step.fault.beside):
+            # The end of an activity, or of a rolling fault with pending batches, is not known in advance.
+            is_activity = step.fault.beside
+            if not (previous.pending or is_activity):
                 at_s = _start_without_overlap(previous, nominal_s, every_s, was_delayed=previous_was_delayed)
             at_s = state.plan.activated.get(name, at_s)  # a start decided at run time takes precedence
         previous_was_delayed = at_s > nominal_s
@@ -280,7 +284,7 @@ def _plan_occurrences(step: Step, state: _PlannerState) -> list[PlannedOccurrenc
             else:
                 chosen = _choose_targets(step, name, number, at_s, state, earlier=planned)
         except Undecided:
-            # Only a later occurrence can be left to run time.
+            # The whole step is undecided if this is its first occurrence, or it awaits another step's plan.
             if not planned or not _dependencies_are_planned(step, state):
                 raise
             state.index.next_draws[step.name] = NextDraw(name, at_s)
@@ -403,7 +407,10 @@ def _node_pool(
 
 
 def _started_nodes(step: Step, occurrences: Sequence[PlannedOccurrence], at_s: float) -> set[str]:
-    """Return the nodes that these occurrences of a step have started by the time ``at_s``."""
+    """Return the nodes that these occurrences of a step have started by the time ``at_s``.
+
+    The result is empty unless the step is of a kind that starts nodes.
+    """
     starts = occurrences if "started" in step.fault.claims() else ()
     first_start_by_node = OccurrenceIndex(starts).up_from
     return {node for node, started_at in first_start_by_node.items() if started_at <= at_s}
@@ -421,9 +428,10 @@ def _latest_end_s(step: Step, at_s: float, duration_s: float | None, units: Mapp
 
 
 def _with_draws(step: Step, reused: Chosen, pool: Pool) -> Chosen:
-    """Complete targets reused from an earlier run with per-node random values derived from the seed.
+    """Add the missing random values, such as each node's clock offset, to the targets of a replayed run.
 
-    The values (``draws``) come from a fresh selection, and are used only if it picks the same targets.
+    To get the values (``draws``), repeat the seeded selection. They fit only if that picks the same targets.
+    Otherwise, or if the selection fails, return ``reused`` unchanged.
     """
     try:
         fresh = step.fault.choose(pool)

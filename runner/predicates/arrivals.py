@@ -61,17 +61,19 @@ class Message:
         return node, t
 
     def set_sighting(self, node: str, sighting: Sighting) -> None:
-        """Add or replace a node's first sighting, and update when the message was first logged by any node.
+        """Record when a node first logged this message, and update when any node first did.
 
-        That time lies between ``earliest`` and ``latest``: the minima of the nodes' interval starts and ends.
+        These times are known only as intervals. For example, if n1 logged the message within 1..4 s and n2
+        within 2..3 s, it was first logged between ``earliest`` = 1 s and ``latest`` = 3 s.
         """
-        is_additional = node not in self.sightings and bool(self.sightings)
+        adds_another_node = node not in self.sightings and bool(self.sightings)
         self.sightings[node] = sighting
         self.arrivals[node] = sighting.bounds
-        # A replaced sighting may have been the earliest, so the bounds are then recomputed from all nodes.
-        intervals = (
-            [(self.earliest, self.latest), sighting.bounds] if is_additional else self.arrivals.values()
-        )
+        intervals: Collection[tuple[float, float]]
+        if adds_another_node:  # the present bounds already cover the other nodes
+            intervals = [(self.earliest, self.latest), sighting.bounds]
+        else:  # a replaced sighting may have set the bounds, so compute them from scratch
+            intervals = self.arrivals.values()
         self.earliest = min(start for start, _ in intervals)
         self.latest = min(end for _, end in intervals)
 
@@ -109,23 +111,26 @@ class Arrivals:
     def discard_stamps(self, nodes: Collection[str], since: float) -> None:
         """Ignore the timestamps in the lines that ``nodes`` logged from ``since`` on.
 
-        These lines are then dated only by when they appeared in the log.
+        This is needed when a fault has changed the nodes' clocks, because these timestamps may have been
+        converted with the old clock offset. The lines are then dated only by when they appeared in the log.
         """
         for message in self._ordered:
             for node in nodes:
-                if (sighting := message.sightings.get(node)) and sighting.stamp and sighting.end >= since:
+                sighting = message.sightings.get(node)
+                if sighting and sighting.stamp and sighting.end >= since:
                     message.set_sighting(node, sighting._replace(stamp=None))
                     self._is_sorted = False
 
     def undated(self, since: float, until: float) -> list[Message]:
-        """Return the messages that may have been first logged before ``since``, or as late as ``until``.
+        """Return the messages whose time is too uncertain to place them in or outside a period.
 
-        Such a message's time is too uncertain to place it in or outside the period, as when a log is read
-        late: its earliest possible time is before ``since``, and its latest is ``until`` or later.
+        The time at which a message was first logged is known only as an interval, which is long if the logs
+        were read late. Return the messages whose interval spans the whole period from ``since`` to ``until``.
+        For example, for the period 5..6 s, return a message that was first logged within 3..8 s.
         """
-        # ``between`` selects by the latest possible time, which exceeds the earliest by at most
-        # ``_longest_sighting_s``.
-        candidates = self.between(until, since + self._longest_sighting_s)
+        # ``between`` selects by the interval's end. One that starts before ``since`` ends by this time.
+        latest_end = since + self._longest_sighting_s
+        candidates = self.between(until, latest_end)
         return [message for message in candidates if message.earliest < since]
 
     def between(self, since: float, until: float) -> list[Message]:

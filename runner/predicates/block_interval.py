@@ -50,7 +50,7 @@ class IntervalEstimator:
     """Whether faults have begun, so that long gaps may be their effect."""
     _run: deque[tuple[float, float]] = field(default_factory=lambda: deque(maxlen=KEPT_FOR_SPREAD))
     """The rises of a longer period, including those under faults."""
-    _learned_from: list[Gap] | None = None
+    _gaps_before_faults: list[Gap] | None = None
     _longest_gap_s: float | None = None
 
     def record(self, t: float, value: float) -> None:
@@ -86,7 +86,7 @@ class IntervalEstimator:
             self.learned = self.interval()
         # Until the first fault, also save the gaps between blocks, from which ``longest_gap_s`` is computed.
         if not self.disturbed:
-            self._learned_from = _gaps(self._run)
+            self._gaps_before_faults = _gaps(self._run)
             self._longest_gap_s = None  # clear the cached result
 
     def longest_gap_s(self, sample_s: float) -> float:
@@ -94,8 +94,8 @@ class IntervalEstimator:
 
         Return 0 if its blocks come regularly, or too few are known. ``sample_s`` is the sampling interval.
         """
-        saved_gaps = self._learned_from  # the gaps between blocks that ``freeze`` saved before the faults
-        if saved_gaps is None:
+        saved_gaps = self._gaps_before_faults
+        if saved_gaps is None:  # ``freeze`` has not saved any
             if self.disturbed:  # faults have begun, and may have lengthened the gaps
                 return 0.0
             return _longest_gap_s(_gaps(self._run), sample_s, min_early_blocks=2)
@@ -104,19 +104,22 @@ class IntervalEstimator:
         return self._longest_gap_s
 
     def longest_gap_in_run_s(self, sample_s: float) -> float:
-        """Return the longest natural gap between blocks if the run's blocks came irregularly, else 0.
+        """Estimate, from the whole run, the longest wait for a block that can occur by chance.
 
-        Unlike ``longest_gap_s``, this includes the blocks under faults, and assumes a Poisson process.
+        Return 0 if the chain's blocks came at regular intervals. Otherwise, assume that they arrive at random
+        (a Poisson process), as with proof of work. Unlike ``longest_gap_s``, this also uses the blocks that
+        came during faults. ``sample_s`` is the sampling interval.
         """
         gaps = _gaps(self._run)
         is_irregular = _longest_gap_s(gaps, sample_s, min_early_blocks=1) != 0
-        # The standard deviation of a Poisson process equals its mean.
+        # Allow ``SPREADS`` standard deviations above the mean. For Poisson arrivals, the two are equal.
         return (1 + SPREADS) * _mean_s(gaps) if is_irregular else 0.0
 
     def interval(self) -> Interval | None:
-        """Return the frozen block interval (``learned``), or estimate it from the recent rises.
+        """Return the usual time between two blocks, or None if too few blocks were seen to tell.
 
-        Return None if too few rises were seen. ``disturbed`` means that faults have begun.
+        Once ``freeze`` has saved an estimate, return that. Until then, estimate it from the recent rises of
+        the height: find the median time between two rises, and average the times that are close to it.
         """
         if self.learned is not None:
             return self.learned
@@ -127,14 +130,16 @@ class IntervalEstimator:
             return None
         gaps = _without_catch_ups(_gaps(self.rises))
         lengths = sorted(length for length, _ in gaps)
-        # Before the faults, drop a single outlier, and require enough other gaps.
-        if not self.disturbed and len(lengths) > 1 and lengths[-1] > OUTLIER * lengths[-2]:
+        faults_have_begun = self.disturbed
+        longest_is_outlier = len(lengths) > 1 and lengths[-1] > OUTLIER * lengths[-2]
+        if longest_is_outlier and not faults_have_begun:
+            # One long pause would dominate the weighted median. Drop it, provided that enough gaps remain.
             lengths.pop()
             if len(lengths) < MIN_GAPS_BESIDE_OUTLIER or sum(lengths) < MIN_SPAN_S:
                 return None
         # Before the faults, the median is weighted by length, so that bursts do not shorten it. Under faults,
         # weighting would favour the pauses that the faults cause.
-        median_gap_s = median_high(lengths) if self.disturbed else _weighted_median(lengths)
+        median_gap_s = median_high(lengths) if faults_have_begun else _weighted_median(lengths)
         return _average_near_median(gaps, median_gap_s)
 
 
@@ -156,34 +161,41 @@ def _without_catch_ups(gaps: list[Gap]) -> list[Gap]:
 
 
 def _average_near_median(gaps: Sequence[Gap], median_gap_s: float) -> Interval:
-    """Return the mean time per rise and per unit gained, over the gaps of a length similar to the median."""
+    """Estimate the block interval by averaging the gaps between blocks that are close to the median.
+
+    A single gap is rounded to the sampling interval, and averaging removes that error. Each gap is (seconds
+    since the previous rise, height gained). For example, gaps of (2 s, 4 blocks) give 2 s per rise and 0.5 s
+    per block.
+    """
     gaps_near_median = [
         (length, gain) for length, gain in gaps if median_gap_s / SIMILAR <= length <= median_gap_s * SIMILAR
     ]
     total_s = sum(length for length, _ in gaps_near_median)
-    return Interval(total_s / len(gaps_near_median), total_s / sum(gain for _, gain in gaps_near_median))
+    total_gain = sum(gain for _, gain in gaps_near_median)
+    return Interval(rise_s=total_s / len(gaps_near_median), unit_s=total_s / total_gain)
 
 
 def _mean_s(gaps: Sequence[Gap]) -> float:
-    """Return the mean time that the height takes to rise by its usual (median) gain.
+    """Return the mean time between two rises of the height, limiting the influence of halts and jumps.
 
-    Each gap is the time since the previous rise, and the height gained. A gap counts as at most ``INTERVALS``
-    times the median length, so that halts hardly lengthen the mean.
+    Each gap is (seconds since the previous rise, height gained). A halt counts as at most ``INTERVALS`` times
+    the median gap. A jump counts as several rises, up to four: if the height usually gains 1, a gain of 3
+    counts as three rises.
     """
     cap_s = INTERVALS * median_high(length for length, _ in gaps)
     usual_gain = median_low(gain for _, gain in gaps)
-    # A jump counts as at most four usual rises.
     rise_count = sum(min(gain / usual_gain, 4) for _, gain in gaps)
     return sum(min(length, cap_s) for length, _ in gaps) / rise_count
 
 
 def _longest_gap_s(gaps: Sequence[Gap], sample_s: float, *, min_early_blocks: int) -> float:
-    """Return the longest time between blocks that is normal for an irregular chain; 0 for a regular one.
+    """Estimate the longest wait for a block that can occur by chance, so that it is not taken for a halt.
 
-    Each gap is the time since the height's previous rise, and the height gained. Too few gaps also give 0.
+    This applies only to an irregular chain, whose blocks come both early and late. Late blocks alone are not
+    enough, because faults delay blocks too. Return 0 for a regular chain, or if there are too few gaps.
 
-    Late blocks alone do not make a chain irregular, because faults delay blocks too. At least
-    ``min_early_blocks`` must also come early, by more than the sampling interval ``sample_s`` explains.
+    Each gap is (seconds since the height's previous rise, height gained). Its length may be wrong by the
+    sampling interval, ``sample_s``.
     """
     if len(gaps) < MIN_GAPS_FOR_SPREAD:
         return 0.0
@@ -192,7 +204,8 @@ def _longest_gap_s(gaps: Sequence[Gap], sample_s: float, *, min_early_blocks: in
     # A gap is late if it is at least 30% longer than usual for its gain.
     late_count = sum(length - sample_s >= 1.3 * mean_s * gain / usual_gain for length, gain in gaps)
     min_count = 0.03 * len(gaps)  # early and late gaps must each make up 3%
-    if early_count < max(min_early_blocks, min_count) or late_count < max(2, min_count):
+    is_irregular = early_count >= max(min_early_blocks, min_count) and late_count >= max(2, min_count)
+    if not is_irregular:
         return 0.0
     # The result lies ``SPREADS`` standard deviations above the mean. The longest gap may be an outlier.
     lengths_without_longest = sorted(length for length, _ in gaps)[:-1]
@@ -200,20 +213,24 @@ def _longest_gap_s(gaps: Sequence[Gap], sample_s: float, *, min_early_blocks: in
 
 
 def _count_early_gaps(gaps: Sequence[Gap], sample_s: float, *, mean_s: float, usual_gain: float) -> int:
-    """Count the gaps between blocks that are much shorter than usual, except in a catch-up after a halt.
+    """Count the blocks that came much earlier than usual, which is a sign of an irregular chain.
 
-    The height usually rises by ``usual_gain`` every ``mean_s`` seconds. ``sample_s`` is the sampling
-    interval, by which a gap's length may be wrong.
+    A regular chain also produces quick blocks while it catches up after a halt, so those do not count. For
+    example, if a halt skipped five blocks, quick blocks are ignored until the five are made up.
+
+    Each gap is (seconds since the previous rise, height gained). The height usually rises by ``usual_gain``
+    every ``mean_s`` seconds. A gap's length may be wrong by the sampling interval, ``sample_s``.
     """
-    # ``backlog`` is the number of rises that a halt left out, and that the chain has not yet made up for.
-    early_count, backlog = 0, 0.0
+    early_count = 0
+    backlog = 0.0  # the rises that the last halt skipped, and that are not made up yet
     for length, gain in gaps:
-        # A gap is early if it is at least 30% shorter than usual for its gain, capped at four rises.
-        is_early = length + sample_s <= 0.7 * mean_s * min(gain / usual_gain, 4)
+        actual_rises = gain / usual_gain
+        # A gap is early if it is at least 30% shorter than its rises (at most four) usually take.
+        is_early = length + sample_s <= 0.7 * mean_s * min(actual_rises, 4)
         if is_early and backlog <= 0:
             early_count += 1
-        # The rises expected in this gap, less those that came. It is negative while the chain catches up.
-        missed_rises = length / mean_s - gain / usual_gain
+        expected_rises = length / mean_s
+        missed_rises = expected_rises - actual_rises  # negative while the chain catches up
         if missed_rises > INTERVALS:  # this gap is a halt
             backlog = missed_rises
         elif is_early and backlog > 0:  # the catch-up continues

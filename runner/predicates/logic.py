@@ -21,13 +21,22 @@ def negation(found: Finding) -> Finding:
 
 
 def conjunction(parts: Sequence[Finding]) -> Finding:
-    """Return the worst of one or more findings, with the reasons of all that are equally bad."""
+    """Combine the findings of several conditions with a logical AND.
+
+    The worst finding decides: violated, then unknown, then held. Several findings may be equally bad. The
+    fields that explain the result, such as the reason, are merged from those worst findings only. The fields
+    that describe what was examined, such as the coverage, are merged from all ``parts``.
+    """
     if len(parts) == 1:
         return parts[0]
     rank = min(map(_rank, parts))
     worst = [part for part in parts if _rank(part) == rank]
     nodes = _worst_by_node(parts)
+    # Only some kinds of condition set these times, such as those on rarely polled facts, progress or rates.
     poll_times = [part.polled for part in worst if part.polled is not None]
+    silence_starts = [part.silent_since for part in worst if part.silent_since is not None]
+    progress_confirmed_times = [part.confirmed for part in parts if part.confirmed is not None]
+    rate_period_starts = [part.measured_from for part in parts if part.measured_from is not None]
     # Unmerged fields come from one of the worst findings, if possible one with a distance from its bound.
     base = next((part for part in worst if part.distance is not None), worst[0])
     return base._replace(
@@ -38,19 +47,12 @@ def conjunction(parts: Sequence[Finding]) -> Finding:
         overall=all(part.overall for part in worst),
         coverage=tuple(dict.fromkeys(item for part in parts for item in part.coverage)),
         caveats=tuple(dict.fromkeys(text for part in parts for text in part.caveats)),
-        # The start of the earliest node silence on which the result depends.
-        silent_since=min(
-            (part.silent_since for part in worst if part.silent_since is not None), default=None
-        ),
-        # For progress: the time up to which every part's observed rises confirm it.
-        confirmed=min((part.confirmed for part in parts if part.confirmed is not None), default=None),
-        # For rates: the latest start of a measuring period.
-        measured_from=max(
-            (part.measured_from for part in parts if part.measured_from is not None), default=None
-        ),
+        silent_since=min(silence_starts, default=None),
+        confirmed=min(progress_confirmed_times, default=None),
+        measured_from=max(rate_period_starts, default=None),
         is_average=any(part.is_average for part in parts),
         error=next((part.error for part in parts if part.error), ""),
-        # The request time of rarely polled facts applies only if all the worst findings have one.
+        # A poll time dates the result only if all the worst findings have one.
         polled=max(poll_times) if len(poll_times) == len(worst) else None,
     )
 
@@ -67,19 +69,24 @@ def _worst_by_node(parts: Sequence[Finding]) -> dict[str, tuple[Answer, str]]:
 
 
 def applicable(parts: Sequence[Finding]) -> Sequence[Finding]:
-    """Drop the results of conditions that have no running target node, unless no others exist.
+    """Drop the findings of conditions that do not apply, because none of their target nodes is running.
 
-    ``neutral`` marks an unknown result with one of two causes: no target is running, or it is too ``early``
-    to decide. Only the first kind is dropped.
+    If that would drop every finding, return them all.
     """
-    with_targets = [part for part in parts if part.early or not part.neutral]
+    with_targets = []
+    for part in parts:
+        # A finding is ``neutral`` either because it is too early to decide, or because no target is running.
+        has_no_running_target = part.neutral and not part.early
+        if not has_no_running_target:
+            with_targets.append(part)
     return with_targets or parts
 
 
 def _rank(finding: Finding) -> tuple[int, bool, bool]:
     """Return a sort key that puts the worst finding first.
 
-    Findings sort by the severity of their result. Unknown results then sort by their cause: first a coverage
-    gap (not ``neutral``), then "too early" (``neutral`` and ``early``), then "no running target".
+    The order is violated, unknown, held. Among unknown findings, the worst is a gap in the observations,
+    which is not ``neutral``. Next is a finding for which it is too ``early`` to decide. Last is one whose
+    targets are not running.
     """
     return SEVERITY[finding.answer], finding.neutral, not finding.early

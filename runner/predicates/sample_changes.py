@@ -115,11 +115,16 @@ class SampleChanges:
         tip: Sequence[Any] | None,
         other_blocks: Sequence[Sequence[Any]],
     ) -> None:
-        """Add nodes to the group that reported the same tip and the same additional blocks for a fact."""
+        """Record that ``nodes`` reported a chain tip and other blocks for the fact ``name``.
+
+        Each block is (height, hash). Nodes that reported exactly the same blocks share one entry in
+        ``_points``.
+        """
         if len(other_blocks) == 1 and other_blocks[0] == tip:
-            other_blocks = ()
+            other_blocks = ()  # it only repeats the tip
         pairs = [(height, str(digest)) for height, digest in other_blocks]
-        key = (name, None if tip is None else (tip[0], str(tip[1])), *pairs)
+        tip_pair = None if tip is None else (tip[0], str(tip[1]))
+        key = (name, tip_pair, *pairs)
         group = self._points.get(key)
         if group is None:
             tip_point = None if tip is None else point_of(tip)
@@ -137,10 +142,11 @@ class SampleChanges:
 def _group_changes(
     changes: Sequence[Change], retained_facts: frozenset[str] | None
 ) -> Iterator[tuple[list[str], Any, Any]]:
-    """Group the nodes whose changes are equal, and yield each group as (nodes, facts, points).
+    """Group the nodes that report the same changes, so that each distinct change is processed only once.
 
-    ``facts`` are the changed facts, and ``points`` the newly reported (height, hash) pairs by fact; both are
-    those of the group's first node. Only ``retained_facts`` are compared among the facts; None means all.
+    Yield (nodes, facts, points) for each group. ``facts`` are the changed facts, and ``points`` the newly
+    reported (height, hash) pairs by fact; both come from the group's first node. Differences in facts other
+    than ``retained_facts`` are ignored; None compares all facts.
     """
     fact_names = None if retained_facts is None else tuple(retained_facts)
     # ``...`` stands for an unchanged fact, because None means that a fact is no longer reported.
@@ -155,7 +161,8 @@ def _group_changes(
             continue
         # Build a hashable key from the values to compare. All empty mappings become None.
         new_points: Any = points or None
-        values: Any = (facts or None) if fact_names is None else [*map(facts.get, fact_names, defaults)]
+        all_values = facts or None
+        values: Any = all_values if fact_names is None else [*map(facts.get, fact_names, defaults)]
         try:
             # marshal is the fastest way to make nested lists hashable. Its version 2 emits no object
             # references, which would give equal values different keys.

@@ -23,13 +23,16 @@ class View(Instant):
     """An instant of a window, with queries for targets and facts."""
 
     def effect(self, *, first: bool = False) -> float:
-        """Return when observations begin to reflect the fault: one sampling interval after it took effect.
+        """Return the time from which the samples show the fault's effect.
 
-        Outside ``during``, return the window's start. For a flapping fault, ``first`` selects its first
-        activation (``first_onset``) instead of its latest (``onset``).
+        That is one sampling interval after the fault took effect. A flapping fault takes effect several
+        times: use the latest time, or with ``first`` the first one.
+
+        Only a ``during`` window has such a fault. For any other window, return the window's start.
         """
-        start = self.first_onset if first else self.onset
-        return self.since if start is None else start + self.sample_s
+        window_start = self.since
+        took_effect_at = self.first_onset if first else self.onset
+        return window_start if took_effect_at is None else took_effect_at + self.sample_s
 
     def within(self, layer: str, without: frozenset[str] = frozenset()) -> View:
         """Return the view of a layer's nodes and their history (of all nodes, for an unknown layer).
@@ -71,14 +74,17 @@ class View(Instant):
 
     @cached_property
     def top_height(self) -> tuple[float | None, bool]:
-        """The greatest observed height of a running node, and whether an unobserved node may be higher."""
+        """Return (greatest known height of a running node, whether some node's height is unknown).
+
+        A node with an unknown height may be higher than the result. Nodes that have never reported a height
+        are ignored.
+        """
         unobserved = observations.unobserved(self, ("height",))
         reporting = self.memory.series("height")  # the nodes that have reported a height
         # ``PENDING`` means only that a node was last polled before the window opened; its height is used.
-        missing = {node for node, (outcome, _) in unobserved.items() if outcome is not Observed.PENDING}
-        # None stands for an unknown height.
+        unknown = {node for node, (outcome, _) in unobserved.items() if outcome is not Observed.PENDING}
         heights = [
-            None if node in missing else self.fact(node, "height")
+            None if node in unknown else self.fact(node, "height")
             for node in self._running
             if node in reporting
         ]
@@ -92,7 +98,11 @@ class View(Instant):
 
     @cached_property
     def possible_fork_depths(self) -> Mapping[str, Depth]:
-        """For each node, the bounds on a fork between running nodes that report no common ``head``."""
+        """Estimate, for each node, how deep an undetected fork could be.
+
+        A fork shows when two nodes report different hashes for one height. Nodes that never report ``head``
+        at the same height cannot be compared, so they could be on different chains unnoticed.
+        """
         poll_s = self.memory.visibility.poll_interval_s("head")
         # Nodes on one chain need some time to report a common block, so ignore branches newer than that.
         wait_s = branches.LINK_SAMPLES * self.sample_s + branches.LINK_POLLS * poll_s
@@ -120,53 +130,58 @@ class View(Instant):
         return tuple(n for n in self.targets(targets) if self.is_running(n) or self._ran_earlier(n))
 
     def _ran_earlier(self, node: str) -> bool:
-        """Return whether a stopped node was observed earlier in the window, or should have been."""
+        """Return whether a node that is now stopped counts as having run during this window.
+
+        It must have stopped after the window opened. It then counts if it was observed in the window. A node
+        that was not observed counts only if it ran for long enough to leave a gap in the observations.
+        """
         downtimes = self.memory.down.get(node)
         if not downtimes:
             return False
         down_since, _ = downtimes[-1]
-        if down_since <= self.since:  # it has been down for the whole window
+        window_start = self.since
+        if down_since <= window_start:
             return False
         # An empty fact name stands for the node itself.
-        was_never_observed = observations.is_never_observed(self, node, "")
-        if not was_never_observed:
-            return True
-        # A gap in its observations means that it should have been observed.
-        return bool(observations.history_gaps(self, node, ""))
+        was_observed = not observations.is_never_observed(self, node, fact="")
+        return was_observed or bool(observations.history_gaps(self, node, fact=""))
 
     def node(self, name: str) -> NodeView:
         """Return a node's state; a node that was never observed has no response."""
         return self.now.nodes.get(name) or NodeView(name, answers=None)
 
     def lacks(self, name: str, fact: str) -> NodeEvidence:
-        """Return the evidence that the node ``name`` does not report a fact, with the cause if it is known.
+        """Return the evidence "does not report FACT" for the node ``name``, with the cause if it is known.
 
-        A node's ``why`` is its overall error, and ``answers`` says whether it responds.
+        If the node responds and has errors recorded per fact, the cause is the error of this fact's query.
+        Otherwise it is the node's overall error. Without an error, point out a fact that no node has ever
+        reported.
         """
-        reason = self.node(name).why
-        # For a computed fact, use the reported fact from which it is derived. ``fact`` may be a phrase that
-        # begins with the fact's name, so keep only the first word.
+        node = self.node(name)
+        reason = node.why
+        # Find the fact that is actually queried: "height" for the computed fact "lag", and also for a phrase
+        # such as "height as a number or a point".
         source_fact = observations.DERIVED_FROM.get(fact, fact).split(" ")[0]
-        if self.node(name).answers and (errors := self.memory.fact_errors.get(name)) is not None:
-            # Prefer the error of this fact's own query to the node's overall error. ``head`` also provides
-            # ``height``.
-            sources = (fact, source_fact, "head" if source_fact == "height" else source_fact)
-            reason = next((errors[source] for source in sources if source in errors), "")
+        error_by_fact = self.memory.fact_errors.get(name) if node.answers else None
+        if error_by_fact is not None:
+            sources = [fact, source_fact]
+            if source_fact == "height":
+                sources.append("head")  # the query for the head also provides the height
+            reason = next((error_by_fact[source] for source in sources if source in error_by_fact), "")
         if not reason and source_fact not in self.memory.known:
             reason = f"no node ever did: map {source_fact} in 'observe'"
         return Observed.GAP, f"does not report {fact}" + (f" ({reason})" if reason else "")
 
     def names(self, fact: str) -> Mapping[str, bool]:
-        """Return, for each node, whether a fact whose value refers to a node, such as ``leader``, names it.
+        """Return node → whether that node is the one that ``fact`` refers to.
 
-        The facts of the responding nodes are used. The result is cached, and is empty if the fact names no
-        node.
+        This is for facts whose value identifies a node. For example, if n1 and n2 both report n1 as their
+        ``leader``, the result is ``{"n1": True, "n2": False}``. It is empty if no value identifies a node.
         """
         if fact not in self._named:
             facts = {n: node.facts for n, node in self.now.nodes.items() if node.answers}
-            self._named[fact] = resolve_node_reference(
-                fact, facts, {n.name: n.address for n in self.roster.nodes}
-            )
+            addresses = {node.name: node.address for node in self.roster.nodes}
+            self._named[fact] = resolve_node_reference(fact, facts, addresses)
         return self._named[fact]
 
     @cached_property

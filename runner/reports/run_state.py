@@ -45,10 +45,12 @@ class Cuts:
         return a != b and (group_of.get(a, -1), group_of.get(b, -1)) in self.cut
 
     def agreement(self, seen: Cuts, among: Iterable[str]) -> tuple[int, int]:
-        """Count the ordered pairs of nodes in ``among`` that this partition cuts.
+        """Compare this commanded partition with the observed one, ``seen``, to show how much is confirmed.
 
-        Return how many of them the observed partition ``seen`` cuts too, and their total. Nodes that share a
-        group in both partitions are counted together, which avoids enumerating every pair.
+        Return (confirmed, total). ``total`` counts the ordered pairs of nodes in ``among`` that should be
+        cut, and ``confirmed`` those of them that ``seen`` cuts too.
+
+        There can be very many pairs. So nodes that share a group in both partitions are counted together.
         """
         own_group, seen_group = self.group_indexes(), seen.group_indexes()
         # (Group in this partition, group in the observed one) → number of nodes. -1 means no group.
@@ -56,19 +58,18 @@ class Cuts:
         for name in among:
             key = (own_group.get(name, -1), seen_group.get(name, -1))
             node_counts[key] = node_counts.get(key, 0) + 1
-        agreed = total = 0
+        confirmed = total = 0
         for (own_from, seen_from), senders in node_counts.items():
             for (own_to, seen_to), receivers in node_counts.items():
-                if (own_from, own_to) in self.cut:
-                    # Within one set of nodes, a node forms no pair with itself.
-                    pairs = (
-                        senders * receivers
-                        if (own_from, seen_from) != (own_to, seen_to)
-                        else senders * (senders - 1)
-                    )
-                    total += pairs
-                    agreed += pairs if (seen_from, seen_to) in seen.cut else 0
-        return agreed, total
+                if (own_from, own_to) not in self.cut:
+                    continue
+                pairs = senders * receivers
+                if (own_from, seen_from) == (own_to, seen_to):
+                    pairs -= senders  # these are the same nodes, and a node forms no pair with itself
+                total += pairs
+                if (seen_from, seen_to) in seen.cut:
+                    confirmed += pairs
+        return confirmed, total
 
 
 @dataclass
@@ -149,7 +150,11 @@ class RunState:
         return f"{text} and {count(len(self.helpers), 'helper')}" if self.helpers else text
 
     def format_nodes(self, names: Iterable[str], limit: int = 6) -> str:
-        """Format node names, with complete participants by number: ``participants 1 2 and el3``."""
+        """Format node names for display, naming a participant instead of its nodes if all are included.
+
+        For example, all nodes of the participants 1 and 2, and the node el3, give ``participants 1 2 and
+        el3``.
+        """
         selected = dict.fromkeys(names)
         complete = [
             participant
@@ -164,7 +169,8 @@ class RunState:
             if node not in self.participants.nodes
             or self.participants.nodes[node].participant not in complete
         ]
-        text = f"participant{'s' * (len(complete) > 1)} {format_names(complete, limit)}"
+        noun = "participants" if len(complete) > 1 else "participant"
+        text = f"{noun} {format_names(complete, limit)}"
         return f"{text} and {format_names(rest, limit)}" if rest else text
 
     def components(self) -> list[list[str]] | None:
@@ -247,14 +253,15 @@ def _covers(step: Event, at: float) -> bool:
 def _voting_graph(
     participants: Participants, running: Sequence[str], edges: Iterable[tuple[str, str]]
 ) -> tuple[list[str], tuple[tuple[str, str], ...]]:
-    """Return the nodes and edges of the graph over which participants exchange votes.
+    """Reduce the peer graph to the part over which votes can travel; return its nodes and edges.
 
-    It has the running clients of each participant that has a running voter (a client that carries votes).
-    Only the ``edges`` between voters are kept, and the clients of one participant count as connected.
+    A participant may run several clients, such as a consensus and an execution client, and only some of them
+    (the voters) carry votes. So keep only the ``edges`` between voters, and leave out participants without a
+    running voter. The running clients of one participant count as connected to each other.
     """
     voters = filter(participants.carries_votes, running)
-    voters_with_partners = set(participants.whole(voters))
-    nodes = [node for node in running if node in voters_with_partners]
+    clients_of_voting_participants = set(participants.whole(voters))
+    nodes = [node for node in running if node in clients_of_voting_participants]
     # Connect each participant's clients to its first one.
     internal = ((clients[0], node) for clients in participants.split(nodes) for node in clients)
     between_voters = (edge for edge in edges if all(map(participants.carries_votes, edge)))

@@ -40,10 +40,10 @@ def read_driver_settings(raw: Mapping[str, Any], loc: Loc, driver: str, context:
         # A misspelt key is reported as an unknown key instead.
         if is_missing and not misspelt(key, raw, field_names):
             context.report.add(loc, f"'{key}' is missing in the network: {description}")
-    # Values are kept as written, except in lists, whose items have numeric fields.
+    # YAML reads a value such as 1.10 as the number 1.1, so restore the text that the user wrote. Lists are
+    # left as parsed, because their items have fields that really are numbers.
     verbatim_keys = [name for name in field_names if not isinstance(raw.get(name), list)]
-    verbatim = restore_source_text(
-        {name: raw[name] for name in field_names if name in raw}, loc, verbatim_keys, context
-    )
+    settings = {name: raw[name] for name in field_names if name in raw}
+    verbatim = restore_source_text(settings, loc, verbatim_keys, context)
     validated = validate_model(settings_model, verbatim, loc, context.report, what="the network")
     return {} if validated is None else validated.model_dump(exclude_none=True)

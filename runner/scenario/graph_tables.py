@@ -81,15 +81,18 @@ def _reject_spreadsheet_error(masked: str, line_number: int) -> None:
 
 
 def _cells(line: str, masked: str, names: Collection[str], line_number: int) -> tuple[list[str], bool]:
-    """Return a line's cells, without trailing empty ones, and whether its form is "VERTEX: NEIGHBOURS".
+    """Split a line into cells. Return them, and whether the line has the form "VERTEX: NEIGHBOURS".
 
-    ``masked`` is the line with its quoted text masked and its comment cut off; ``line`` is read only that
-    far. ``names`` are the node names. Raises ValueError.
+    For example, ``a: b c`` gives ``(["a", "b", "c"], True)``. Trailing empty cells are dropped.
+
+    ``masked`` is a copy of the line with quoted text replaced by underscores, and any comment cut off.
+    ``names`` are the node names. Raises ValueError.
     """
     vertex_prefix = re.match(r"\s*[^\s,;]+ ?:(?=\s|$)", masked)  # "VERTEX:"
     start = vertex_prefix.end() if vertex_prefix else 0
+    end = len(masked)  # before any comment
     try:
-        cells = _split(line[start : len(masked)], masked[start:], names)
+        cells = _split(line[start:end], masked[start:], names)
     except csv.Error:
         raise ValueError(f"line {line_number} of the file has an unclosed or misplaced quote") from None
     if vertex_prefix:
@@ -101,10 +104,15 @@ def _cells(line: str, masked: str, names: Collection[str], line_number: int) -> 
 
 
 def _split(line: str, masked: str, names: Collection[str]) -> list[str]:
-    """Split a line at its delimiter. ``masked`` is the line with its quoted text masked."""
+    """Split a line into cells, guessing its delimiter: a semicolon, a tab, a comma, or else a space.
+
+    ``masked`` is the line with its quoted text masked, and ``names`` are the node names.
+    """
     delimiter = next((candidate for candidate in ";\t," if candidate in masked), " ")
-    words = masked.partition(delimiter)[0].split()
-    # If the text before the delimiter is itself several vertices, the line is separated by spaces.
+    # The guess is wrong if the first cell would contain several vertices, as in "n1 n2 0,5". Spaces separate
+    # the cells of such a line.
+    first_cell, _, _ = masked.partition(delimiter)
+    words = first_cell.split()
     if len(words) > 1 and all(word in names or word in _ARROWS or NUMBER.fullmatch(word) for word in words):
         line = re.sub(r"[;\t]|,(?!\d)", " ", line)  # a comma before a digit may be a decimal comma
         delimiter = " "
@@ -113,7 +121,12 @@ def _split(line: str, masked: str, names: Collection[str]) -> list[str]:
 
 
 def _header_columns(rows: Sequence[_Row], names: Collection[str]) -> tuple[int, int] | None:
-    """Return the source and target columns if the first row is a header, otherwise None."""
+    """Return the indexes of the source and target columns if the first row is a header, otherwise None.
+
+    Look for known titles, such as "source" and "target". A header without them has the endpoints in its first
+    two columns, after any index column. ``names`` are the node names. Raises ValueError if the row could be a
+    header or an edge.
+    """
     header, body = rows[0].cells, [row.cells for row in rows[1:]]
     endpoints = {cell for cells in body for cell in cells[:2]}
     # Normalize the possible column titles. A cell that is a vertex or a node name is not a title.
@@ -135,11 +148,14 @@ def _header_columns(rows: Sequence[_Row], names: Collection[str]) -> tuple[int, 
 def _is_unknown_header(
     first_row: _Row, body: Sequence[Sequence[str]], endpoints: Collection[str], names: Collection[str]
 ) -> bool:
-    """Return whether a first row without known column titles is a header rather than an edge.
+    """Guess whether a first row without known column titles is a header rather than an edge.
 
-    It is a header if it has two cells, and they differ in kind from the vertices, as text does from integers.
+    It is a header if it has two cells, of another kind than the vertices below them. For example, "left
+    right" above "1 2" is a header. Raises ValueError if the row could be either, as with "left right" above
+    "a b".
+
     ``body`` has the other rows, ``endpoints`` the cells of their first two columns, and ``names`` the node
-    names. Raises ValueError if the row could be either.
+    names.
     """
     leading_cells = first_row.cells[:2]
     body_cells = {cell for cells in body for cell in cells}
@@ -156,9 +172,10 @@ def _is_unknown_header(
 
 
 def _other_layout(rows: Sequence[Sequence[str]], names: Collection[str]) -> str:
-    """Describe a table layout that would be misread as an edge list, or return an empty string.
+    """Detect a table that is not an edge list but would be misread as one, such as an adjacency matrix.
 
-    The description begins an error message, which the caller ends with advice. ``names`` are the node names.
+    Return the first half of an error message, or "" if the table looks fine. The caller completes the
+    sentence with the advice to add a header. ``names`` are the node names.
     """
     # The matrix may have a row and a column of labels.
     if _is_matrix(rows) or _is_matrix([cells[1:] for cells in rows[1:]]):
@@ -204,10 +221,13 @@ def _cell_kind(cell: str, names: Collection[str]) -> str:
 
 
 def _is_adjacency_list(rows: Sequence[_Row], names: Collection[str]) -> bool:
-    """Return whether the rows are "VERTEX NEIGHBOUR NEIGHBOUR …" rather than "SOURCE TARGET WEIGHT …".
+    """Guess whether the rows are "VERTEX NEIGHBOUR NEIGHBOUR …" rather than "SOURCE TARGET WEIGHT …".
 
-    The two layouts differ only in the meaning of the extra cells after the second. ``names`` are the node
-    names. Raises ValueError if the layout cannot be determined.
+    For example, "1 2 3" may link vertex 1 to 2 and 3, or link it to 2 with weight 3. So the question is
+    whether the extra cells, those after the second, are vertices. Try several clues in turn; the first that
+    applies decides.
+
+    ``names`` are the node names. Raises ValueError if no clue decides.
     """
     neighbours_by_vertex = {row.cells[0]: row.cells[1:] for row in rows}
     endpoints = {cell for row in rows for cell in row.cells[:2]}
@@ -216,6 +236,7 @@ def _is_adjacency_list(rows: Sequence[_Row], names: Collection[str]) -> bool:
     is_ragged = len({len(row.cells) for row in rows}) > 1
     if not extra_cells.isdisjoint(names):  # a node name is a neighbour, not a weight
         return True
+    # Rows of different lengths, one for each vertex, are lists of neighbours.
     each_vertex_has_one_row = (
         has_unique_first_cells and neighbours_by_vertex.keys() >= endpoints | extra_cells
     )
@@ -271,7 +292,11 @@ def _not_an_edge(line: int) -> ValueError:
 
 
 def _unify_numbers(rows: Sequence[_Row]) -> Sequence[_Row]:
-    """Give each numbered vertex one spelling: pandas may write ``1`` in one column and ``1.0`` in another."""
+    """Give each numbered vertex one spelling: pandas may write ``1`` in one column and ``1.0`` in another.
+
+    Replace a spelling such as ``1.0`` with the shortest spelling of that number in the table. Cells that are
+    plain digits stay as they are. Change nothing unless every cell is such a number.
+    """
     cells = dict.fromkeys(cell for row in rows for cell in row.cells)
     if not all(NUMBER.fullmatch(cell) and _FLOAT_SPELLING.fullmatch(cell) for cell in cells):
         return rows

@@ -58,23 +58,27 @@ def _merge_with_preset(
     loc: Loc,
     context: Context,
 ) -> Register:
-    """Return the preset's register, or a default one, with the scenario's ``fields`` applied to it.
+    """Build a workload's register: start from the preset's, and apply the scenario's ``fields`` to it.
 
-    ``raw`` is the workload's document, ``send`` its write request, and ``loc`` the path of its ``register``.
-    Problems are reported to ``context``, and make the result unusable.
+    A register is a few shared keys, with requests to write them (``send``), to read them, and to
+    compare-and-set them (``cas``). ``raw`` is the workload's document, and ``loc`` the path of its
+    ``register``. Problems are reported to ``context``, and make the result unusable.
     """
-    # The default register uses ``send`` for everything if that is a client program, which handles all
-    # operations. Otherwise ``read=send`` is only a placeholder, which ``fields.read`` must replace below.
-    register = preset or Register(fields.keys, read=send, cas=send if send.program else None)
+    if preset:
+        register = preset
+    elif send.program:  # a client program handles all operations
+        register = Register(fields.keys, read=send, cas=send)
+    else:  # ``read=send`` is only a placeholder: the scenario must set ``read``
+        register = Register(fields.keys, read=send, cas=None)
     if "keys" in fields.model_fields_set:
         register = replace(register, keys=fields.keys)
     if fields.read:
-        if read := _read_register_request("read", fields.read, raw, send, loc, context):
+        read = _read_register_request("read", fields.read, raw, send, loc, context)
+        if read:
             value = json_path(fields.read.value or ".")
             revision = json_path(fields.read.revision or ".")
-            register = replace(
-                register, read=replace(read, coded=fields.read.coded), value=value, revision=revision
-            )
+            read = replace(read, coded=fields.read.coded)
+            register = replace(register, read=read, value=value, revision=revision)
     elif not (preset or send.program):
         context.report.add(
             loc, "'register' needs 'read': the request that returns the value of '$key'", key=True
@@ -89,9 +93,13 @@ def _merge_with_preset(
 def reject_register_variables(
     requests: Iterable[RequestTemplate], known: Collection[str], loc: Loc, context: Context
 ) -> None:
-    """Report a register's variables in a workload that has none. ``known`` has the per-node variables."""
+    """Report variables such as ``$expected`` in the requests of a workload that has no ``register``.
+
+    Only a register gives them a value. A name is allowed if it is also a node variable, listed in ``known``.
+    """
     used = {name for request in requests for name in _variables(request)}
-    for name in sorted((used & {*VARIABLES}) - {*known}):
+    register_variables = used.intersection(VARIABLES)
+    for name in sorted(register_variables.difference(known)):
         context.report.add(loc, f"'${name}' is neither a parameter nor a node variable, and needs 'register'")
 
 

@@ -37,23 +37,26 @@ _RECONNECT_S = 4.0
 
 
 def heal(path: str, within: str | None = None) -> dict[str, Any]:
-    """Undo a folder's open records; return ``{"undone": [record], "left": [record], "holder": …}``.
+    """Undo the faults that an agent left on this host, using the undo records in the state folder ``path``.
 
-    If a daemon is serving a client, nothing is changed and ``holder`` describes it; otherwise ``holder`` is
-    None. ``undone`` includes records undone by a daemon that this call terminated, and by a watchdog since
-    the last clean shutdown. With ``within``, a folder is left alone unless it was last used by a run in
-    that directory. Raises FolderError, TimeoutError or OSError.
+    Return ``{"undone": [record], "left": [record], "holder": None}``. ``left`` has the records that could not
+    be undone. ``undone`` also has those that a watchdog undid since the last clean shutdown.
+
+    A daemon may still hold the folder. If it has no client, terminate it, which makes it undo its own
+    records; these count as ``undone`` too. If it has a client, change nothing, and describe it in ``holder``.
+
+    With ``within``, leave the folder alone unless it was last used by a run in that directory. Raises
+    FolderError, TimeoutError or OSError.
     """
     result: dict[str, Any] = {"undone": [], "left": [], "holder": None}
-    # ``_acquire_lock`` fills this with the records of a daemon that it terminates, which undoes them itself.
-    open_records: list[Record] = []
+    daemon_records: list[Record] = []  # filled by ``_acquire_lock`` if it terminates a daemon
     try:
         folder = StateFolder(path, make=False)
         if within is not None and not was_used_within(folder, within):
             return result
-        lock = _acquire_lock(folder, open_records)
+        lock = _acquire_lock(folder, daemon_records)
     except FileNotFoundError:  # also raised if the holder exits meanwhile and removes the folder
-        return {**result, "undone": open_records}
+        return {**result, "undone": daemon_records}
     if not isinstance(lock, Lock):  # it is the description of a daemon that is in use
         return {**result, "holder": lock}
     undo = UndoLog(folder.path)
@@ -61,7 +64,7 @@ def heal(path: str, within: str | None = None) -> dict[str, Any]:
     undone = folder.rows(UNDONE)
     # Add the terminated daemon's records, unless they are already reported. ``n`` is a record's number.
     reported_numbers = {record.get("n") for record in (*undone, *result["left"])}
-    undone_by_daemon = [record for record in open_records if record["n"] not in reported_numbers]
+    undone_by_daemon = [record for record in daemon_records if record["n"] not in reported_numbers]
     result["undone"] = [*undone_by_daemon, *undone]
     for name in (UNDONE, EVENTS, SOCKET):  # this discards events that no client collected
         folder.remove(name)

@@ -78,12 +78,14 @@ class KeyFinder:
             self._base64_string = re.compile(rb'"([A-Za-z0-9+/_-]{%d,}=*)"' % min_length)
 
     def transactions(self, block: bytes) -> Iterator[tuple[Key, bool]]:
-        """Yield each transaction's key, and whether its payload is intact.
+        """Yield (key, whether its payload is intact) once for each workload transaction in a block.
 
-        A key that several fields or events of one transaction mention counts once.
+        A key is yielded twice if two transactions contain it, which reveals a duplicate. It is yielded only
+        once if one transaction mentions it several times, for example in its data and in an event.
         """
         intact: set[Key] = set()
         mentions: Counter[Key] = Counter()
+        # First yield each key once: as intact if any of its mentions has the payload.
         for key, has_payload in self._mentions(block):
             mentions[key] += 1
             if has_payload and key not in intact:
@@ -118,17 +120,18 @@ class KeyFinder:
             key = int(match[1]), int(match[2])
             payload = self._payload(key) if self._payload else match[0]
             end = match.start() + len(payload)
-            # A payload that has a value after the key, and ends in a digit, is not intact if another digit
-            # follows: "KEY=1" must not match "KEY=12".
-            number_continues = end > match.end() and text[end - 1 : end + 1].isdigit() and end < len(text)
+            # The payload "KEY=1" must not match the text "KEY=12", in which the value's number continues.
+            has_value = end > match.end()
+            number_continues = has_value and text[end - 1 : end + 1].isdigit() and end < len(text)
             yield key, text.startswith(payload, match.start()) and not number_continues
 
     def _count_copies(self, block: bytes) -> dict[Key, int]:
-        """Count, for each key, the elements of the transaction list that mention it.
+        """Count, for each key, how many transactions of a block contain it.
 
-        A block's JSON may mention a key in several lists, such as transactions and events. The transaction
-        list is recognised by a usual name, such as ``txs``. Failing that, it is the least nested list, with
-        the fewest mentions.
+        The block's format is unknown, and its JSON may mention a key in several lists. For example, a key
+        that is in one element of ``txs`` and in three of ``events`` has one copy. So guess which list has the
+        transactions, and count only its elements. Prefer a list with a usual name, then the least nested
+        list, then the one with the fewest mentions.
         """
         # key → path of a list → the indexes of the elements that mention the key
         elements_by_key: dict[Key, dict[tuple[str, ...], set[tuple[int, ...]]]] = {}
@@ -158,12 +161,14 @@ class KeyFinder:
 def _strings(
     value: Any, path: tuple[str, ...], list_path: tuple[str, ...], indexes: tuple[int, ...]
 ) -> Iterator[tuple[str, tuple[str, ...], tuple[int, ...]]]:
-    """Yield each string of a document with the path of its innermost list, and its indexes in all lists.
+    """Yield (string, path of the list that contains it, position) for each string in a JSON document.
 
-    Lists nested in a transaction list are not counted, so all strings of a transaction have one position.
+    For example, "x" in ``{"block": {"txs": [{}, {"data": "x"}]}}`` gives ``("x", ("block", "txs"), (1,))``.
+    The position has one index for each enclosing list. Lists inside a transaction are ignored, so that all
+    strings of a transaction have the same position.
 
-    The parameters locate ``value``, and are empty for the document's root. ``path`` has the object keys that
-    lead to it, ``list_path`` those that lead to its innermost list, and ``indexes`` its index in each list.
+    The other parameters track the recursion, and are empty at the root. ``path`` has the object keys that
+    lead to ``value``. ``list_path`` and ``indexes`` are the list path and position so far.
     """
     if isinstance(value, str):
         yield value, list_path, indexes

@@ -71,16 +71,21 @@ class Counterexample:
 
 
 def symptom_of(violation: ExpectationVerdict, faults: Collection[FaultVerdict] = ()) -> str:
-    """Identify a violation by its first cause, regardless of steps, victims, times, keys and hashes.
+    """Return a key that is equal for violations that look like the same bug, to recognize duplicates.
 
-    All outages of a healthy quorum look alike, so they are told apart by the kinds of the active ``faults``.
+    The key consists of the expectation's phase and the violation's first cause. Details that vary between
+    trials, such as heights, keys and hashes, are removed.
+
+    All violations of ``available`` look alike, so their key also has the kinds of the ``faults`` that were
+    active at the time.
     """
     cause = violation.causes[0]
     output = re.sub(r"\w*\d\w*", "#", cause.output)  # mask every word that contains a digit
     kinds: list[str] = []
     if cause.condition == Available.name and violation.failed_s is not None:
         kinds = sorted({fault.kind for fault in faults if _is_active(fault, violation.failed_s)})
-    return repr((violation.phase, replace(cause, height=None, key="", output=output), *kinds))
+    general_cause = replace(cause, height=None, key="", output=output)
+    return repr((violation.phase, general_cause, *kinds))
 
 
 def _is_active(fault: FaultVerdict, at_s: float) -> bool:
@@ -128,10 +133,11 @@ class Coverage:
                 row.nodes = sorted({*row.nodes, *fault.targets})
 
     def why_useless(self, kind: str, *, is_requested: bool) -> str:
-        """Return why a kind of fault is not worth further attempts, or "".
+        """Return why the search should stop injecting a kind of fault, or "" if it should continue.
 
-        A kind is dropped after ``MAX_MISSES`` injections without a verified effect. Since overlapping faults
-        can hide an effect, it is kept if it was verified at least as often, or once if the user requested it.
+        A miss is an injection without a verified effect. The search gives up after ``MAX_MISSES`` misses,
+        unless the fault also works often enough; an overlapping fault may only have hidden its effect. Often
+        enough means as many verified injections as misses, or just one if the user requested this kind.
         """
         misses, row = self.no_effect.get(kind, 0), self.faults.get(kind, FaultCoverage())
         required_verifications = 1 if is_requested else misses

@@ -30,11 +30,11 @@ class _Recovery(NamedTuple):
 def first_laggard(
     scenario: Scenario, events: Iterable[Event], rounds: Sequence[Sequence[FaultVerdict]]
 ) -> tuple[int, str] | None:
-    """Return the index of the first round after which a node did not catch up, and that node.
+    """Find the first node that did not catch up between two rounds of faults; return (round index, node).
 
-    A trial runs several fault schedules in turn, one per round, and ``rounds`` has the faults of each. A node
-    has caught up if, when the next round begins, it has the height that the network had when this round's
-    faults ended. Return None if all nodes always caught up.
+    A trial runs several fault schedules in turn, one per round, and ``rounds`` has the faults of each. For
+    example, if the highest node is at height 40 when a round's faults end, each responding node must reach 40
+    before the next round begins. Return None if all nodes always caught up.
     """
     recoveries = _recoveries(rounds)  # those that are still to be checked, in order
     # A judge without expectations only turns the journal's events into snapshots of the nodes.

@@ -174,10 +174,10 @@ class _Observer:
 
     def __init__(self, simulation: Simulation) -> None:
         self._simulation = simulation
-        self._highest: dict[str, int] = {}
-        self._below: set[str] = set()
+        self._highest_finalized: dict[str, int] = {}
+        self._regressed_nodes: set[str] = set()
         """Nodes whose finalized height had regressed in the last sample."""
-        self._has_lost = False
+        self._has_lost_finalized_block = False
 
     def sample_until(self, until: float) -> list[Mapping[str, Any]]:
         """Advance to ``until`` while sampling; return each node's last facts, empty if unresponsive."""
@@ -192,26 +192,31 @@ class _Observer:
                 for name, node_facts in zip(simulation.names, facts, strict=True)
                 if node_facts
             }
-            regressed = {name for name, height in heights.items() if height < self._highest.get(name, 0)}
+            regressed = {
+                name for name, height in heights.items() if height < self._highest_finalized.get(name, 0)
+            }
             # A finalized block counts as lost once a node is below its highest in two samples in a row.
-            self._has_lost = self._has_lost or bool(regressed & self._below)
-            self._below = regressed
-            self._highest.update({name: height for name, height in heights.items() if name not in regressed})
+            if regressed & self._regressed_nodes:
+                self._has_lost_finalized_block = True
+            self._regressed_nodes = regressed
+            for name, height in heights.items():
+                if name not in regressed:
+                    self._highest_finalized[name] = height
         return facts
 
     def forget(self, names: Sequence[str]) -> None:
         """Reset the highest finalized height of wiped nodes."""
         for name in names:
-            self._highest.pop(name, None)
+            self._highest_finalized.pop(name, None)
 
     def has_safety_violation(self) -> bool:
         """Return whether a finalized block was lost or contradicted."""
-        return self._has_lost or bool(self._simulation.conflicts)
+        return self._has_lost_finalized_block or bool(self._simulation.conflicts)
 
     def stays_healthy(self) -> bool:
         """Run for ``HEALTHY_S``; return whether all nodes respond, connect, agree and finalize blocks."""
         simulation = self._simulation
-        start_height = min(self._highest.values(), default=0)
+        start_height = min(self._highest_finalized.values(), default=0)
         end = simulation.t + HEALTHY_S
         agreed = False
         while simulation.t < end:
@@ -221,4 +226,8 @@ class _Observer:
             # It is enough that all nodes have the same head and state in one sample.
             agreed = agreed or len({(tuple(f["head"]), f["state"]) for f in facts}) == 1
         connected = {name for edge in simulation.edges() for name in edge}
-        return agreed and connected == set(simulation.names) and min(self._highest.values()) > start_height
+        return (
+            agreed
+            and connected == set(simulation.names)
+            and min(self._highest_finalized.values()) > start_height
+        )

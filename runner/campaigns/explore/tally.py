@@ -31,29 +31,35 @@ class SearchTally:
 
 
 def survived_most_faults(verdict: Verdict | None, speculative: Collection[str] = ()) -> bool:
-    """Return whether every expectation held, and a few unverified faults are the trial's only gap.
+    """Return whether an inconclusive trial is good enough to count as a pass in a search.
 
-    At least one fault, and at least the fraction ``MIN_VERIFIED`` of all faults, must be verified.
-    ``speculative`` lists the kinds of fault that may stay unverified, and are then left out of that total.
+    One unverified fault among dozens makes a trial inconclusive, although the network survived the others.
+    The trial counts if every expectation held, it had no incident such as a crash, and unverified faults are
+    its only gap.
+
+    At least the fraction ``MIN_VERIFIED`` of its faults, and at least one, must be verified. Unverified
+    faults of the ``speculative`` kinds do not count against that fraction.
     """
     if verdict is None or verdict.exit_code != INCONCLUSIVE:
         return False
     verified = sum(map(is_proved, verdict.faults))
-    required = sum(is_proved(fault) or fault.kind not in speculative for fault in verdict.faults)
+    counted_faults = sum(is_proved(fault) or fault.kind not in speculative for fault in verdict.faults)
     unverified = len(verdict.faults) - verified
     all_expectations_held = {expectation.verdict for expectation in verdict.expectations} == {"held"}
     return (
         all_expectations_held
         and has_only_fault_gaps(verdict.gaps, verdict.reasons, unverified)
         and not verdict.incidents
-        and verified >= max(1, MIN_VERIFIED * required)
+        and verified >= max(1, MIN_VERIFIED * counted_faults)
     )
 
 
 def read_tally(folder: Path, gap: str = "", speculative: Collection[str] = ()) -> SearchTally:
-    """Count the trials in a search's folder by outcome, and check that they can support a pass.
+    """Count the trials in a search's folder by outcome, and say why the search is inconclusive, if it is.
 
-    ``gap`` is the warning to report if the trials themselves give no reason for one.
+    Finding no failure means little if the history has a problem, most trials were inconclusive, or none
+    passed. If none of these applies, use the caller's own reason, ``gap``, which may be empty.
+
     ``speculative`` lists the kinds of fault that may stay unverified.
     """
     history = read_history(folder)
@@ -73,12 +79,12 @@ def read_tally(folder: Path, gap: str = "", speculative: Collection[str] = ()) -
     )
     passed = outcomes["held"] + survived
     inconclusive = outcomes["inconclusive"] - survived
-    warning = gap
+    inconclusive_reason = gap
     if history.problems:
-        warning = history.problems[0]
+        inconclusive_reason = history.problems[0]
     elif inconclusive > passed:
         [(most_common_reason, _)] = first_reasons.most_common(1)
-        warning = f"most trials were inconclusive: {most_common_reason}"
+        inconclusive_reason = f"most trials were inconclusive: {most_common_reason}"
     elif not passed:
-        warning = "no trial finished; raise --budget"
-    return SearchTally({**outcomes, "cancelled": len(history.interrupted)}, warning)
+        inconclusive_reason = "no trial finished; raise --budget"
+    return SearchTally({**outcomes, "cancelled": len(history.interrupted)}, inconclusive_reason)

@@ -20,7 +20,12 @@ def _held_with_faults(results: Iterable[Result]) -> list[Result]:
 
 
 def covers(defect: str, tallies: Sequence[Tally], results: Sequence[Result]) -> Rule:
-    """Check that every held trial of every series would have caught a defect, at any node and time."""
+    """Evaluate the gate rule ``covers``: the trials must have been able to catch a defect anywhere.
+
+    The rule fails if a held trial has a blind spot for the defect, at any node or time. It has a gap in its
+    evidence if a held trial is not known to cover the defect, or if a series has no held trial. ``tallies``
+    has one entry per series.
+    """
     rule = Rule(f"covers {defect}")
     held_results = _held_with_faults(results)
     spots = [spot for spot in blind_spots(held_results) if spot["defect"] == defect]
@@ -41,13 +46,16 @@ def covers(defect: str, tallies: Sequence[Tally], results: Sequence[Result]) -> 
 
 
 def blind_spots(results: Iterable[Result]) -> list[dict[str, Any]]:
-    """Return each scenario's blind spots as plain data, merged over its held trials."""
+    """Return each scenario's blind spots as plain data, merged over its held trials.
+
+    Redundant ones are left out. For example, if a scenario would miss a defect always and at every node, its
+    blind spot for that defect during one step adds nothing.
+    """
     merged = _merged_blind_spots(results)
-    # A blind spot at all times and nodes makes the narrower ones of that scenario and defect redundant.
     always_blind = {
         (series, defect)
         for (series, defect, period), spot in merged.items()
-        if period == ALWAYS and not spot["nodes"]
+        if period == ALWAYS and not spot["nodes"]  # an empty list means all nodes
     }
     return [
         spot

@@ -28,14 +28,19 @@ Pair = tuple[str, str]
 
 
 def cut_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -> ClaimResult:
-    """Verify the partition in one interval of a fault occurrence.
+    """Verify that a partition worked, and was healed, in one interval of a fault occurrence.
 
-    Any heartbeat, scan or connection that crosses the partition disproves it. Only pairs that were reachable
-    before the fault count. An unmonitored link, a monitoring gap or a possible bypass is inconclusive.
+    There are three sources of evidence: heartbeats between some node pairs, reachability scans of all pairs,
+    and the traffic on the nodes' own connections.
+
+    Anything that crosses the partition disproves it. Otherwise, stopped heartbeats or a scan confirm it. The
+    result is inconclusive (``effective=None``) if nothing tested the partition, or if traffic could have
+    crossed it unseen.
     """
     end = index.closed if interval.end is None else interval.end
     fault_midpoint = active_midpoint(index, occurrence, interval, end)
     monitored = _pairs(index, occurrence, interval.start, end, fault_midpoint)
+    # Heartbeats that did not pass even before the fault prove nothing.
     usable = _passed_before_injection(index, interval, monitored)
     excluded = [heartbeats for heartbeats in monitored if heartbeats not in usable]
     evidence = [_exclusion_evidence(excluded, interval.start)] if excluded else []
@@ -75,10 +80,10 @@ def cut_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -
         )
 
     is_disproved = bool(leaks or scan_leaks or traffic)
-    # Without a counterexample, one stopped pair or one scan confirms the partition, unless there is a gap in
-    # the coverage.
     is_unobserved = bool(usable) and not stopped and not scan_times
     effective = three_valued(disproved=is_disproved, unverified=is_unobserved)
+
+    # Look for a reason that traffic could have crossed unseen, which makes a confirmation inconclusive.
     observed_pairs = {heartbeats.pair for heartbeats in (*stopped, *excluded)}
     unmonitored_link = ""
     if not scan_times and not is_disproved:  # a scan covers every link
@@ -91,6 +96,7 @@ def cut_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -
     )
     if effective and coverage_gap:
         effective = None
+
     first_scan_at = scan_times[0] if scan_times else None
     unverified_reason = coverage_gap or "the partition was too short to verify with heartbeats"
     return ClaimResult(
@@ -141,17 +147,18 @@ def _stop_times(index: JournalIndex, interval: Interval, pairs: list[Heartbeats]
 
 
 def _cut_at_once(index: JournalIndex, interval: Interval, pairs: list[Heartbeats]) -> list[Heartbeats]:
-    """Return the heartbeats, out of ``pairs``, whose link is cut as soon as this interval is applied.
+    """Select from ``pairs`` the heartbeats that a partition should drop from the start of this interval.
 
-    A gradual fault reaches its nodes or links (``interval.units``) one after another, so it cuts some pairs
-    only later. Return all of ``pairs`` if the fault is not gradual, or if none is cut at once.
+    Usually that is all of them. But a gradual partition cuts its nodes or links one after another, so only
+    some pairs are cut at the start. If none is, return all of ``pairs``.
     """
     is_gradual = interval.units is not None
-    change = index.model_timeline.near(interval.start) if is_gradual else None
+    injection = index.model_timeline.near(interval.start) if is_gradual else None
+    if not injection:
+        return pairs
+    applied_at = injection.done
     already_cut = [
-        heartbeats
-        for heartbeats in pairs
-        if change and index.model_timeline.is_cut(change.done, *heartbeats.pair)
+        heartbeats for heartbeats in pairs if index.model_timeline.is_cut(applied_at, *heartbeats.pair)
     ]
     return already_cut or pairs
 
@@ -176,9 +183,11 @@ def _pairs(
 ) -> list[Heartbeats]:
     """Return the heartbeats that a partition from ``start`` to ``end`` should drop, one entry per node pair.
 
-    A pair must include one of the occurrence's nodes, and be cut in the model at the time ``middle`` (from
-    ``active_midpoint``). Pairs that other faults cut before and after this one are returned only if there are
-    no other pairs.
+    These are the pairs that include one of the occurrence's nodes, and that should be cut at ``middle``, a
+    time well inside the partition.
+
+    A pair that another fault cuts before and after this partition says little about this one. ``cut_by``
+    leaves such pairs out, unless no others remain.
     """
     cut_heartbeats = [
         Heartbeats(index, f"{pair[0]}→{pair[1]}", pair, transitions, partial(_is_cut, index, pair))

@@ -129,10 +129,11 @@ def _verify_limit(
 def _limits(
     index: JournalIndex, occurrence: Occurrence, node: str, start: float, end: float
 ) -> dict[str, Any]:
-    """Return the limits that an occurrence puts on a node in one interval, by kind.
+    """Return resource → limit, for the limits to verify on a node in one interval of a fault occurrence.
 
-    The model merges overlapping faults into their strictest limit. The occurrence is therefore checked only
-    against the limits that last the whole interval, at their loosest value.
+    The journal records only the combined limits of all active faults, so the occurrence's own must be
+    inferred. Take the limits that last the whole interval, and keep those on the resources that this
+    occurrence limits.
     """
     lasting = _lasting_limits(index, node, start, end)
     own_kinds = _limited_resources(index, occurrence, node, start, end)
@@ -141,7 +142,12 @@ def _limits(
 
 
 def _lasting_limits(index: JournalIndex, node: str, start: float, end: float) -> dict[str, Any]:
-    """Return resource → loosest value, for the limits that the node has from ``start`` to ``end``."""
+    """Return resource → limit, for the limits that apply to a node during all of ``start`` to ``end``.
+
+    An overlapping fault may tighten a limit for part of that time, so take each limit's loosest value. For
+    example, a CPU limit of 50% that drops to 10% for a while gives 50%. A resource that is limited only part
+    of the time is left out.
+    """
     timeline = index.model_timeline
     # Look at the model's states from the fault's own change until just before its removal.
     injection = timeline.near(start)
@@ -158,12 +164,14 @@ def _lasting_limits(index: JournalIndex, node: str, start: float, end: float) ->
 def _limited_resources(
     index: JournalIndex, occurrence: Occurrence, node: str, start: float, end: float
 ) -> set[str]:
-    """Return the resources whose limits in an interval are attributed to this occurrence.
+    """Return the resources that a fault occurrence may have limited on a node from ``start`` to ``end``.
 
-    The journal lists only an occurrence's numeric limits (``drawn_fields``), so ``disk: full`` is inferred.
-    It is included unless the occurrence has numeric limits and the disk is also full around the interval.
+    The journal names the occurrence's numeric limits, such as ``cpu``, but does not say whether it filled the
+    disk. So assume that it may have, with one exception: the occurrence has numeric limits, and the disk was
+    full both before and after it. Another fault filled the disk in that case.
     """
-    kinds = {"disk_bytes_s" if field == "disk" else field for field in occurrence.drawn_fields}
+    numeric_fields = occurrence.drawn_fields
+    kinds = {"disk_bytes_s" if field == "disk" else field for field in numeric_fields}
     just_before, just_after = start - 0.01, end + TOLERANCE_S
     is_full_anyway = all(_limit(index, t, node, "disk_full") for t in (just_before, just_after))
     if not kinds or not is_full_anyway:
@@ -370,14 +378,15 @@ def _verify_heal(
 ) -> tuple[bool | None, str]:
     """Check that a node's ``limit`` on the resource ``kind`` was removed when its fault ended, at ``end``.
 
-    Another fault may leave a looser limit in place. Return whether the limit is gone (None if unknown), and a
-    description of the problem unless it is. If the node was sampled afterwards, append the deciding
-    observation to ``evidence``.
+    Return (removed, problem). ``removed`` is None if that is unknown, and ``problem`` is empty if it is True.
+    If the node was sampled after the heal, also append the observation to ``evidence``.
+
+    Other faults may change the node's limits later. So go through the periods after the heal in which the
+    node should have a looser limit or none, until the samples of one give a clear result.
     """
     if _limit(index, end + TOLERANCE_S, node, kind) == limit:
         return None, f"another fault applies the same limit to {node}'s {LABELS[kind]}"
     decision: Evidence | None = None
-    # The first decisive period counts, so that another fault's heal cannot hide a failure of this one.
     for start, until, remaining_limit in _relaxed_periods(index, node, kind, limit, end):
         samples = _samples(index, node, start, until)
         if not samples:
@@ -391,7 +400,7 @@ def _verify_heal(
         subject = f"{LABELS[kind]} of {node} after the heal"
         decision = Evidence(subject, "no limit", finding, samples[0]["at"], agrees)
         if agrees is not None:
-            break
+            break  # in a later period, another fault's heal could hide that this one failed
     if decision is None:
         return None, f"the resource usage of {node} was not measured after the heal"
     evidence.append(decision)
@@ -402,10 +411,13 @@ def _verify_heal(
 def _relaxed_periods(
     index: JournalIndex, node: str, kind: str, limit: Any, end: float
 ) -> Iterator[tuple[float, float, Any]]:
-    """Yield (start, end, remaining limit) for the periods that can show the removal of ``limit`` at ``end``.
+    """Yield the periods after a heal at ``end`` in which samples can show that ``limit`` is gone.
 
-    A limit that is at least as strict hides the removal. The periods therefore begin once the model has no
-    such limit, and stop at the next one.
+    Each is (start, end, remaining limit). The remaining limit comes from another fault, and is looser than
+    ``limit`` or None.
+
+    While another fault applies an equal or stricter limit, the removal cannot be seen. Skip such periods
+    directly after the heal, and stop at the first later one.
     """
     was_relaxed = False
     for start, until, remaining_limit in _limit_periods(index, node, kind, end):
@@ -419,9 +431,10 @@ def _relaxed_periods(
 def _limit_periods(
     index: JournalIndex, node: str, kind: str, since: float
 ) -> Iterator[tuple[float, float, Any]]:
-    """Yield (start, end, limit) for each period with one modeled limit, from the change due at ``since``.
+    """Split the time from ``since`` on into periods in which a node's limit on ``kind`` stays the same.
 
-    A period ends shortly before the next change, because a sample takes some time.
+    Yield (start, end, limit), where the limit is None if there is none. The time that the agents take to
+    apply a change belongs to no period. A period also ends a little early, because a sample takes some time.
     """
     # The agents begin to apply a change at its ``at``, and have finished at its ``done``.
     first_change = index.model_timeline.near(since)
@@ -564,10 +577,11 @@ class UsageMeasurement(Measurement):
                 self._schedule_after_heal(occurrence.name, phase)
 
     def _schedule_during(self, occurrence: str, phase: Phase) -> None:
-        """Schedule usage samples at both ends of a phase in which an occurrence's limits are active.
+        """Schedule the usage samples that verify a fault occurrence's limits while they are active.
 
-        If it limits disk throughput, the first sample includes a speed test, which takes ``SPEED_S``. If a
-        second test fits, an extra sample runs it just before the last one.
+        Take one sample near the start of the phase, and one near its end. A disk throughput limit also needs
+        a speed test, which takes ``SPEED_S``. Run one with the first sample and, if there is time, another
+        just before the last.
         """
         limits = self._limits_by_occurrence[occurrence]
         first_sample_s = phase.now_s + SETTLE_S
@@ -585,7 +599,11 @@ class UsageMeasurement(Measurement):
             self._run.at(last_sample_s, partial(self._sample, limits, test_speed=False))
 
     def _schedule_after_heal(self, occurrence: str, phase: Phase) -> None:
-        """Schedule two samples that verify an occurrence's heal, and one more at once in a short phase."""
+        """Schedule the usage samples that verify that a fault occurrence's limits are gone.
+
+        Take two samples once the nodes have settled, since CPU usage is the difference between two. If the
+        phase is short, also take one immediately.
+        """
         limits = self._limits_by_occurrence[occurrence]
         if phase.length_s < 2 * SETTLE_S:  # the limit may return before the regular samples
             self._run.at(phase.now_s, partial(self._sample, limits))

@@ -18,8 +18,9 @@ class TeardownClock:
     def __init__(self, now: Callable[[], float] = time.monotonic) -> None:
         self._now = now
         self._offsets: dict[str, float] = {}
-        """Host → a lower bound of its time minus ``now``."""
+        """Host → the seconds by which its clock is at least ahead of ``now()``."""
         self._began: float | None = None
+        """The value of ``now()`` when the teardown began; None until then."""
 
     @property
     def has_begun(self) -> bool:
@@ -31,7 +32,12 @@ class TeardownClock:
         self._began = self._now()
 
     def observe(self, pod: Json) -> None:
-        """Tighten the bound on a host's clock offset with the timestamps in a new version of its pod."""
+        """Learn about the clock of a pod's host from the timestamps in the pod's status.
+
+        A timestamp is in the host's past. For example, a timestamp of 100 that is seen when ``now()`` is 30
+        shows that the host's clock is at least 70 ahead. Keep the largest such offset, which is closest to
+        the truth.
+        """
         host, status = pod["spec"].get("nodeName", ""), pod.get("status", {})
         states = [
             state
@@ -44,7 +50,6 @@ class TeardownClock:
             *(state.get("finishedAt") or state.get("startedAt") for state in states),
         ]
         for timestamp in filter(None, timestamps):
-            # A timestamp is in the host's past, so it gives a lower bound of the offset. Keep the largest.
             offset = datetime.fromisoformat(timestamp).timestamp() - self._now()
             self._offsets[host] = max(offset, self._offsets.get(host, offset))
 

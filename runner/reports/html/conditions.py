@@ -27,22 +27,23 @@ def parameters(scenario: Scenario) -> list[str]:
 
 
 def failed_conditions(reason: str, causes: Iterable[Cause]) -> tuple[str, list[str]]:
-    """Split an expectation's reason into a common introduction and one item per condition that failed.
+    """Split an expectation's reason into an introduction and one item per failed condition, for a list.
 
-    A cause's own reason may contain semicolons, so only the last semicolon before each cause separates items.
+    For example, "at 5 s: A; B" with the causes A and B gives ``("at 5 s:", ["A", "B"])``. But "at 5 s: A; at
+    7 s: B" has no common introduction, and gives ``("", ["at 5 s: A", "at 7 s: B"])``. If there is nothing to
+    split, return ``(reason, [])``.
     """
     starts = _cause_offsets(reason, causes)
-    # The offset of the "; " before each cause except the first.
-    separators = [
-        separator
-        for previous_start, next_start in pairwise(starts)
-        if (separator := reason.rfind("; ", previous_start, next_start)) >= 0
-    ]
+    # A cause's own text may contain semicolons, so only the last one before the next cause separates items.
+    separators = []
+    for previous_start, next_start in pairwise(starts):
+        separator = reason.rfind("; ", previous_start, next_start)
+        if separator >= 0:
+            separators.append(separator)
     if not separators:
         return reason, []
     later_item_starts = [separator + len("; ") for separator in separators]
     # If each later item begins directly with its cause, the text before the first cause introduces them all.
-    # Otherwise, each item begins with its own time.
     has_shared_introduction = all(item_start in starts for item_start in later_item_starts)
     first = starts[0] if has_shared_introduction else 0
     bounds = zip([first, *later_item_starts], [*separators, len(reason)], strict=True)
@@ -79,12 +80,14 @@ class FaultSettings:
         """
         event = self._events.get(name, {})
         step = self._steps.get(event.get("step", name))
-        # A step of another kind than the journaled fault only shares its name.
+        # A fault that was injected by hand may share its name with a step of another kind.
         if step is None or step.fault.kind != event.get("kind", step.fault.kind):
             return []
-        # ``draws`` has the randomly chosen values. Without any, the configured ranges are shown instead.
-        chosen = descriptions.describe_random_values(Chosen((), draws=event.get("draws") or {}))
-        lines = [descriptions.describe_fault(step.fault).removeprefix(step.fault.kind).strip()]
+        random_values = event.get("draws") or {}
+        chosen = descriptions.describe_random_values(Chosen(targets=(), draws=random_values))
+        settings = descriptions.describe_fault(step.fault).removeprefix(step.fault.kind).strip()
+        lines = [settings]
+        # Without chosen values, show the ranges from which they would be chosen.
         lines += chosen or descriptions.describe_ranges(step.fault)
         if step.lasting is not None:
             lines.append(f"for {step.lasting}")

@@ -252,14 +252,19 @@ class _Measurement:
         )
 
     def _limit_stream(self) -> tuple[int, float]:
-        """Return the packets per pair and the duration. Shrink the stream to fit a bandwidth limit."""
+        """Fit the low-rate probe stream into the link's bandwidth limit, so that it causes no queueing.
+
+        Return (packets per node pair, duration). The stream may use ``_STREAM_FRACTION`` of the limit, if
+        there is one. To fit, first make the packets smaller (``_stream_payload_bytes``), and then send fewer.
+        """
         count, duration_s, rate = self._request.count, self._request.over_s, self._request.rate
         if rate is not None:
             budget_bytes = rate * _STREAM_FRACTION * duration_s / 8
-            # First shrink the packets, down to the minimum size ``LEAST``. Then send fewer of them.
             fitting_payload_bytes = budget_bytes / count - self._overhead
-            self._stream_payload_bytes = int(max(LEAST, min(_DEFAULT_PAYLOAD_BYTES, fitting_payload_bytes)))
-            count = max(1, min(count, int(budget_bytes / (self._stream_payload_bytes + self._overhead))))
+            payload_bytes = min(_DEFAULT_PAYLOAD_BYTES, fitting_payload_bytes)
+            self._stream_payload_bytes = int(max(LEAST, payload_bytes))  # ``LEAST`` is the smallest payload
+            fitting_count = int(budget_bytes / (self._stream_payload_bytes + self._overhead))
+            count = max(1, min(count, fitting_count))
         return count, duration_s
 
     def _send(self, flow: Flow, sequence: int) -> None:
@@ -374,17 +379,25 @@ class _Measurement:
                 return
 
     def _record_packet(self, name: str, data: bytes, now: float) -> None:
-        """Record a packet that the node ``name`` received, as part of a train or of the steady stream."""
-        # A packet starts with an 8-byte ID and a 4-byte flow index, which in a train may be corrupted.
+        """Record a probe packet that the node ``name`` received.
+
+        It belongs either to a train, which is a burst that measures bandwidth, or to the low-rate stream that
+        measures loss and latency. Other packets are ignored.
+        """
+        # A packet starts with an 8-byte ID and a 4-byte flow index.
         if data[:8] == self._train_id:
-            flow = self._flows[int.from_bytes(data[8:12], "big") % len(self._flows)]
+            flow_index = int.from_bytes(data[8:12], "big")
+            flow = self._flows[flow_index % len(self._flows)]  # a corrupted index may be out of range
             flow.train.append((now, len(data) + self._overhead))
             return
         header = parse_header(data)
         if header is None:
             return
         measurement_id, index, sequence, sent_at = HEAD.unpack(header)
-        if measurement_id == self._stream_id and self._flows[index].b == name:
+        if measurement_id != self._stream_id:
+            return
+        receiver = self._flows[index].b
+        if receiver == name:
             self._flows[index].record_arrival(data, header, sequence, sent_at, now)
 
     def _statistics(self, flow: Flow) -> dict[str, Any]:
