@@ -13,11 +13,15 @@ Facts = Mapping[str, Mapping[str, Any]]
 
 
 def resolve_node_reference(fact: str, facts: Facts, addresses: Mapping[str, str]) -> dict[str, bool]:
-    """Return node → whether ``fact`` refers to that node, according to its own report.
+    """Turn a fact whose value names a node into a boolean for each node: whether it names that node.
 
-    A node that does not report the fact is True if all other nodes refer to it, and omitted if only some do.
-    ``facts`` holds the latest facts of responding nodes, ``addresses`` the addresses of all nodes. The result
-    is empty if no value refers to a node, which means that the fact is not a node reference.
+    For example, if n1 and n2 both report ``leader: n1``, the result is ``{n1: True, n2: False}``. A value may
+    be a node's name, ID or address. The result is empty if no value names a node.
+
+    Each node is judged by its own report. A node that does not report the fact is judged by the other nodes'
+    reports: it is True if all of them name it, False if none does, and otherwise left out.
+
+    ``facts`` holds the latest facts of the responding nodes, and ``addresses`` the addresses of all nodes.
     """
     values = {
         node: node_facts[fact] for node, node_facts in facts.items() if _is_identifier(node_facts.get(fact))
@@ -31,18 +35,16 @@ def resolve_node_reference(fact: str, facts: Facts, addresses: Mapping[str, str]
     referenced = set(referents.values()) - {None}
     if not referenced:
         return {}
-    # Each node is judged by its own report, unless it has none and another node refers to it.
     result = {
         node: referents.get(node) == node
         for node, node_facts in facts.items()
         if node_facts.get(fact) is not None or node not in referenced
     }
-    # Those remaining nodes are added only if all other nodes refer to them.
-    return result | {
-        node: True
-        for node in facts.keys() - result
-        if all(referents.get(other) == node for other in facts if other != node)
-    }
+    # The remaining nodes have no report of their own, but at least one other node names them.
+    for node in facts.keys() - result:
+        if all(referents.get(other) == node for other in facts if other != node):
+            result[node] = True
+    return result
 
 
 def _nodes_by_identifier(fact: str, facts: Facts, addresses: Mapping[str, str]) -> dict[str, str]:

@@ -25,11 +25,14 @@ class Lapses:
     def record_check(
         self, gone: Mapping[str | None, str], now: float, floor: Mapping[str | None, float] | None = None
     ) -> None:
-        """Record a check, at ``now``, of whether a fault is in effect. A period without effect is a lapse.
+        """Record the result of checking, at ``now``, whether an active fault is still in effect.
 
-        ``gone`` maps each node on which the fault is not in effect to a description; other nodes' lapses end.
-        A new lapse is dated from the previous check, but not before the node's ``floor``, the time at which
-        the fault was applied.
+        ``gone`` has the nodes on which it is not, each with a description. A lapse begins for each of them,
+        unless one is open already. The open lapses of all other nodes end.
+
+        The fault may have stopped working at any time since the previous check, so a new lapse starts at that
+        check. If the fault was applied later than that, the lapse starts then. ``floor`` has the time at
+        which it was applied to each node.
         """
         for node in [lapsed_node for lapsed_node in self._open_lapses if lapsed_node not in gone]:
             self.end(node, now)

@@ -155,12 +155,14 @@ class Processes(Generic[Key]):
     def submit(
         self: Processes[Any], trial: GateTrial, request: TrialRequest, words: Sequence[str] = ()
     ) -> None:
-        """Start a trial by writing its request to the stdin of a prestarted process.
+        """Start the trial that ``request`` describes.
 
-        If there are further command-line flags (``words``), or a subclass overrides how trials start, the
-        request is instead converted to a ``seatrial run`` command, which ``begin`` starts.
+        The fast way is to write the request to the stdin of a spare process that is already running. That is
+        not possible with extra command-line flags (``words``), or if a subclass overrides how trials are
+        started. The trial is then started as a ``seatrial run`` command.
         """
         if words or self._is_customised:
+            # ``begin`` takes a series of trials, so describe the request as a series of one.
             series = Series(
                 trial.series,
                 str(request.scenario),
@@ -177,8 +179,8 @@ class Processes(Generic[Key]):
             child, self._spare = self._spare, None
             assert child is not None
             child.key = trial
-            # Running children are keyed by their pidfd, ``ended``.
-            self._running[child.ended] = child
+            pidfd = child.ended
+            self._running[pidfd] = child
             events_fd = child.events.write_fd if child.events else None
             task = {**request.to_json(), "events": events_fd}
             assert child.process.stdin is not None
@@ -186,7 +188,11 @@ class Processes(Generic[Key]):
                 stdin.write(json.dumps(task).encode() + b"\n")
 
     def prestart(self) -> None:
-        """Start the next trial's process now, so that it has done its imports when its request arrives."""
+        """Start a spare process for the next trial, so that the trial need not wait for Python's imports.
+
+        The spare waits for a trial request on its stdin. A spare that has died is replaced. None is started
+        if a subclass overrides how trials are started (``_is_customised``).
+        """
         if self._spare and self._spare.process.poll() is not None:
             _discard(self._spare)
             self._spare = None

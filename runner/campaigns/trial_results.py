@@ -149,17 +149,20 @@ class _Inspection(Reader):
     """
 
     def __init__(self, directory: RunDirectory) -> None:
-        """Read the journal. If it is damaged, the trial ``may_have_crashed``: the damage may hide an exit."""
+        """Read the whole journal, to find out whether it is damaged and whether a node may have crashed.
+
+        A damaged journal counts as a possible crash, because the damage may hide a node's exit.
+        """
         super().__init__(directory.journal)
         self.may_have_crashed = self.exited_in_deployment = self.is_damaged = False
         try:
-            index_of(self)  # reads the whole journal through ``events``
-            # ``torn`` means that the reader skipped an invalid last line. A killed runner leaves an
-            # incomplete line, so only a complete one counts as damage.
-            if self.torn:
+            index_of(self)  # called only to run all events through ``self.events``, which notes the exits
+            last_line_is_invalid = self.torn
+            if last_line_is_invalid:
                 with open_content(self.path) as journal:
                     nonblank_lines = filter(bytes.strip, journal)
                     last_line = deque(nonblank_lines, maxlen=1)[0]
+                    # A killed runner may leave half a line, which is normal. A whole invalid line is damage.
                     self.is_damaged = last_line.endswith(b"\n")
         except (OSError, ValueError, TypeError, RecursionError, JournalError):
             self.is_damaged = True

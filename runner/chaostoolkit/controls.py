@@ -69,17 +69,19 @@ def before_experiment_control(
     configuration: dict[str, Any] | None = None,
     secrets: dict[str, Any] | None = None,
 ) -> None:
-    """Start the network and wait for its steady state; interrupt the experiment on failure.
+    """Prepare the network for an experiment; interrupt the experiment if that fails.
 
-    Without ``scenario``, use an existing network, and only validate the experiment against it. Actions and
-    probes fail with ``network.unavailable_reason``, until that is cleared at the end of a successful start.
+    With ``scenario``, start a new network and wait for its steady state. Without it, use an existing network,
+    and only validate the experiment against it.
+
+    Actions and probes fail as long as ``network.unavailable_reason`` is set. It is set first, so that they
+    cannot fall back to another network, and cleared only once everything has worked.
     """
     from chaoslib.exceptions import ActivityFailed, InterruptExecution
 
     network = LiveNetwork()
-    network.unavailable_reason = "there is no network to experiment on"  # never fall back to another network
-    # The experiment's method has not started yet.
-    network.method = "ahead"
+    network.unavailable_reason = "there is no network to experiment on"
+    network.method = "ahead"  # the experiment's method, its list of activities, has not started yet
     network_client.use(network)
     try:
         method = list(_method_activities(context, configuration, secrets, network))
@@ -201,10 +203,10 @@ def after_experiment_control(context: Experiment, state: dict[str, Any] | None =
     outcome = _end_network(_early_end_reason())
     if network is not None and outcome and state is not None:
         merge_extension(state["experiment"], {"name": "seatrial", **outcome})
-        # ``is_asked``: an expectation was evaluated, or a third-party activity failed.
-        experiment_results.downgrade_journal(
-            state, outcome, is_asked=bool(network.evaluated or network.third_party_failures)
-        )
+        # Make the experiment fail if the run did not pass. An inconclusive run fails it only if an
+        # expectation was evaluated, or a third-party activity failed.
+        fails_if_inconclusive = bool(network.evaluated or network.third_party_failures)
+        experiment_results.downgrade_journal(state, outcome, is_asked=fails_if_inconclusive)
 
 
 def cleanup_control() -> None:
@@ -220,13 +222,14 @@ def _early_end_reason() -> str:
 
 
 def _end_network(stop_reason: str) -> dict[str, Any]:
-    """Stop or detach from the experiment's network, and return the outcome for the journal.
+    """End the experiment's use of its network, and return the outcome for Chaos Toolkit's journal.
+
+    A network that the experiment started (``own_process``) is stopped. An existing network keeps running, and
+    is only detached from. The outcome is empty if the experiment never got a network.
 
     ``stop_reason`` says why the experiment ended early, and is empty if it did not.
     """
     network = network_client.current_or_none()
-    # ``own_process`` runs the network that the control started, and is None for an existing network. There is
-    # no outcome if the control neither started a network nor attached to one.
     if network is None or (network.own_process is None and network.unavailable_reason):
         network_client.use(None)
         return {}

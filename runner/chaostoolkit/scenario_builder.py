@@ -50,21 +50,27 @@ def schedulable_steps(activities: Iterable[Activity]) -> list[dict[str, Any]]:
 def scenario_of(
     network: Mapping[str, Any], method: Iterable[Activity], probes: Iterable[Activity]
 ) -> tuple[dict[str, Any], list[str]]:
-    """Return an experiment's scenario and its errors, each prefixed with the activity's name.
+    """Convert a Chaos Toolkit experiment to a scenario; return it with its validation errors.
 
-    ``network`` has the scenario's other sections. The fault actions of the experiment's ``method`` become the
-    timeline, and the ``probes`` become the expectations. A step that starts only when the method reaches it
-    has no known start time. It is validated but omitted, as is everything that depends on it.
+    The fault actions in ``method``, the experiment's list of activities, become the timeline. The ``probes``
+    become the expectations. ``network`` has the scenario's other sections.
+
+    The scenario has only the steps that can be scheduled in advance. A step that starts when the method
+    reaches it is left out, with everything that depends on it. All steps are validated, though, and each
+    error begins with the name of its activity.
     """
     method = list(method)
+    # Both lists hold (activity name, step or expectation).
     timeline, expectations = list(_steps(method)), list(_expectations(probes))
     # For validation only, steps without ``at`` get a placeholder time.
     timed_steps = [(name, {"at": "0s", **step}) for name, step in (*timeline, *_waits(method))]
     # Probes inside the method are validated too, but are not part of the scenario.
     problems = _problems(network, timed_steps, [*expectations, *_expectations(method)])
     schedulable = schedulable_steps(method)
+    other_sections = {key: value for key, value in network.items() if key not in ("timeline", "expect")}
     document = {
-        **{key: value for key, value in network.items() if key not in ("timeline", "expect")},
+        **other_sections,
+        # This section records where the scenario came from. The default is the current folder.
         RESOLVED: {"folder": ".", **network.get(RESOLVED, {})},
         "timeline": schedulable,
         "expect": _checkable_expectations(

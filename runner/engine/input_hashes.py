@@ -121,8 +121,9 @@ class InputHashes:
         self._scenario = scenario
         self._digests: dict[tuple[str, _Stamp], str] = {}
         self.files = self._read()  # this also fills ``_digests``, whose keys are (path, stamp)
-        self._initial = dict(self.files)
-        self._initial_stamps = dict(self._digests.keys())  # each (path, stamp) key becomes an item
+        self._initial = dict(self.files)  # a copy, because ``files`` is updated after set-up and at the end
+        path_stamp_pairs = self._digests.keys()
+        self._initial_stamps = dict(path_stamp_pairs)
         names = shell_variables(scenario)
         self.variables = _variable_digests(names) if names else None
 
@@ -139,10 +140,15 @@ class InputHashes:
             self.files = self._read()
 
     def record_end(self, directory: RunDirectory) -> None:
-        """Add to ``inputs.json`` which files changed during the run."""
+        """Update ``inputs.json`` at the end of the run, to mark the files that changed during it.
+
+        A program is marked ``replaced`` if its content changed. Any other file is marked ``written`` if it
+        was written to, and also ``rewritten`` if its content stayed the same nevertheless.
+        """
         current_files = self._read()
-        # Each ``file`` is the earlier record of its path, or the current one if the path is new.
-        for path, file in (current_files | self.files).items():
+        # Keep the earlier record of each known path, and add the paths that are new.
+        known_and_new_files = current_files | self.files
+        for path, file in known_and_new_files.items():
             current = current_files.get(path)
             if current is not None and current.kind == "program":
                 self.files[path] = replace(file, replaced=current.digest != file.digest)

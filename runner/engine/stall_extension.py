@@ -27,13 +27,15 @@ class StallExtension:
             self._lost_s += event["lost_s"]
 
     def seconds(self, now: float) -> float:
-        """Return how long to continue beyond the planned end because of host stalls.
+        """Return for how many seconds to continue the run beyond its planned end.
 
-        The result is 0 unless nodes lost time and an expectation is failing. It is decided once, at the first
-        call after a stall.
+        If the host stalled and an expectation is failing, the stall may be the cause. Extra time shows
+        whether the failure lasts. In any other case the result is 0. The first call after a stall decides,
+        and later calls return the same value.
         """
         if self._seconds is None and self._lost_s:
-            # An ``after`` expectation fails until it has held; an ``always`` expectation once it is violated.
+            # An ``after`` expectation is failing if it has not held yet, and an ``always`` expectation if it
+            # is violated.
             is_failing = any(
                 status.state != "held" if status.phase == "after" else status.answer is Answer.VIOLATED
                 for status in self._watch.pending(now)

@@ -24,10 +24,14 @@ class WarmUp:
     def __init__(
         self, at: float, senders: Iterable[str], controls: Mapping[str, Iterable[str]], within_s: float
     ) -> None:
-        """Begin the warm-up of a workload that started at ``at``; each of ``senders`` must get a response.
+        """Begin the warm-up of a workload that started at the time ``at``.
 
-        ``controls`` maps each tested lookup (``find`` or ``read``) to the nodes at which it must reject
-        a key that was never sent. ``within_s`` is the timeout for the self-test of ``find``.
+        The warm-up has two stages. First, each of the nodes in ``senders`` must respond to a request. Then
+        each way to read a write back (a lookup: ``find`` or ``read``) is self-tested. It must find a key that
+        was written, and reject a key that was never sent.
+
+        ``controls`` maps each lookup to the nodes at which it is tested. ``within_s`` is the timeout for the
+        self-test of ``find``.
         """
         self._started_at, self._silent_senders = at, set(senders)
         self._acknowledged = False
@@ -77,18 +81,19 @@ class WarmUp:
         return ""
 
     def awaited_control(self, now: float) -> str:
-        """Describe the self-test that the workload has yet to pass; empty if none is left or it timed out.
+        """Describe the self-test that the warm-up is still waiting for, or return "" if there is none.
 
-        Each lookup (``find``, ``read``) must find a written key, and reject a key that was never sent.
-        Timeouts count from ``ready``, when the clients were ready. Without an acknowledged write, nothing is
-        awaited.
+        Each way to read a write back (``find``, ``read``) must find a written key, and reject a key that was
+        never sent. These tests begin only once the clients are ready and a write was acknowledged. A test
+        that has timed out is no longer awaited.
         """
         if self.ready is None or not self._acknowledged:
             return ""
-        for lookup, nodes in self._awaiting_rejection.items():
-            if now < self.ready + self._timeouts_s[lookup]:
+        for lookup, untested_nodes in self._awaiting_rejection.items():
+            deadline = self.ready + self._timeouts_s[lookup]
+            if now < deadline:
                 if lookup in self._awaiting_written_key:
                     return f"'{lookup}' to find a written key"
-                if nodes:
+                if untested_nodes:
                     return f"'{lookup}' to reject a key that was never sent"
         return ""

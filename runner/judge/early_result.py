@@ -14,10 +14,12 @@ SPARE_S = 1.5
 
 
 def held_early(scenario: Scenario, events: Iterable[Event]) -> Verdict | None:
-    """Return the verdict if the scenario's only expectation has held before its window closes, else None.
+    """Return the verdict if the scenario's only expectation has already held, although its window is open.
 
-    Only an ``after`` expectation can do so, and only if its faults are verified. One that tolerates gaps
-    (``missing``) cannot, because later samples decide which gaps are tolerated.
+    This lets the caller stop waiting as soon as the network has recovered. Return None if the caller must
+    keep waiting. That is always so unless it is an ``after`` expectation whose faults are verified. It is
+    also so if the expectation tolerates gaps (``missing``), because later samples decide which gaps are
+    tolerated.
 
     Call this only once the window's start can no longer change. The verdict has a caveat, because the
     condition may fail again in the rest of the window.

@@ -91,12 +91,13 @@ def to_number(value: Any) -> int | float | None:
     is parsed. A boolean is not a number.
     """
     if isinstance(value, list):
-        return value[0] if [type(item) for item in value] == [int, str] else len(value)
+        is_block = [type(item) for item in value] == [int, str]
+        return value[0] if is_block else len(value)
     if not isinstance(value, str):
         return value if type(value) in (int, float) else None
     if match := _NUMBER.fullmatch(value):
-        # The groups are the fraction and the exponent.
-        return float(value) if any(match.groups()) else int(value)
+        has_fraction_or_exponent = any(match.groups())
+        return float(value) if has_fraction_or_exponent else int(value)
     return int(value, 16) if _HEX.fullmatch(value) else None
 
 

@@ -88,9 +88,10 @@ class Agree(NodePredicate, name="agree", short="fact"):
         return 1 if self.lag is None and of_blocks else self.lag
 
     def examine(self, view: View) -> Evidence:
-        """Compare the targets' current values. Points, which are (height, hash), are compared by height.
+        """Check that the targets currently report the same value of ``fact``.
 
-        A single target is compared with the other running nodes, but only the target is judged.
+        If there is only one target, it is compared with the other running nodes, but only the target is
+        judged.
         """
         nodes: dict[str, NodeEvidence] = {}
         values: dict[str, Any] = {}
@@ -103,7 +104,9 @@ class Agree(NodePredicate, name="agree", short="fact"):
             value, gap = self._comparable_value(view, node)
             if gap is None:
                 values[node] = value
-            nodes[node] = gap or (Observed.MATCH, "agrees")
+                nodes[node] = Observed.MATCH, "agrees"  # unless the comparison below overrides it
+            else:
+                nodes[node] = gap
         disagreement = self._find_disagreement(view, values, total=len(nodes))
         nodes |= disagreement.nodes
         if self.share == "all":
@@ -134,7 +137,14 @@ class Agree(NodePredicate, name="agree", short="fact"):
         return self._compare_values(view, values, total)
 
     def _comparable_value(self, view: View, node: str) -> tuple[Any, NodeEvidence | None]:
-        """Return (value, None), or (None, gap) if the node lacks it. ``per`` makes the value a point."""
+        """Return the node's value of ``fact`` in the form in which it is compared.
+
+        If ``per`` is set, a plain value is paired with the fact that ``per`` names, as if the two were the
+        height and hash of a block. For example, with ``per: layer``, the value "abc" at layer 7 becomes (7,
+        "abc").
+
+        The result is (value, None), or (None, gap) if the node did not report one of these facts.
+        """
         value = view.fact(node, self.fact)
         if value is None:
             return None, view.lacks(node, self.fact)
@@ -146,24 +156,28 @@ class Agree(NodePredicate, name="agree", short="fact"):
         return (int(height), str(value)), None
 
     def _compare_points(self, view: View, tips: dict[str, Point]) -> Disagreement:
-        """Compare the nodes' chain tips, allowing them to be ``lag`` heights apart."""
+        """Check that the nodes' latest blocks (``tips``) are on one chain and at most ``lag`` heights apart.
+
+        Tips at different heights can be compared only through the blocks that the nodes reported earlier. The
+        ledger has those blocks.
+        """
         memory = view.memory
-        # A fact that is not a point is paired with the counter ``per``, which serves as its height.
-        has_own_height = self.per is None or self.fact in memory.ledgers
-        ledger = (
-            memory.ledgers.get(self.fact, Ledger())
-            if has_own_height
-            else memory.paired(self.fact, str(self.per))
-        )
+        if self.per is None or self.fact in memory.ledgers:
+            ledger = memory.ledgers.get(self.fact, Ledger())
+        else:
+            # The fact is a plain value. Treat it as a hash, and the fact that ``per`` names as its height.
+            ledger = memory.paired(self.fact, str(self.per))
         lag = 1 if self.lag is None else self.lag
         comparison = ChainComparison(view, self.fact, counter=self.per or self.fact, ledger=ledger, lag=lag)
         return comparison.of(tips, needs_all=self.share == "all")
 
     def _compare_values(self, view: View, values: Mapping[str, Any], total: int) -> Disagreement:
-        """Compare plain values: numbers within ``lag``, and others with the most common value.
+        """Find the nodes that disagree on a value that is not a block.
 
-        ``total`` is the number of compared nodes, including those without a value. The result's ``rivals``
-        are the nodes with a conflicting value; its ``nodes`` also has those whose response is outdated.
+        If ``lag`` is set and all values are numbers, they may differ by that much. Otherwise every node must
+        have the most common value, and those that do not are the ``rivals`` of the result.
+
+        ``total`` is the number of compared nodes, including those without a value.
         """
         if not values:
             return Disagreement()
@@ -179,10 +193,11 @@ class Agree(NodePredicate, name="agree", short="fact"):
             node: canonical(value) if isinstance(value, str) else str(value) for node, value in values.items()
         }
         if len(set(texts.values())) > 1:
-            # A response from before the value changed at another node is a gap, and is left out of the
-            # comparison.
-            disagreement.nodes = time_alignment.superseded(view, self.fact, values)
-            texts = {node: text for node, text in texts.items() if node not in disagreement.nodes}
+            # A node that last responded before the value changed elsewhere may have the new value by now.
+            # Report it as a gap, and do not compare it.
+            outdated = time_alignment.superseded(view, self.fact, values)
+            disagreement.nodes = outdated
+            texts = {node: text for node, text in texts.items() if node not in outdated}
         most_common, _ = Counter(texts.values()).most_common(1)[0]
         disagreement.rivals = {
             node: (Observed.MISMATCH, f"has {contrast(value, most_common)}")
@@ -195,18 +210,21 @@ class Agree(NodePredicate, name="agree", short="fact"):
         return disagreement
 
     def _compare_numbers(self, view: View, values: Mapping[str, float], lag: int, total: int) -> Disagreement:
-        """Mark the nodes whose number is more than ``lag`` below a reference value, or above it.
+        """Find the nodes whose number is too far behind or ahead of the others.
 
-        The reference is the highest value, unless ``share`` allows a few nodes that are far ahead to be
-        ignored. ``total`` counts the compared nodes, with or without a value.
+        A node agrees if its number is between ``reference - lag`` and ``reference``. The reference is
+        normally the highest number. It is lower if a few nodes are far ahead and ``share`` allows them to
+        fail.
+
+        ``total`` is the number of compared nodes, including those without a value.
         """
         reference = self._reference_value(sorted(values.values()), lag, total)
-        # A node with an older response is measured against the highest value at the time of that response.
+        # A node that responded earlier than the others must not be blamed for their progress since then.
         highest_when_polled = time_alignment.earlier_tops(view, self.fact, values)
-        behind = {
-            node: min(reference, highest_when_polled.get(node, reference)) - value
-            for node, value in values.items()
-        }
+        behind: dict[str, float] = {}
+        for node, value in values.items():
+            expected = min(reference, highest_when_polled.get(node, reference))
+            behind[node] = expected - value
         disagreement = Disagreement(distance=max(0.0, max(behind.values()) - lag), unit="heights")
         for node, value in values.items():
             if behind[node] > lag:
@@ -222,10 +240,13 @@ class Agree(NodePredicate, name="agree", short="fact"):
         return disagreement
 
     def _reference_value(self, ascending: list[float], lag: int, total: int) -> float:
-        """Return the highest value that has enough of the ``total`` nodes within ``lag`` below it.
+        """Choose the number from which each node's lag is measured. ``ascending`` has the nodes' numbers.
 
-        ``share`` sets how many are enough, so that a node far ahead does not fail all others. If no value has
-        enough, or ``share`` has an upper limit, return the highest value of all.
+        One node far ahead should not make all others fail. So choose the highest number with which enough of
+        the ``total`` nodes agree, as ``share`` requires. For example, with 10, 10, 11 and 50, a ``lag`` of 1
+        and a ``share`` of 75%, the result is 11.
+
+        Return the highest number if none has enough nodes, or if ``share`` has an upper limit.
         """
         share = parse_share(self.share)
         if not share.is_capped:
@@ -291,9 +312,11 @@ class NoConflict(NodePredicate, name="no_conflict", short="fact"):
         )
 
     def _coverage_evidence(self, view: View, ledger: Ledger, targets: set[str]) -> Evidence:
-        """Return the evidence when no conflict was found: a node passes only if its blocks were compared.
+        """Build the evidence for a run in which no conflicting hashes were found.
 
-        A node is a gap if it reported no hashes, or too few at heights that other nodes reported too.
+        The absence of a conflict proves something only where hashes were compared. So a node passes only if
+        it reported hashes, and enough of them at heights that other nodes reported too. Any other node is
+        reported as a gap.
         """
         overlap = _HeightOverlap(self.fact, ledger, targets)
         nodes: dict[str, NodeEvidence] = {}
@@ -309,6 +332,7 @@ class NoConflict(NodePredicate, name="no_conflict", short="fact"):
                 remedy = BY_HEIGHT
             else:
                 nodes[node] = Observed.MATCH, "has no conflicting hash"
+        # A chain that did not grow proves little. That is a caveat, and also a gap if it stayed at height 0.
         standstill = no_growth(self.fact, ledger)
         # A height was compared if several nodes reported the same hash for it.
         compared_heights = sum(
@@ -330,11 +354,16 @@ class _HeightOverlap:
     """The extent to which the targets reported blocks of ``fact`` at the same heights."""
 
     def __init__(self, fact: str, ledger: Ledger, targets: set[str]) -> None:
-        """Find each target's shared heights, which another target reported too, and its unshared ones."""
+        """Find the parts of each target's chain that could not be compared with another target's.
+
+        Hashes can be compared only at a shared height, which is one that at least two targets reported.
+        """
         self._fact = fact
         self._last_shared_height, self._unshared_heights = ledger.shared_heights(targets)
         self._unlinked_branches = unlinked_branches(ledger, targets)
+        """Node → its latest blocks that are not known to be on the highest chain."""
         self._parallel_ranges = parallel_runs(ledger, targets, MAX_UNSHARED_HEIGHTS)
+        """Node → the (first, last) height of a range in which it and other nodes had no height in common."""
         self._top_heights = sorted(
             max(self._last_shared_height.get(target, 0), *self._unshared_heights.get(target, ()), 0)
             for target in targets & ledger.latest.keys()
@@ -342,27 +371,30 @@ class _HeightOverlap:
         """The greatest height that each target reported, in ascending order."""
 
     def why_incomparable(self, node: str) -> str | None:
-        """Return why too few of a node's blocks were compared with other nodes', or None.
+        """Return why a conflict in this node's blocks could have been missed, or None if there is no reason.
 
-        A height is shared if another node reported it too. A node needs at least one shared height, and at
-        most ``MAX_UNSHARED_HEIGHTS`` unshared ones in each of the three places that are checked below.
+        Hashes can be compared only at a shared height, which is one that another node reported too. A node
+        needs at least one shared height. It also must not have more than ``MAX_UNSHARED_HEIGHTS`` blocks in a
+        row that were not compared.
         """
-        # Above the node's last shared height.
-        if len(self._top_heights) > 1:
+        # Case 1: the node's latest blocks are at heights that no other node reported.
+        several_nodes_reported = len(self._top_heights) > 1
+        if several_nodes_reported:
             text = f"cannot be compared: it reported no {self._fact} at a height that the others reported"
             if node not in self._last_shared_height:
                 return text
-            highest_shareable = self._top_heights[-2]  # only one node reported anything higher
+            # Being ahead of all others is harmless, so count only up to the second-highest node.
+            highest_shareable = self._top_heights[-2]
             unshared_count = sum(
                 height <= highest_shareable for height in self._unshared_heights.get(node, ())
             )
             if unshared_count > MAX_UNSHARED_HEIGHTS:
                 return f"{text} since height {self._last_shared_height[node]}"
-        # On a branch that no block links to the highest chain.
+        # Case 2: the node and the highest chain have both grown since their last common block.
         branch = self._unlinked_branches.get(node)
         if branch and min(branch.blocks, branch.rival_blocks) > MAX_UNSHARED_HEIGHTS:
             return f"shares none of its last {branch.blocks} {self._fact} heights with the highest chain"
-        # In an earlier range in which other nodes reported other heights.
+        # Case 3: for a while, the node reported other heights than its peers, such as only the even ones.
         if node in self._parallel_ranges:
             first, last = self._parallel_ranges[node]
             return (
@@ -442,14 +474,15 @@ def _group_by_hash_sequence(
 
 
 def _is_in_window(view: View, decrease: Decrease) -> bool:
-    """Return whether a decrease of a fact at a node belongs to the window.
+    """Return whether a decrease of a fact at a node counts against the expectation's window.
 
-    An ``after`` window opens only when all targets of the fault are back, which is after their first
-    responses. There, an earlier decrease counts too if it follows a restart of the node since the fault began
-    (``view.begun``).
+    It normally counts if it was seen after the window opened. But an ``after`` window opens only once all
+    restarted nodes respond again, and a node's first response may already show the decrease. So there, any
+    decrease also counts if the node restarted between the start of the fault and that decrease.
     """
+    window_start, fault_start = view.since, view.begun
     restarts = view.memory.restarts.get(decrease.node, ()) if view.phase == "after" else ()
-    return decrease.t >= view.since or any(view.begun <= restart <= decrease.t for restart in restarts)
+    return decrease.t >= window_start or any(fault_start <= restart <= decrease.t for restart in restarts)
 
 
 class NeverBack(NodePredicate, name="never_back", short="fact"):
@@ -469,9 +502,10 @@ class NeverBack(NodePredicate, name="never_back", short="fact"):
         return self.share == "all" and not view.memory.decreases.get(self.fact)
 
     def examine(self, view: View) -> Evidence:
-        """Find each target's first decrease or replaced block in the window.
+        """Check that no target's ``fact`` decreased in the window, and that no target replaced a block.
 
-        A node that may have replaced a block unobserved is a coverage gap.
+        A target that did is reported with its first such event. A target that may have replaced a block
+        between two samples is reported as a gap.
         """
         ledger = view.memory.ledgers.get(self.fact)
         # The nodes that reported the fact, as a number (``series``) or as a block (``ledger``).
@@ -487,7 +521,8 @@ class NeverBack(NodePredicate, name="never_back", short="fact"):
         # A restarted node may go back to the last finalized block that it had stored.
         decreases = [decrease for decrease in in_window if not self._is_resumption(view, decrease)]
         decreased_nodes = {decrease.node for decrease in all_decreases}
-        # If nodes differed at a height but share a later block, some of them replaced a block unobserved.
+        # If two nodes had different blocks at height 5, but the same block at height 8, one of them must have
+        # replaced its block at height 5. It is unknown which one, so both get a gap.
         possible_replacements = rejoined_forks(ledger, view.begun, decreased_nodes) if ledger else ()
         for node, height in possible_replacements:
             if node in nodes:
@@ -510,10 +545,11 @@ class NeverBack(NodePredicate, name="never_back", short="fact"):
         )
 
     def _is_resumption(self, view: View, decrease: Decrease) -> bool:
-        """Return whether a decrease is harmless: a restarted node resumed from its last stored finality.
+        """Return whether a decrease is harmless, because a restarted node resumed from its stored state.
 
-        The restart must lie between the node's previous report and the decrease. A replaced block is never
-        harmless.
+        A beacon node reports a finalized block before it writes the block to disk. After a restart, it may
+        therefore go back to the last block that it stored. This excuses a decrease only if the node restarted
+        between its previous report and the decrease. It never excuses a replaced block.
         """
         series = view.memory.series(self.fact).get(decrease.node)
         if decrease.is_replacement or series is None:
@@ -538,11 +574,13 @@ class FreshFinal(NodePredicate, name="fresh_final"):
     """Fact that gives the last finalized block or its height."""
 
     def examine(self, view: View) -> Evidence:
-        """Compare each target's finalized height with the greatest height at the window's start.
+        """Check that each target has finalized a fresh block: one that is newer than the window.
 
-        A target passes if its finalized block is above that start height, which makes the block fresh.
-        If ``fact`` has another unit than ``head``, such as epochs and slots, the finalized block is matched
-        by its hash to a reported head, and that head's height is compared.
+        The start height is the greatest height that any node had when the window opened. A block is fresh if
+        it is above the start height.
+
+        ``fact`` may have another unit than the heights, such as epochs instead of slots. The finalized
+        block's height is then found by its hash, among the blocks that nodes reported as ``head``.
         """
         has_same_unit = self._counts_like_head(view)
         height_facts = ("height", "head", self.fact) if has_same_unit else ("height", "head")
@@ -551,9 +589,9 @@ class FreshFinal(NodePredicate, name="fresh_final"):
             return Evidence(
                 gaps=(Gap("no height was known when the window opened", "map height in 'observe'"),)
             )
-        # In the same unit, a block numbered above the start height is fresh, and needs no match to a head.
-        match_up_to = start_height if has_same_unit else inf
-        finalized_head_heights = self._in_head_units(view, match_up_to)
+        # Look up the finalized blocks by hash, except those whose own number shows that they are fresh.
+        look_up_to = start_height if has_same_unit else inf
+        finalized_head_heights = self._in_head_units(view, look_up_to)
         nodes: dict[str, NodeEvidence] = {}
         shortfall = 0.0  # the most heights that any node still has to finalize
         for node in self.judged(view):
@@ -563,7 +601,7 @@ class FreshFinal(NodePredicate, name="fresh_final"):
                 continue
             head_height = finalized_head_heights.get(node)
             if head_height is not None and head_height > start_height:
-                # The finalized block was a head above the start height, so compare that head's height.
+                # The hash shows that the block is fresh. Continue with the height that it had as a head.
                 finalized = max(head_height, finalized) if has_same_unit else head_height
             elif not has_same_unit:
                 nodes[node] = self._not_fresh(view, node, finalized)
@@ -581,11 +619,16 @@ class FreshFinal(NodePredicate, name="fresh_final"):
         return len(declared_units) < 2
 
     def _not_fresh(self, view: View, node: str, finalized: float) -> NodeEvidence:
-        """Examine a node whose ``fact`` has another unit than ``head``, and was not matched to a newer head.
+        """Decide between a mismatch and a gap for a node whose finalized block is not known to be fresh.
 
-        It fails if its finalized block is certainly old. Otherwise the result is a gap.
+        This is used if ``fact`` has another unit than ``head``, and the block's hash matches no head that is
+        newer than the window. ``finalized`` is the block's number.
+
+        The block is certainly old if its hash matches an older head, or if its number was already finalized
+        when the window opened. That is a mismatch. Otherwise its age is unknown, which is a gap.
         """
-        heads, finalized_ledger = (view.memory.ledgers.get(fact, Ledger()) for fact in ("head", self.fact))
+        heads = view.memory.ledgers.get("head", Ledger())
+        finalized_ledger = view.memory.ledgers.get(self.fact, Ledger())
         was_reported_as_head = False
         if node in finalized_ledger.tip:
             _, finalized_hash = finalized_ledger.tip[node]
@@ -596,10 +639,14 @@ class FreshFinal(NodePredicate, name="fresh_final"):
         return Observed.GAP, f"has a {self.fact} block that no node reported as its head"
 
     def _in_head_units(self, view: View, highest: float) -> dict[str, int]:
-        """Return, by node, the height that its latest finalized block had when it was reported as ``head``.
+        """Return the height of each node's latest finalized block, in the unit that ``head`` uses.
 
-        A beacon chain numbers its checkpoints by epoch and its blocks by slot, so only the hash links them.
-        Finalized blocks with a number above ``highest`` are ignored.
+        A beacon chain numbers its finalized blocks by epoch and its heads by slot, so only the hash links the
+        two. For example, if n1 finalized hash A as epoch 3, and any node reported A as its head at slot 96,
+        the result has ``{n1: 96}``.
+
+        Finalized blocks are ignored if they were never reported as a head, or their number is above
+        ``highest``.
         """
         # Both map a height or number → hash → the nodes that reported it.
         heads = view.memory.ledgers.get("head", Ledger()).reports

@@ -87,45 +87,44 @@ def _all_pairs_forked(branches: list[Branch]) -> bool:
 
 
 def _merge_at_height(height: int, branches: list[Branch], nodes: Mapping[str, ReportedChain]) -> list[Branch]:
-    """Record each branch's hash at a height, and return the branches with those that share it merged.
+    """Merge the branches that have the same block at ``height``, and return the branches that remain.
 
-    Branches stay separate if they have a known fork, or if the height is too far below their tips to show
-    that they are still on one chain.
+    A branch is a group of nodes that are known to be on one chain. Two branches stay separate if they have a
+    known fork, or if the block is too old to show that they are still on one chain.
+
+    Each branch's hash at this height is also recorded in its ``chain``, so that forks become known.
     """
     result: list[Branch] = []
     by_hash: dict[str, list[Branch]] = {}
     for branch in branches:
         # The branch's hash is that of its first node that reported this height.
-        digest = next(
-            (reported for node in branch.nodes if (reported := nodes[node].at(height)) is not None), None
-        )
+        hashes = (nodes[node].at(height) for node in branch.nodes)
+        digest = next((reported for reported in hashes if reported is not None), None)
         if digest is None:
             result.append(branch)
             continue
         branch.chain[height] = digest
         same_hash = by_hash.setdefault(digest, [])
-        # ``EMPTY`` stands for a slot without a block. Sharing one does not show that the chains are equal.
-        joinable = (
-            other
-            for other in same_hash
-            if digest != EMPTY
-            and other.fork(branch) is None
-            and _is_recent_enough(height, nodes, other, branch)
-        )
-        if (same_chain := next(joinable, None)) is not None:
-            same_chain.merge(branch)
-        else:
+        is_block = digest != EMPTY  # a shared empty slot does not show that the chains are equal
+        for other in same_hash:
+            if is_block and other.fork(branch) is None and _is_recent_enough(height, nodes, other, branch):
+                other.merge(branch)
+                break
+        else:  # it joined no other branch
             same_hash.append(branch)
             result.append(branch)
     return result
 
 
 def _is_recent_enough(height: int, nodes: Mapping[str, ReportedChain], a: Branch, b: Branch) -> bool:
-    """Check whether a common block at ``height`` is recent enough to merge two branches.
+    """Return whether a common block at ``height`` shows that two branches are still on one chain.
 
-    Only the nodes that reported this height count. The block is recent if it is at most ``lag`` blocks below
-    the tip of any of them. For chains that grow by many blocks between samples, it is also recent if each
-    branch has a node that had not passed this height at the previous sample (``before``).
+    An old common block does not, because the branches may have forked after it. Among the nodes that reported
+    the block, one of these must be true:
+
+    - The block is at most ``lag`` heights below some node's tip.
+    - Each branch has a node whose height at the previous sample (``before``) was not above the block. This is
+      for fast chains, which grow by more than ``lag`` between two samples.
     """
     # For each branch, the chains of the nodes that reported this height.
     chains_by_branch = [

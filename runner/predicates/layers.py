@@ -31,7 +31,12 @@ class Declaration:
         return fact in self.facts or (fact == "height" and "head" in self.facts)
 
     def in_head_units(self, fact: str) -> str:
-        """Return the fact that numbers the same blocks as ``head`` does: ``finalized_slot``, for example."""
+        """Return the name of the fact that gives the same block as ``fact``, but in the unit of ``head``.
+
+        For example, if ``head`` counts slots and ``finalized`` counts epochs, ``finalized`` gives
+        ``finalized_slot``. Return ``fact`` itself if its unit does not differ, or if the node has no such
+        fact.
+        """
         head_unit = self.units.get("head")
         equivalent_fact = f"{fact}_{head_unit}"
         has_other_unit = self.units.get(fact, head_unit) != head_unit
@@ -47,13 +52,15 @@ class Layers:
     def __init__(
         self, nodes: Sequence[NodeInfo] = (), groups: Mapping[str, Declaration] | None = None
     ) -> None:
+        """Look up what each node's group declares, and which other nodes belong to the same participant."""
         self._nodes = nodes
-        clients_of = Participants(nodes).clients
+        participants = Participants(nodes)
         self._declared = {node.name: (groups or {}).get(node.group, UNDECLARED) for node in nodes}
         self._partners: dict[str, tuple[str, ...]] = {}
         """Node → the other nodes (clients) of its participant, if there are any."""
         for name in self._declared:
-            if partners := tuple(client for client in clients_of(name) if client != name):
+            partners = tuple(client for client in participants.clients(name) if client != name)
+            if partners:
                 self._partners[name] = partners
         self._exempt: dict[str, frozenset[str]] = {}
         """The cached results of ``exempt``, by fact."""
@@ -77,10 +84,12 @@ class Layers:
 
     @cached_property
     def members(self) -> Mapping[str, frozenset[str]]:
-        """Layer → the nodes that are compared in it, including those without a layer.
+        """The nodes that are compared with each other in each layer, by layer name.
 
-        Validator clients and signers (``_auxiliary``) are in no layer. The result is empty if there are none
-        of those and at most one layer, because all nodes are then compared with each other.
+        A node that declares no layer is a member of every layer. Validator clients and signers
+        (``_auxiliary``) follow no chain, so they are members of none.
+
+        The result is empty if all nodes can simply be compared with each other.
         """
         layer_names = dict.fromkeys(
             declaration.layer for declaration in self._declared.values() if declaration.layer
@@ -91,7 +100,8 @@ class Layers:
             layer: frozenset(node for node in nodes if self.of(node).layer in (layer, no_layer))
             for layer in layer_names
         }
-        return by_layer if len(by_layer) > 1 or self._auxiliary else {}
+        must_separate_nodes = len(by_layer) > 1 or self._auxiliary
+        return by_layer if must_separate_nodes else {}
 
     @cached_property
     def _auxiliary(self) -> frozenset[str]:
@@ -142,21 +152,23 @@ class Layers:
         return tuple(node for node, declaration in self._declared.items() if declaration.provides(fact))
 
     def responsible(self, nodes: Iterable[str], fact: str) -> tuple[str, ...]:
-        """Return the nodes that must report a fact on behalf of ``nodes``, without duplicates.
+        """Return the nodes at which to check a fact if ``nodes`` are selected, without duplicates.
 
-        A node that does not report the fact, but has partners (other nodes of its participant) that do, is
-        replaced by those partners. Any other node answers for itself. It is left out only if it belongs to a
-        layer that lacks the fact while another layer has it.
+        Normally that is each selected node itself. There are two exceptions:
+
+        - A node lacks the fact, but other nodes of its participant (its partners) report it. They replace the
+          node. For example, a beacon node reports ``head`` for its validator client.
+        - A node's layer lacks the fact, but another layer has it. The node is left out.
         """
         providing_layers = {self.of(node).layer for node in self.providers(fact)}
         no_layer = ""
-        no_layer_has_fact = providing_layers <= {no_layer}
+        fact_is_layered = bool(providing_layers - {no_layer})
         responsible: dict[str, None] = {}  # an ordered set
         for node in nodes:
             if node in self.exempt(fact):
                 responsible |= dict.fromkeys(
                     partner for partner in self.partners(node) if self.of(partner).provides(fact)
                 )
-            elif self.of(node).layer in (*providing_layers, no_layer) or no_layer_has_fact:
+            elif self.of(node).layer in (*providing_layers, no_layer) or not fact_is_layered:
                 responsible[node] = None
         return tuple(responsible)

@@ -73,7 +73,7 @@ class ProcessIndex:
         """Host → the time from which some of its events are missing."""
         self._stopped: dict[str, list[tuple[float, float]]] = {}
         """Node → the (start, end) of each period without a main process."""
-        self._not_restarted: dict[str, float] = {}
+        self._stopped_by_fault_at: dict[str, float] = {}
         """Node → when a fault stopped it, if no later process has been seen."""
         self._last_crash: dict[str, Crash] = {}
         self._run_ended = False
@@ -85,7 +85,7 @@ class ProcessIndex:
             self._exit(event, t)
         elif event["event"] == "started" or (event["event"] == "place" and event.get("pids")):
             # The node was started, or was discovered (``place``) with running processes.
-            self._not_restarted.pop(event["node"], None)
+            self._stopped_by_fault_at.pop(event["node"], None)
             # The node runs again, so close its open period of being stopped.
             if spans := self._stopped.get(event["node"]):
                 stopped_at, stopped_until = spans[-1]
@@ -113,19 +113,26 @@ class ProcessIndex:
             self._run_ended = True
 
     def _exit(self, event: _Exit, t: float) -> None:
-        """Record an exit, and classify it as expected, part of the deployment, a suspect or a crash."""
+        """Record that a process exited, and decide whether that was a crash.
+
+        An exit is not a crash if a fault caused it (``expected``), or if the node was still being deployed.
+        It is only a suspected crash if the process may not have been the node's own program.
+        """
         crash = Crash.of(event)
         if event["event"] == "exited":  # the node's main process ended
             self._open_stopped_period(crash.node, t, is_expected=bool(event.get("expected")))
+        is_expected = event.get("expected")
+        may_be_helper = not event.get("certain", True)
+        may_be_other_container = crash.node in self.ambiguous
         if event.get("in_deployment"):
             self.deployment_exits.add(crash.node)
-        # It is only a suspect if the process may have been a helper, or another container of the pod.
-        elif not event.get("certain", True) or (crash.node in self.ambiguous and not event.get("expected")):
+        elif may_be_helper or (may_be_other_container and not is_expected):
             self.suspects.append(crash)
-        elif not event.get("expected"):
+        elif not is_expected:
             previous = self._last_crash.get(crash.node)
             self._last_crash[crash.node] = crash
-            # A wrapper that exits because its program did is not a second crash.
+            # ``program`` is set for the crash of a child process. If its wrapper, the main process, exits
+            # right afterwards, that is the same crash.
             program_just_crashed = previous and previous.program and t - previous.t < _SAME_CRASH_S
             if crash.program or not program_just_crashed:
                 self.crashes.append(crash)
@@ -140,37 +147,49 @@ class ProcessIndex:
         if not is_already_stopped:
             stopped_spans.append((t, inf))
             if is_expected:
-                self._not_restarted[node] = t
+                self._stopped_by_fault_at[node] = t
 
     def doubt_next_kill(self, node: str, since: float) -> None:
-        """Reclassify the node's first crash from ``since`` on as a suspect if it resembles a stop.
+        """Downgrade the node's next crash to a suspected crash, if a late stop command may have caused it.
 
-        A stop command may take effect late. It ends the main process, without a fatal log line (``text``).
+        A stop command that was reported as failed may still take effect later, which looks like a crash. Only
+        the first crash from ``since`` on is considered. It must look like a stop: the main process ended with
+        a typical exit code, and logged no fatal line.
         """
         crash = next(
             (candidate for candidate in self.crashes if candidate.node == node and candidate.t >= since), None
         )
-        if crash and crash.code in _STOP_CODES and not (crash.text or crash.program):
+        if not crash:
+            return
+        fatal_line, child_program = crash.text, crash.program
+        if crash.code in _STOP_CODES and not fatal_line and not child_program:
             self.crashes.remove(crash)
             self.suspects.append(crash)
 
     def watched_until(self, node: str) -> float:
-        """Return the time up to which the node's agent is known to have reported every exit.
+        """Return the time up to which a crash of this node would certainly have been noticed.
 
-        Return inf if no report was lost. In a finished run, a node that its agent never confirmed as watched
-        counts only until the link to its host was lost, or not at all (-inf).
+        That is inf, unless events from the node's host were lost.
+
+        At the end of a run, each agent also confirms which nodes it watched. A node without that confirmation
+        counts as watched only until the connection to its host last broke. If the connection never broke, the
+        node counts as never watched (-inf).
         """
         host = self._hosts.get(node, "")
-        if node in self._confirmed_watched or not (self._run_ended and self.records_coverage):
+        needs_confirmation = self._run_ended and self.records_coverage
+        if node in self._confirmed_watched or not needs_confirmation:
             return self._events_lost_since.get(host, inf)
         return self._events_lost_since.get(host, self._link_lost_at.get(host, -inf))
 
     def awaits_start(self, node: str, t: float) -> bool:
         """Check whether a fault had stopped the node by ``t``, and no later process of it was ever seen."""
-        return self._not_restarted.get(node, inf) <= t
+        return self._stopped_by_fault_at.get(node, inf) <= t
 
     def still_down(self, node: str, since: float, until: float) -> Crash | None:
-        """Return a crash before ``since`` after which the node was not started again by ``until``."""
+        """Return the earlier crash that kept a node down for the whole period from ``since`` to ``until``.
+
+        Return None if the node ran at some time in that period, or if it was stopped without a crash.
+        """
         stop_times = [start for start, end in self._stopped.get(node, ()) if start < since and end > until]
         if not stop_times:
             return None

@@ -31,17 +31,20 @@ class Unchanged(NodePredicate, name="unchanged", short="fact"):
         return Evidence(summary=f"{self.fact} did not change", nodes=nodes, share=self.share)
 
     def _baseline_time(self, view: View, node: str) -> float:
-        """Return the time at which to take the node's value that must not change.
+        """Return the time at which to read the node's baseline: the value that must not change.
 
-        This is normally the node's first observation in the window. In ``always``, and for a node that was
-        stopped when the window opened, it is the opening itself, so that the last earlier report is used.
+        The first of these rules that applies decides:
+
+        - If the node restarted just before an ``after`` window opened, use the time of the restart. The
+          baseline is then the value from before the restart, so that a change across the restart counts.
+        - In an ``always`` window, or if the node was down when the window opened, use the opening. The
+          baseline is then the node's last earlier report.
+        - Otherwise use the node's first observation in the window.
         """
         window_start, memory = view.since, view.memory
         if view.phase == "after":
-            # An 'after' window opens only once the node is back. If it restarted just before, use the value
-            # from before that restart, so that a change across the restart counts.
-            # ``view.begun`` is when the window's fault began.
-            fault_start_with_margin = view.begun - view.sample_s
+            fault_start = view.begun
+            fault_start_with_margin = fault_start - view.sample_s
             just_before_window = window_start - resolution_s(view.sample_s)
             earliest_restart = max(fault_start_with_margin, just_before_window)
             restarts = [t for t in memory.restarts.get(node, ()) if earliest_restart <= t <= window_start]
@@ -57,9 +60,11 @@ class Unchanged(NodePredicate, name="unchanged", short="fact"):
         return min(view.now.t, first_observed_at)
 
     def _first_change(self, view: View, node: str) -> NodeEvidence:
-        """Find the first change of the fact at a node, counting a replaced block as a change.
+        """Check whether the fact kept its baseline value at one node, and describe the first change if not.
 
-        Return a mismatch for a change, a gap if the change may precede the window, and otherwise a match.
+        A change is a mismatch, and so is a replaced block. The baseline may have been read only some time
+        after the window opened. If the node's last report before the window differs from it, the value
+        changed either just before or just after the opening. That is a gap.
         """
         baseline_time = self._baseline_time(view, node)
         values = view.memory.values(self.fact, node, baseline_time)
@@ -73,8 +78,9 @@ class Unchanged(NodePredicate, name="unchanged", short="fact"):
         for decrease in view.memory.decreases.get(self.fact, ()):
             if decrease.node == node and decrease.t > baseline_time:
                 return Observed.MISMATCH, f"{self.fact} {decrease.text} at {view.at(decrease.t)}"
-        if baseline_time > view.since:
-            _, value_at_opening = view.memory.values(self.fact, node, view.since)[0]
+        window_start = view.since
+        if baseline_time > window_start:
+            _, value_at_opening = view.memory.values(self.fact, node, window_start)[0]
             if value_at_opening != baseline:
                 text = (
                     f"{self.fact} changed from {value_at_opening} to {baseline}, possibly before the window"

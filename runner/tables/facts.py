@@ -55,16 +55,20 @@ class _States:
         self.current = dict.fromkeys(nodes, 0)
 
     def apply(self, sample: Event) -> None:
-        """Move each node in a sample to its new state. Nodes with the same transition share one state.
+        """Update each node's state, which is its facts and whether it responds, from one sample.
 
-        A state's code is its index in ``facts`` and ``responds``. ``current`` maps each node to its code.
+        States are stored once, in the lists ``facts`` and ``responds``. A state's index there is its code,
+        and ``current`` maps each node to its code. To save memory, nodes that had the same state and get the
+        same update share the new state too.
         """
-        current, is_keyframe = self.current, bool(sample.get("key"))
+        current = self.current
+        is_keyframe = bool(sample.get("key"))  # a keyframe has all facts, not only the changed ones
         # A transition is (previous code, ``id`` of the node's entry in the sample). The ``id`` is enough,
         # because identical entries are decoded as one object.
         codes_by_transition: dict[tuple[int, int], int] = {}
         for node, entry in (sample.get("nodes") or {}).items():
-            if (previous_code := current.get(node)) is None:
+            previous_code = current.get(node)
+            if previous_code is None:
                 continue  # the node is not selected
             transition = (previous_code, id(entry))
             code = codes_by_transition.get(transition)

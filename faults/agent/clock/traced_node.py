@@ -55,13 +55,13 @@ class TracedNode:
         return tid in self._pid_by_tid
 
     def unpatched_pids(self) -> list[int]:
-        """Return the pids that should be skewed but whose patch another process has removed."""
+        """Return the pids whose clock is no longer skewed, because another process removed the patch."""
         pids = []
         for pid, target in self.processes.items():
-            # ``target`` is None for a process that cannot be patched.
-            with contextlib.suppress(ProcessGone, Refusal):  # after an exec, it is patched again anyway
-                if not self.skew or not target:
-                    continue
+            if not self.skew or not target:
+                continue  # no skew is active, or the process could never be patched
+            # A process that cannot be read is skipped. If it has called exec, it is patched again anyway.
+            with contextlib.suppress(ProcessGone, Refusal):
                 is_patch_intact = target.patched() and target.has_jumps()
                 if not is_patch_intact:
                     pids.append(pid)
@@ -261,11 +261,14 @@ class TracedNode:
             return True
 
     def _remove_patch(self, pid: int, target: Target, *, only_thread_stopped: bool = False) -> None:
-        """Remove the entry jumps, then erase the injected code once each thread has been seen outside it.
+        """Restore a process's real clock by removing the patch from its vDSO.
 
-        Without the jumps, no thread can enter the injected code again. ``only_thread_stopped`` means that the
-        process's only thread is stopped after a fork or exec, so no thread is checked. Raises Refusal if a
-        thread never leaves the injected code.
+        The patch consists of injected code, and of jumps to it from the vDSO's clock functions. The jumps are
+        removed first, so that no thread can enter the code again. The code is erased once each thread has
+        been seen outside it. Raises Refusal if a thread never leaves it.
+
+        ``only_thread_stopped`` means that the process's only thread is stopped after a fork or exec. Both
+        parts can then be removed at once.
         """
         extent, vdso_size = target.extent(), len(patch_plan().image)
 
@@ -283,9 +286,9 @@ class TracedNode:
                 if attempt == 0:
                     target.remove_jumps()
                 for tid, position in positions.items():
-                    if tid not in seen_outside and _ensure_outside(
-                        stopped, tid, position, is_in_injected_code
-                    ):
+                    if tid in seen_outside:
+                        continue
+                    if _ensure_outside(stopped, tid, position, is_in_injected_code):
                         seen_outside.add(tid)
                 if seen_outside >= positions.keys():
                     target.wipe()
@@ -333,10 +336,14 @@ def _ensure_outside(
     position: ThreadPosition,
     is_in_injected_code: Callable[[ThreadPosition], bool],
 ) -> bool:
-    """Return whether a stopped thread is outside the injected code, after stepping it out if necessary."""
+    """Return whether a stopped thread is outside the injected clock code, so that the code can be erased.
+
+    A thread that is inside normally leaves by itself once it runs again. But a thread of a paused process
+    (SIGSTOP) never would, so it is moved out here by running it briefly.
+    """
     if not is_in_injected_code(position):
         return True
-    # A thread of a paused process cannot leave by itself. Single-step it, if ptrace holds it stopped.
-    if stopped.is_held(tid) and stopped.paused(tid):
+    is_in_ptrace_stop = stopped.is_held(tid)  # only then can the thread be controlled
+    if is_in_ptrace_stop and stopped.paused(tid):
         return stopped.step_out(tid, is_in_injected_code)
     return False

@@ -49,10 +49,16 @@ class Reading(NamedTuple):
 def lost_time(
     before: Reading, after: Reading, *, late_s: float, node_count: int, capacity: float
 ) -> tuple[float, str] | None:
-    """Return the seconds that the nodes lost between two readings and the cause; None without a stall.
+    """Return for how many seconds the host kept the nodes from running between two readings, and why.
 
-    ``late_s`` is how long after its due time the monitor process's own timer fired, and ``capacity`` the
-    number of usable cores. The readings cover a sample of the ``node_count`` running nodes.
+    Return None if the time is too short to count as a stall.
+
+    There are two signs of a stall: delays in the kernel's counters, and the lateness of this process's own
+    timer (``late_s``). The larger one is the lost time. But it is limited to the time in which the nodes did
+    not keep all CPUs busy themselves, because their own load is not the host's fault.
+
+    ``capacity`` is the number of usable cores. The readings cover a sample of the ``node_count`` running
+    nodes.
     """
     elapsed_s = after.at - before.at
     host_delays = HostDelays(*(later - earlier for earlier, later in zip(before.host, after.host)))
@@ -60,17 +66,17 @@ def lost_time(
         (before.nodes[name], latest) for name, latest in after.nodes.items() if name in before.nodes
     ]
     waited_s = _median_wait_s(node_readings, elapsed_s)
-    # Delays that the nodes cause themselves, by using the CPUs, are not the host's.
-    withheld_s = elapsed_s - _busy_s(node_readings, node_count, capacity)
+    not_busy_s = elapsed_s - _busy_s(node_readings, node_count, capacity)
     delays = _delays_by_cause(host_delays, waited_s, elapsed_s)
     cause = max(delays, key=delays.__getitem__)
-    lost_s = min(max(delays[cause], late_s), withheld_s)
+    lost_s = min(max(delays[cause], late_s), not_busy_s)
     # A stall must reach both a minimum duration and a minimum fraction of the period.
     if lost_s < max(FREEZE_S, STARVED * elapsed_s):
         return None
-    # No counter explains the lateness: this process either waited for a CPU, or was suspended.
+    # If no counter explains the lateness, this process either waited for a CPU or was suspended.
     if delays[cause] < late_s / 4:
-        cause = "cpu" if after.own_wait_s - before.own_wait_s >= late_s / 2 else "suspended"
+        own_cpu_wait_s = after.own_wait_s - before.own_wait_s
+        cause = "cpu" if own_cpu_wait_s >= late_s / 2 else "suspended"
     return lost_s, cause
 
 
@@ -122,10 +128,12 @@ def _delays_by_cause(host_delays: HostDelays, waited_s: float, elapsed_s: float)
 def _waited_s(before: NodeDelays, after: NodeDelays, elapsed_s: float) -> float:
     """Return how long a node waited for a CPU between two readings that are ``elapsed_s`` apart.
 
-    The result is the longest run-queue delay of any thread, provided that the threads that did the work
-    waited too: their mean delay, weighted by CPU time, must reach the fraction ``WORKERS_WAIT`` of the
-    period. Otherwise the result is that mean, because a runtime's housekeeping thread wakes so often that it
-    always waits on a busy host.
+    Each thread has its own waiting time. The longest one alone can mislead: a runtime's housekeeping thread
+    wakes so often that it always waits on a busy host.
+
+    So first take the mean waiting time, weighted by CPU time, which reflects the threads that did the work.
+    If that mean is at least the fraction ``WORKERS_WAIT`` of the period, the node was really starved, and the
+    longest waiting time is returned. Otherwise the mean is returned.
     """
     thread_readings = [
         (before.threads[name], latest) for name, latest in after.threads.items() if name in before.threads
@@ -203,16 +211,21 @@ class HostStallDetector:
     ) -> None:
         """Emit a ``host_stall`` event if the nodes lost time between two readings of the kernel's counters.
 
-        ``frozen_since`` is the time of the last tick before a freeze, if any, and ``late_s`` how long after
-        its due time this tick ran. The event covers the whole period, or only the freeze if the counters
-        alone show less lost time than ``late_s``. A ``stall`` is (seconds lost, cause).
+        ``late_s`` is how late this process's timer fired. If it was late enough to indicate that the host
+        froze, ``frozen_since`` is the time of the previous tick; otherwise it is None.
+
+        The event normally covers the whole period between the readings. But the counters may miss a freeze,
+        for example of a suspended virtual machine. The event then covers only the freeze.
         """
         measure = partial(lost_time, after=after, node_count=self._node_count, capacity=self._capacity)
-        start, stall = before.at, measure(before, late_s=0.0)
+        # First use only the counters. ``stall`` is (seconds lost, cause), or None.
+        start = before.at
+        stall = measure(before, late_s=0.0)
         counters_miss_lateness = stall is None or stall[0] < late_s
         if frozen_since is not None and counters_miss_lateness:
-            # Measure again, as if the period had begun with the freeze.
-            start, stall = frozen_since, measure(before._replace(at=frozen_since), late_s=late_s)
+            # Measure again with the timer's lateness, as if the period had begun with the freeze.
+            start = frozen_since
+            stall = measure(before._replace(at=frozen_since), late_s=late_s)
         if stall is not None:
             lost_s, cause = stall
             period = {"at": after.at, "from": start, "to": after.at}

@@ -129,10 +129,12 @@ class DiskOperations:
         outcome: dict[str, Any] = {"verified": False, "why": "the operation was interrupted"}
         if output and not exit_status:
             outcome = json.loads(output)
-        # ``doubt`` is set if the node may keep its data elsewhere, which overrides the operation's success.
-        if outcome["verified"] and job.doubt:
-            outcome["verified"], outcome["why"] = job.doubt
+        # A successful operation proves nothing if the node may keep its data outside the data folder.
+        misplaced_data_warning = job.doubt  # (verified, reason), or None
+        if outcome["verified"] and misplaced_data_warning:
+            outcome["verified"], outcome["why"] = misplaced_data_warning
         self._emit("storage", node=name, what=job.what, **outcome)
+        # A callback may start the next operation, for which the remaining callbacks must wait again.
         for callback in job.waiting:
             self.when_idle(name, callback)
 

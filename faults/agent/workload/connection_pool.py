@@ -125,20 +125,26 @@ class Connection:
         self._parse_response(data)
 
     def _write(self, events: int) -> bool:
-        """Continue connecting or sending; return whether the socket may be readable."""
+        """Handle a socket event while the connection is being established, or a request is partly sent.
+
+        ``events`` is the epoll event mask. Return whether the caller should go on to read from the socket.
+        """
+        is_writable = events & select.EPOLLOUT
         if not self._connected:
             code = self._sock.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR)
             if code:
                 self._pool.unreachable(self, REASONS.get(code, "unreachable"))
-            elif self._handshake or events & select.EPOLLOUT:
+            elif self._handshake or is_writable:
                 self._establish()
             return False
-        if events & select.EPOLLOUT:
+        if is_writable:
             with contextlib.suppress(OSError):  # the next read reports the failure
-                self._unsent = self._unsent[self.send(self._unsent) :]
-            if not self._unsent:
+                sent_count = self.send(self._unsent)
+                self._unsent = self._unsent[sent_count:]
+            if not self._unsent:  # the request is sent, so wait only for the response
                 self._pool.loop.change(self._sock.fileno(), select.EPOLLIN)
-        return bool(events & ~select.EPOLLOUT)
+        other_events = events & ~select.EPOLLOUT  # received data, an error or a hang-up
+        return bool(other_events)
 
     def _establish(self) -> None:
         """Advance the TLS handshake, if any, and hand the connection to the pool once it is complete."""
@@ -270,9 +276,14 @@ class Pool:
         self._connect_failed(why)
 
     def _connect_failed(self, reason: str) -> None:
-        """Back off after a failed attempt; fail the queued requests if no connection is established."""
+        """Handle a failed attempt to connect: wait for ``_BACKOFF_S`` before the next attempt.
+
+        Queued requests keep waiting if an established connection can still serve them. Otherwise they fail
+        now, with ``reason``.
+        """
         self._queue_timeout_reason = reason
-        if len(self._connections) == self._connecting_count:  # all of them are still connecting
+        established_count = len(self._connections) - self._connecting_count
+        if established_count == 0:
             waiting, self._waiting = self._waiting, deque()
             for token, _, _ in waiting:
                 self._failed(token, False, reason)  # False: nothing was sent

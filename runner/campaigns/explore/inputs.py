@@ -106,12 +106,14 @@ def _election_s(scenario: Scenario) -> float | None:
 def _step_problem(
     template: Mapping[str, Any], scenario: Scenario, named_steps: Sequence[Mapping[str, Any]]
 ) -> str:
-    """Return why a step, or one of its options, can never be planned; "" if all can.
+    """Return why a step from the search's file of faults is unusable, or "" if it is usable.
 
-    ``template`` is a step that may contain choices (``{any: [OPTION, …]}``), and may refer to the
-    ``named_steps``.
+    ``template`` is a step that may contain choices (``{any: [OPTION, …]}``). Every option must be possible to
+    plan in at least one combination with the options of the other choices. Up to ``MAX_VARIANTS``
+    combinations are tried per option. The step may refer to the ``named_steps``.
     """
     for allowed_options in _each_option_fixed(template):
+        # One choice is fixed to the option under test. A variant picks one option index for each choice.
         variants = islice(product(*allowed_options), MAX_VARIANTS)
         problems = (
             _planning_problem(_concrete_step(template, picks), scenario, named_steps) for picks in variants
@@ -144,16 +146,19 @@ def _concrete_step(template: Mapping[str, Any], picks: Sequence[int]) -> dict[st
 def _planning_problem(
     step: dict[str, Any], scenario: Scenario, named_steps: Sequence[Mapping[str, Any]]
 ) -> str:
-    """Return why a step cannot be planned, or "" if it can. The step may refer to the ``named_steps``."""
-    # The steps whose name occurs in this step, each with the first option of every choice.
-    referenced_steps = [
-        _concrete_step(other, picks=[0] * len(list(choices_in(other))))
-        for other in named_steps
-        if str(other["name"]) in str(step)
-    ]
+    """Try to plan a step for the scenario; return why that is impossible, or "" if it works.
+
+    One failure proves little: the step may need one of the ``named_steps`` before it, or other random
+    targets. So it is tried alone and after the steps that it mentions, each with three seeds. One success is
+    enough.
+    """
+    referenced_steps = []
+    for other in named_steps:
+        if str(other["name"]) in str(step):
+            choice_count = len(list(choices_in(other)))
+            referenced_steps.append(_concrete_step(other, picks=[0] * choice_count))  # the first options
     if step.get("for") == "rest":  # it would never end, but 'after: faults' needs a fault that does
         step = {**step, "for": "1h"}
-    # Plan the step alone and after the steps that it names, with three seeds. One success is enough.
     attempts = (
         plan_timeline(scenario, [*extra_steps, step], seed)
         for extra_steps in ([], referenced_steps)

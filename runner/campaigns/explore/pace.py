@@ -62,30 +62,36 @@ class Pace:
         return median(self.elections) if self.elections else None
 
     def is_final(self, *, has_leader: bool) -> bool:
-        """Return whether further measurements would be ignored."""
+        """Return whether enough recoveries and elections have been timed, so that measuring can stop.
+
+        Elections are needed only if the network has a leader.
+        """
         return len(self.recoveries) >= MEASUREMENTS and (
             len(self.elections) >= MEASUREMENTS or not has_leader
         )
 
     def scale(self, suited_s: float = NOMINAL_S) -> int:
-        """Return the factor by which to stretch fault durations to this network's pace.
+        """Return the factor by which to lengthen faults, so that a slow network has time to react to them.
 
-        The unscaled durations suit a network that recovers or elects a leader within ``suited_s``. The factor
-        is a power of two, so that measurement noise rarely changes the schedules of a seed.
+        The original durations suit a network that recovers, or elects a leader, within ``suited_s``. For
+        example, if that is 5 s and this network needs 15 s, the factor is 4. It is rounded up to a power of
+        two, so that measurement noise rarely changes the schedules that a seed generates.
         """
         slowest_s = max(self.recovery_s or 0.0, self.election_s or 0.0, suited_s)
         doublings = ceil(log2(slowest_s / suited_s))
-        return min(MAX_SCALE, 1 << doublings)
+        return min(MAX_SCALE, 1 << doublings)  # 2 to the power of ``doublings``
 
     def scaled(self, steps: Schedule, space: SearchSpace) -> Schedule:
-        """Return a schedule's steps with the factor (``scale``) that stretches them to the network's pace.
+        """Return the schedule with its faults lengthened, so that this network has time to react to them.
 
-        Only a schedule that consists of default steps is stretched; the user's own steps keep their times.
+        Each step gets the same factor, in its ``scale``. A schedule that has any of the user's own steps is
+        returned unchanged.
         """
         if any(step.template not in space.defaults for step in steps):
             return steps
-        # ``suited_s`` is the slowest recovery or election that the unscaled schedule suits. A long outage
-        # raises it, because an outage needs to last only ``OUTAGE_REACTIONS`` recoveries or elections.
+        # Find the slowest reaction (recovery or election) for which the schedule is already long enough.
+        # That is normally ``NOMINAL_S``. A long outage may allow more, because it has to last only
+        # ``OUTAGE_REACTIONS`` times as long as a reaction.
         outages_s = (space.duration_s(step) for step in steps if step.template in space.outages)
         suited_s = max([NOMINAL_S, *(seconds / OUTAGE_REACTIONS for seconds in outages_s)])
         scale = self.scale(suited_s)
@@ -105,15 +111,17 @@ class Pace:
 
 
 def measure(scenario: Scenario, events: Iterable[Event], rounds: Sequence[Sequence[FaultVerdict]]) -> Timings:
-    """Time the recoveries and the leader elections in a trial's journal.
+    """Replay a trial's journal to time its recoveries and leader elections.
 
     A trial runs several fault schedules in turn, called rounds; ``rounds`` has the faults of each. A recovery
     lasts from the end of a round's faults until all ``after`` expectations are met.
+
+    The rounds' times count from ``timeline_start``, whereas a snapshot's time is on the run's clock.
     """
     recovery_expectations = [e for e in scenario.expect if e.phase == "after"]
     judge = LiveJudge(replace(scenario, expect=()))  # it judges only what ``follow_recovery`` adds below
     timings = Timings(recoveries=[], elections=[])
-    spans = [span for faults in rounds if (span := fault_span(faults))]
+    upcoming_rounds = [span for faults in rounds if (span := fault_span(faults))]
     elections = _Elections([fault for faults in rounds for fault in faults])
     # The end of each round that has not recovered yet → one window per ``after`` expectation.
     waiting: dict[float, list[LiveRecovery]] = {}
@@ -123,23 +131,24 @@ def measure(scenario: Scenario, events: Iterable[Event], rounds: Sequence[Sequen
         if event["event"] != "sample" or timeline_start is None or snapshot is None:
             continue
         # Once a round's faults have ended, follow its recovery.
-        while spans and timeline_start + spans[0].end <= snapshot.t:
-            start, end = spans.pop(0)
+        while upcoming_rounds and timeline_start + upcoming_rounds[0].end <= snapshot.t:
+            start, end = upcoming_rounds.pop(0)
             waiting[end] = [
                 judge.follow_recovery(expectation, start, end) for expectation in recovery_expectations
             ]
         timings.recoveries.extend(_pop_recovered(waiting, timeline_start))
-        timings.elections.extend(
-            elections.feed(snapshot.t - timeline_start, _leaders(snapshot, judge.history.roster))
-        )
+        leaders = _leaders(snapshot, judge.history.roster)
+        timings.elections.extend(elections.feed(snapshot.t - timeline_start, leaders))
     return timings
 
 
 def _pop_recovered(waiting: dict[float, list[LiveRecovery]], timeline_start: float) -> list[Span]:
-    """Remove the rounds of faults that have recovered from ``waiting``; return their recovery intervals.
+    """Remove the rounds that have recovered from ``waiting``, and return the (start, end) of each recovery.
 
-    ``waiting`` maps the end of a round's faults to one window per ``after`` expectation. That end and the
-    intervals are in timeline seconds, which begin at the run-clock time ``timeline_start``.
+    A round is one schedule of faults. ``waiting`` maps the time at which its faults ended to the windows of
+    its ``after`` expectations. The round has recovered once all of these have.
+
+    The windows' times are on the run's clock. All other times count from ``timeline_start``.
     """
     recovered_rounds = [
         end for end, windows in waiting.items() if all(window.has_recovered for window in windows)
@@ -147,18 +156,27 @@ def _pop_recovered(waiting: dict[float, list[LiveRecovery]], timeline_start: flo
     recoveries = []
     for faults_end in recovered_rounds:
         # An expectation recovered when it began to hold, or else when its window opened.
-        recovered_at = max(window.hold.start or window.opens for window in waiting.pop(faults_end))
-        recoveries.append((faults_end, max(faults_end, recovered_at - timeline_start)))
+        recovery_times = [window.hold.start or window.opens for window in waiting.pop(faults_end)]
+        recovered_at = max(recovery_times) - timeline_start
+        recoveries.append((faults_end, max(faults_end, recovered_at)))
     return recoveries
 
 
 def _leaders(snapshot: Snapshot, roster: Roster) -> set[str]:
-    """Return the responding nodes that claim to lead: their ``leader`` fact is true, or refers to them."""
+    """Return the responding nodes that claim to be the leader.
+
+    Some networks report ``leader`` as a boolean. Others report the leader's name, ID or address; a node then
+    claims to lead if that value names the node itself.
+    """
     facts = {name: node.facts for name, node in snapshot.nodes.items() if node.answers}
     names_itself = resolve_node_reference("leader", facts, {node.name: node.address for node in roster.nodes})
-    return {
-        name for name, node_facts in facts.items() if names_itself.get(name, node_facts.get("leader")) is True
-    }
+    leaders = set()
+    for name, node_facts in facts.items():
+        # ``names_itself`` is empty if ``leader`` is a boolean.
+        claims_to_lead = names_itself.get(name, node_facts.get("leader"))
+        if claims_to_lead is True:
+            leaders.add(name)
+    return leaders
 
 
 class _Elections:
@@ -169,9 +187,13 @@ class _Elections:
         self._leader = ""
 
     def feed(self, t: float, leaders: set[str]) -> list[float]:
-        """Process the nodes that claim to lead at ``t``; return [duration] if an election ended, else [].
+        """Track the leader through one sample, and time the election if a fault caused a change of leader.
 
-        An election counts only if the latest fault hit the old leader, is still active and overlaps no other.
+        ``leaders`` are the nodes that claim to lead at ``t``. Return a list with the seconds from the start
+        of the fault to ``t``, or an empty list if there is no election to count.
+
+        An election counts only if the latest fault clearly caused it. That fault must have hit the old leader
+        but not the new one, still be active, and overlap no other fault.
         """
         new_leaders = leaders - {self._leader}
         if len(new_leaders) != 1:

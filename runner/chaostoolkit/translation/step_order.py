@@ -60,11 +60,13 @@ def _duration_s(step: Step, units: Mapping[str, float]) -> float:
 
 
 def without(step: Step, other: Step) -> Moment | None:
-    """Return the start time of ``step``, which is relative to ``other``, in terms of that step's own anchor.
+    """Rewrite the start time of ``step`` so that it no longer refers to the step ``other``.
 
-    For example, ``b + 2s`` becomes ``a + 5s`` if ``b`` starts at ``a + 3s``. Return None if a single ``at``
-    cannot express it: ``step`` is not relative to a start, ``other`` has no ``at``, or an offset (``plus``)
-    is in protocol units such as blocks.
+    For example, ``step`` starts at ``b + 2s``, and ``other`` is the step ``b``, which starts at ``a + 3s``.
+    The result is ``a + 5s``.
+
+    Return None if that is impossible: ``step`` does not count from a step's start, ``other`` has no ``at``,
+    or an offset (``plus``) is in a protocol unit such as epochs.
     """
     at, base = step.at, other.at
     if at is None or at.anchor != "start" or base is None:

@@ -32,9 +32,13 @@ class FinalityGoesBack(Core):
     def facts(self, now: Now) -> dict[str, Any]:
         """Report a stale finalized block for ``WHILE_S`` seconds after a restart."""
         facts = super().facts(now)
-        # ``_started_at`` is None until the first event, while the ledger is still as it was restored.
-        restored = self._restored_height if self._started_at is not None else self.ledger.finalized.height
-        if restored > LAG and (self._started_at is None or now.mono - self._started_at < WHILE_S):
+        if self._started_at is None:  # no event was handled yet, so the ledger is as it was restored
+            restored = self.ledger.finalized.height
+            has_just_started = True
+        else:
+            restored = self._restored_height
+            has_just_started = now.mono - self._started_at < WHILE_S
+        if restored > LAG and has_just_started:
             # Report the 16 finalized blocks that end ``LAG`` blocks below the restored height.
             stale_height = restored - LAG
             stale = self.ledger.final[max(0, stale_height - 15) : stale_height + 1]

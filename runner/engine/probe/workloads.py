@@ -84,7 +84,11 @@ class WorkloadProbe:
         live.loads.on_other_event = self._events.append
 
     def exchanges(self, nodes: Sequence[str]) -> Iterator[Exchange]:
-        """Yield the result of each step. The workload's targets are narrowed to ``nodes`` where possible."""
+        """Try out the workload: send one write and read it back. Yield each request with its result.
+
+        The write is read back with each lookup that the workload defines, ``read`` and ``find``. The
+        workload's targets that are among ``nodes`` are preferred.
+        """
         load, select = self._load, self._client.live.loads.select_nodes
         # ``to`` selects the nodes for writes, ``at`` those for ``find``, ``read_at`` those for ``read``.
         senders = _narrowed(select(load.to), nodes)
@@ -97,7 +101,7 @@ class WorkloadProbe:
         yield from attempts
         if number is None:  # no write was acknowledged
             return
-        # The write tried the first node first, so read it back from the last one.
+        # Read from the last node, which is the least likely to be the one that accepted the write.
         if load.read:
             request = {"node": readers[-1], **self._requests.build(load.read, readers[-1])}
             yield from self._read_back("read", request, number)
@@ -189,18 +193,27 @@ class WorkloadProbe:
             yield replace(exchange, error=f"the write was not found {searched_range}: {reason}")
 
     def _first_block_request(self, template: Request) -> Request:
-        """Return the first request of a block search, with the starting height filled in."""
-        # If blocks are read by hash, the first request is the one that looks up the hash of a height.
-        request = {**template, "post": template["hash"]} if "hash" in template else template
-        wants_hex_height = HEX in str(request)
+        """Return the request with which a search of the blocks begins: the one for ``_first_height``.
+
+        ``template`` is the request for a block, with a placeholder for its height.
+        """
+        request = template
+        if "hash" in template:
+            # This API serves blocks only by hash. ``template["hash"]`` is the body of the request that comes
+            # first, which looks up the hash of a height.
+            request = {**template, "post": template["hash"]}
+        wants_hex_height = HEX in str(request)  # ``HEX`` is the placeholder for a hexadecimal height
         height = f"{self._first_height:x}" if wants_hex_height else self._first_height
         return at_height(request, height)
 
     def _send(self, step: str, request: Request, number: int) -> tuple[Exchange, Outcome]:
-        """Send one request for the key with this number; return the exchange and its (kind, reason) outcome.
+        """Send one request that writes or reads the key with this ``number``.
 
-        ``step`` is "send" for a write, and otherwise names the read. A client program runs in the load
-        generator; any other request is sent directly.
+        ``step`` is "send" for a write, and otherwise names the read. Return the exchange, which shows the
+        request and response to the user, and the outcome as (kind, reason).
+
+        A client program can run only in the load generator, which returns no response to show. HTTP requests
+        and commands are sent directly.
         """
         role = f"{self._load.name} {step}"
         is_write = step == "send"
@@ -218,6 +231,7 @@ class WorkloadProbe:
         if not reply["status"] or reply.get("why"):
             kind, reason = UNKNOWN, reply.get("why", "no response")
         elif "command" in request:
+            # A command has succeeded, unless the workload expects a value and the output does not have it.
             expected_value = value_of(request)
             kind, reason = expected_value.compare(reply["body"].encode(), fill) if expected_value else DONE
         else:
@@ -245,14 +259,18 @@ class WorkloadProbe:
         self._client.request("drop", load=self._prefix)
 
     def _send_with_generator(self, request: Request, number: int) -> Outcome:
-        """Send one write through the load generator, and return its outcome."""
+        """Send the write with this ``number`` through the load generator, and return its outcome.
+
+        The generator only runs periodic streams of requests. So start a stream with a very long interval,
+        wait for the result of its first request, and stop it.
+        """
         # Request n is due after ``phase`` plus n intervals, so this phase makes the write due at once.
         stream = {**request, "stream": 0, "number": number, "phase": -number * _SEND_ONCE_EVERY_S}
         with self._generator(streams=[stream]):
             while not self._events:
                 self._client.pause(0.1)
             self._client.request("unload", self._timeout_s, load=self._prefix)  # stop sending
-        # Each result lists the requests by outcome, and the failed ones further by reason.
+        # In a result, ``ACKED`` has the acknowledged requests. The two other outcomes are keyed by reason.
         results = [event["nodes"][request["node"]] for event in self._events]
         reasons = [
             reason for result in results for kind in (REFUSED, UNKNOWN) for reason in result.get(kind, ())
@@ -264,10 +282,11 @@ class WorkloadProbe:
     def _find_with_generator(
         self, number: int, within_s: float, lookups: Sequence[Request] = (), walks: Sequence[Request] = ()
     ) -> Outcome:
-        """Make the load generator search for one write, by key (``lookups``) or in blocks (``walks``).
+        """Make the load generator search for the write with this ``number``, for up to ``within_s`` seconds.
 
-        ``number`` identifies the write, and ``within_s`` limits the search. Return ``DONE`` if the write is
-        found, and otherwise the kind of failure and its reason.
+        Pass either ``lookups``, which are requests that read the key directly, or ``walks``, which are
+        requests that read the chain block by block. Return ``DONE`` if the write is found, and otherwise the
+        kind of failure and its reason.
         """
         with self._generator(walks=walks):
             numbers_by_stream = {"0": str(number)}  # a probe has only the stream 0
@@ -279,5 +298,6 @@ class WorkloadProbe:
             return REFUSED, "it has another value"
         if any(event.get("of") for event in self._events):
             return DONE
-        # A text as the node's result is the reason why the search failed.
-        return (UNKNOWN, result) if isinstance(result, str) else (REFUSED, "the key is absent")
+        if isinstance(result, str):  # the search itself failed, and this is the reason
+            return UNKNOWN, result
+        return REFUSED, "the key is absent"

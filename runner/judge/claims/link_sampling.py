@@ -59,14 +59,14 @@ def own_effect(occurrence: PlannedOccurrence, names: Iterable[str], t: float) ->
 def chosen_pairs(
     own: NetworkModel, total: NetworkModel, seed: int, together: Callable[[str, str], bool]
 ) -> list[Pair]:
-    """Choose at random, by ``seed``, the node pairs on which to measure a link fault.
+    """Choose a few random (sender, receiver) pairs on which to verify a link fault, such as a delay.
 
-    ``own`` is the network with only this fault, and ``total`` the network with all link conditions. A link
-    here joins two groups of nodes (``blocks``) that have one condition between them. A pair is usable if the
-    fault affects it, and ``together`` says that its nodes are on one host.
+    Measuring all pairs would take too long. The nodes fall into groups (``blocks``) that have the same link
+    conditions, so a few pairs can stand for the whole link between two groups. Each of up to ``MAX_PAIRS``
+    links gets up to ``PAIRS_PER_LINK`` pairs, or only one if the total would exceed ``MAX_PAIRS``.
 
-    Take up to ``PAIRS_PER_LINK`` pairs from each of at most ``MAX_PAIRS`` links. If that exceeds
-    ``MAX_PAIRS`` pairs, keep only one per link.
+    ``own`` is the network with only this fault, and ``total`` the network with all link conditions. A pair is
+    usable if the fault affects it, and ``together`` says that its nodes are on one host.
     """
 
     def is_usable(sender: str, receiver: str) -> bool:
@@ -85,7 +85,9 @@ def chosen_pairs(
         rng = random.Random(f"{seed} measure {sorted_blocks[i]} {sorted_blocks[j]}")
         pairs_by_link[i, j] = _sample_pairs(sorted_blocks[i], sorted_blocks[j], rng, is_usable)
     pairs = [pair for chosen in pairs_by_link.values() for pair in chosen]
-    return pairs if len(pairs) <= MAX_PAIRS else [chosen[0] for chosen in pairs_by_link.values() if chosen]
+    if len(pairs) <= MAX_PAIRS:
+        return pairs
+    return [chosen[0] for chosen in pairs_by_link.values() if chosen]
 
 
 def _sample_pairs(
@@ -129,9 +131,11 @@ class Request:
 def requests(
     conditions: Mapping[Pair, LinkCondition], room_s: float, host_of: Callable[[str], str]
 ) -> list[Request]:
-    """Plan one link measurement per host and bandwidth limit.
+    """Plan the measurements that verify the link conditions of these (sender, receiver) pairs.
 
-    Measurements that would take longer than the available time, ``room_s`` seconds, are omitted.
+    Pairs with the same receiving host and the same bandwidth limit share one measurement. It sends
+    ``PACKETS`` packets per pair, or fewer if it would otherwise not fit into ``room_s`` seconds. A
+    measurement is omitted if that leaves too little time or too few packets.
     """
     pairs_by_host_and_rate: dict[tuple[str, float | None], list[Pair]] = {}
     for pair, condition in conditions.items():
@@ -146,7 +150,7 @@ def requests(
         # Reserve time for the last packet to arrive and, on a limited link, for the bandwidth test.
         bandwidth_test_s = 0.0 if rate is None else _bandwidth_test_s(len(pairs), rate, wait_s=max_delay_s)
         available_s = room_s - max_delay_s - bandwidth_test_s
-        # Send the full number of packets as fast as the rate limits allow, or fewer if the time is too short.
+        # The packets per second (PPS) are limited both for each pair and for all pairs together.
         full_duration_s = max(PACKETS / MAX_PAIR_PPS, PACKETS * len(pairs) / MAX_TOTAL_PPS)
         duration_s = min(available_s, full_duration_s)
         count = min(PACKETS, int(MAX_PAIR_PPS * duration_s), int(MAX_TOTAL_PPS * duration_s / len(pairs)))
@@ -169,14 +173,16 @@ def _bandwidth_test_s(pairs: int, rate: float, wait_s: float) -> float:
 
 
 def link_tolerances(models: Iterable[NetworkModel], names: tuple[str, ...]) -> dict[str, Any] | None:
-    """Return each ordered pair's worst-case delay and loss tolerance across these models.
+    """Return how much delay and loss to tolerate on each link before it counts as cut.
 
-    Heartbeats and reachability scans use them (see ``watch`` in the protocol). Return None if no link is
-    degraded.
+    Without this, heartbeats and reachability scans would mistake a slow or lossy link for a partition.
+    ``models`` are the states of the network to allow for, and each link gets its worst case among them.
+    Return None if no link is degraded.
 
-    The result has ``blocks`` (groups of nodes) and ``pairs``: [source block, destination block, longest
-    transit time, consecutive losses that indicate a cut].
+    The result has ``blocks``, which are groups of nodes, and ``pairs``. Each entry of ``pairs`` is [source
+    block, destination block, longest transit time, consecutive losses that indicate a cut].
     """
+    # Reduce each model to its link rules, and drop the duplicates and the models without any.
     rules_by_model = [
         tuple(rule for rule in model.rules if isinstance(rule.condition, LinkCondition)) for model in models
     ]
@@ -208,10 +214,13 @@ def link_tolerances(models: Iterable[NetworkModel], names: tuple[str, ...]) -> d
 def _block_tolerances(
     model: NetworkModel, blocks: list[list[str]]
 ) -> dict[tuple[int, int], tuple[float, int]]:
-    """Return the longest transit time, and the consecutive losses that indicate a cut, of each degraded link.
+    """Return how much delay and loss to tolerate between each two of these groups of nodes (``blocks``).
 
-    A link is (source index, destination index) into ``blocks``. These are groups of nodes, each of which lies
-    within one of the model's own groups.
+    The result maps (source index, destination index) to (longest transit time, consecutive losses that
+    indicate a cut). It has only the links that ``model`` degrades.
+
+    The model has its own, coarser groups, each of which contains one or more whole ``blocks``. So compute the
+    tolerances between the model's groups, and copy them to the blocks inside.
     """
     model_blocks, conditions = model.on_links(LinkCondition)
     model_block_of = {node: i for i, members in enumerate(model_blocks) for node in members}
@@ -234,9 +243,13 @@ def _longest_transit_s(link: LinkCondition) -> float:
 
 
 def _loss_run(link: LinkCondition) -> int:
-    """Return how many consecutive lost packets rule out random loss. Corrupt datagrams count as lost."""
+    """Return how many packets in a row must be lost on a link before it counts as cut.
+
+    A lossy link sometimes drops several packets in a row by chance. The result is the shortest such run whose
+    probability is at most ``FALSE_ALARM``. For example, at 50% loss it is 20 packets. Corrupt packets count
+    as lost.
+    """
     loss_probability = 1 - (1 - link.loss) * (1 - link.corrupt)
-    # The shortest run of random losses whose probability is at most ``FALSE_ALARM``.
     if loss_probability <= 0:
         run_length = 1
     elif loss_probability >= 1:
@@ -244,4 +257,5 @@ def _loss_run(link: LinkCondition) -> int:
     else:
         run_length = math.ceil(math.log(FALSE_ALARM) / math.log(loss_probability))
     # A saturated bandwidth limit also drops packets in a row.
-    return min(max(run_length, QUEUE_LOSS_RUN if link.rate_bit_s else 1), MAX_LOSS_RUN)
+    min_run_length = QUEUE_LOSS_RUN if link.rate_bit_s else 1
+    return min(max(run_length, min_run_length), MAX_LOSS_RUN)

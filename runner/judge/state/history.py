@@ -134,24 +134,33 @@ class History(Timeline):
         self._nodes.record_header(event)
 
     def _set_up_layers(self) -> None:
-        """Create a fact history for each layer (a subset of the nodes), and the trackers of peer graphs."""
+        """Create the state that is kept per layer: the history of its facts, and its peer graphs.
+
+        A layer is a set of nodes that are compared with each other, such as the execution clients or the
+        consensus clients of a network.
+        """
         layers = self.memory.layers = Layers(self.roster.nodes, self._groups)
         self.memory.by_layer = {
             name: LayerHistory(self.memory, name, members) for name, members in layers.members.items()
         }
         self._reported = LayerGraphs(self.roster, layers)
-        # The whole network and each layer have their own graph baselines, paired with the nodes they cover.
+        # Baselines describe the healthy peer graphs. Keep (baselines, nodes) for the network and each layer.
         self._baselines = [(GraphBaselines(self.memory), self.roster.members)]
         for name, layer_memory in self.memory.by_layer.items():
             layer_nodes = tuple(node for node in self.roster.members if node in layers.members[name])
             self._baselines.append((GraphBaselines(layer_memory), layer_nodes))
 
     def _steady(self, event: SteadyEvent) -> None:
-        """Record the steady state: measure the graph baselines, and freeze the block intervals."""
+        """Record that the steady state is reached, and save what the healthy network looks like.
+
+        That is its peer graphs (the baselines) and its block intervals. An interval that is not reliable yet
+        is not saved.
+        """
         super()._steady(event)
-        self._add_steady_state(float(event["zero"]))
+        steady_at = float(event["zero"])
+        self._add_steady_state(steady_at)
         for estimator in self._estimators().values():
-            estimator.freeze(float(event["zero"]))
+            estimator.freeze(steady_at)
         self._learned_in_steady_state = {
             key for key, estimator in self._estimators().items() if estimator.learned
         }
@@ -170,15 +179,19 @@ class History(Timeline):
         self.roster = Roster(self.roster.nodes, targets_by_name)
 
     def _update_fault_periods(self) -> None:
-        """Update the faults' (start, end) times, which determine when baselines are measured."""
+        """Copy the (start, end) times of the known faults to the memory that predicates read.
+
+        Predicates need them to find the fault-free periods with which they compare the network.
+        """
         self.memory.faults = sorted(
             (occurrence.start, inf if occurrence.end is None else occurrence.end)
             for occurrence in self.occurrences.values()
         )
-        # In a live run, also give the workloads their fault-free period: from the start of the current
-        # experiment (``begun``) to the first fault.
-        if not self._has_full_index:
-            record_baseline_period(self.memory.loads, self.occurrences.values(), self.begun)
+        is_live_run = not self._has_full_index
+        if is_live_run:
+            # Workloads are compared with the period from the start of the experiment to its first fault.
+            experiment_start = self.begun
+            record_baseline_period(self.memory.loads, self.occurrences.values(), experiment_start)
 
     def _anew(self, event: AnewEvent) -> None:
         """Begin a new experiment on a running network: take new baselines, and drop forgotten faults."""
@@ -202,12 +215,16 @@ class History(Timeline):
         return self._step_targets.roster_at(t, begun, occurrence)
 
     def _model(self, event: ModelEvent) -> None:
-        """Record a new desired state. The first fault freezes the estimates of the block intervals."""
+        """Process a ``model`` event, which lists the faults that should be active from now on.
+
+        Faults can slow down the chain. So at the first fault, the block intervals that were measured so far
+        are saved as the normal ones.
+        """
         change = model_of(event)
         has_reached_steady_state = self.zero is not None
-        precedes_known_faults = change.at < self.memory.first_fault
+        is_earliest_fault = change.at < self.memory.first_fault
         has_faults = bool(change.state or change.events)
-        if has_reached_steady_state and precedes_known_faults and has_faults:
+        if has_reached_steady_state and has_faults and is_earliest_fault:
             self.memory.first_fault = change.at
             for estimator in self._estimators().values():
                 estimator.freeze(change.at)
@@ -297,9 +314,10 @@ class History(Timeline):
         )
 
     def _hide_unreachable(self, snapshot: Snapshot) -> Snapshot:
-        """Return the snapshot with nodes on unreachable hosts marked as unobserved.
+        """Mark the nodes that the runner cannot observe, so that they are not mistaken for failed nodes.
 
-        If there are any, the graphs are dropped too. Also record the gaps in each node's observation.
+        An example is a node whose host is unreachable. The peer graphs are incomplete without such a node, so
+        the returned snapshot then has none.
         """
         snapshot = self._with_infrastructure_failure(snapshot)
         hidden = self._unobservable_nodes(snapshot)
@@ -308,6 +326,7 @@ class History(Timeline):
             return snapshot
         nodes = dict(snapshot.nodes)
         for name, reason in hidden.items():
+            # ``answers`` is None if it is unknown whether the node responds.
             nodes[name] = nodes[name]._replace(answers=None, why=reason)
         return replace(snapshot, nodes=nodes, overlay=None, sockets=None, reach=None)
 
@@ -326,22 +345,29 @@ class History(Timeline):
         return snapshot
 
     def _unobservable_nodes(self, snapshot: Snapshot) -> dict[str, str]:
-        """Return the nodes that cannot be observed at the snapshot's time, each with the reason."""
+        """Return the nodes that the runner cannot observe at the snapshot's time, each with the reason.
+
+        Either the node's host is unreachable, or the node has moved and has not been found on its new host.
+        """
         steady_at = self.zero or 0.0
         reasons: dict[str, str] = {}
         if any(self._index.outages):  # skip the scan of the nodes if no host has had an outage
             for node in self.roster.nodes:
                 if outage := self._index.outages.hides(node.host, snapshot.t):
                     reasons[node.name] = outage.text(steady_at)
-        # A node that moved to another host is unobserved rather than unresponsive until it is found there.
         for name, reason in self._unlocated_nodes.reasons().items():
             view = snapshot.nodes.get(name)
+            # A moved node counts only if it should be running, but does not respond.
             if view and reason and (view.status, view.answers) == ("running", False):
                 reasons.setdefault(name, reason)
         return reasons
 
     def _record_hidden(self, snapshot: Snapshot, hidden: Mapping[str, str]) -> None:
-        """Open an observation gap for each ``hidden`` node, and close those of nodes that respond again."""
+        """Track the periods in which single nodes could not be observed.
+
+        ``hidden`` has the nodes that cannot be observed in this snapshot. Their periods begin at the previous
+        sample. A node's period ends here if the node is no longer hidden and responds.
+        """
         previous_sample_at, _ = self.memory.last_two_sample_times
         for name in hidden:
             self.memory.visibility.interrupt(previous_sample_at, node=name)
@@ -366,12 +392,17 @@ class History(Timeline):
         )
 
     def _current_reach(self, event: SampleEvent, t: float) -> graph_algorithms.Reach | None:
-        """Return the reachability at ``t``, or None if the cuts changed since the last scan."""
+        """Return which nodes can reach each other at ``t``, according to the latest reachability scan.
+
+        Not every sample has a new scan, so the latest one is kept. Return None if it is outdated, because a
+        fault has added or removed a cut since then.
+        """
         if event.get("reach"):
             self._reach = graph_algorithms.as_reach(event["reach"])
-        # ``swept`` is the time of the last reachability scan.
-        cuts = [state.get("cuts") for state in self.model_timeline.states(float(event.get("swept", t)), t)]
-        return None if any(state_cuts != cuts[0] for state_cuts in cuts) else self._reach
+        scanned_at = float(event.get("swept", t))
+        cuts_since_scan = [state.get("cuts") for state in self.model_timeline.states(scanned_at, t)]
+        cuts_have_changed = any(cuts != cuts_since_scan[0] for cuts in cuts_since_scan)
+        return None if cuts_have_changed else self._reach
 
     @staticmethod
     def _edges(
@@ -407,12 +438,14 @@ class History(Timeline):
         }
 
     def interval_s(self) -> float | None:
-        """Return the block interval observed so far, or None if there were too few blocks.
+        """Return the usual time between two blocks, or None if too few blocks were observed so far.
 
-        Each layer uses the first of ``CHAIN_FACTS`` that it has an estimator for. The slowest layer decides.
+        If the network has several layers, such as execution and consensus, return that of the slowest layer.
         """
         intervals_s = []
-        for memory in self.memory.by_layer.values() or (self.memory,):
+        layer_memories = self.memory.by_layer.values() or (self.memory,)
+        for memory in layer_memories:
+            # Use the first of the facts ``height``, ``head`` and ``finalized`` that has an estimator.
             candidates = map(memory.interval_estimators.get, CHAIN_FACTS)
             estimator = next(filter(None, candidates), None)
             if estimator and (interval := estimator.interval()):
@@ -422,27 +455,31 @@ class History(Timeline):
     def learned_late(self, facts: Iterable[str]) -> dict[str, Interval]:
         """Return the block intervals of these facts that became known only after the steady state.
 
-        A fact's block interval is the usual time between its increases. A value in ``late_intervals``
-        overrides the running estimate.
+        A fact's block interval is the usual time between its increases. The judge replays the journal a
+        second time with the result in ``late_intervals``, so that early windows can use it too. During that
+        replay, those values take precedence over the current estimates.
         """
-        estimators = (
-            (key, estimator)
-            for key, estimator in self._estimators(facts).items()
-            if key not in self._learned_in_steady_state
-        )
-        return {
-            key: interval
-            for key, estimator in estimators
-            if (interval := self.memory.late_intervals.get(key) or estimator.interval())
-        }
+        intervals: dict[str, Interval] = {}
+        for key, estimator in self._estimators(facts).items():
+            if key in self._learned_in_steady_state:
+                continue
+            interval = self.memory.late_intervals.get(key) or estimator.interval()
+            if interval:
+                intervals[key] = interval
+        return intervals
 
     def irregular_in_hindsight(self, facts: Iterable[str]) -> dict[str, float]:
-        """Return the longest natural gap of each fact that the whole run shows to rise irregularly."""
-        gaps = {
+        """Return, for each fact that rises at irregular times, the longest pause that chance can explain.
+
+        On a proof-of-work chain, for example, a long pause between two blocks need not be a halt. The steady
+        state may be too short to show this, so the blocks of the whole run are used. The pauses are in
+        seconds. Facts that rise regularly are left out.
+        """
+        pauses_s = {
             key: estimator.longest_gap_in_run_s(self.memory.sample_s)
             for key, estimator in self._estimators(facts).items()
         }
-        return {fact: gap_s for fact, gap_s in gaps.items() if gap_s}
+        return {key: pause_s for key, pause_s in pauses_s.items() if pause_s}
 
     def hold_s(self) -> float:
         """Return the default time for which a condition must stay met to count as recovered.

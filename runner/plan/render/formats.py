@@ -29,7 +29,10 @@ MIN_WIDTH = 80
 
 def text(plan: Plan, width: int = 100) -> str:
     """Render targets, timeline, phases and warnings as text in ``width`` columns (at least 80)."""
-    width, estimated = max(width, MIN_WIDTH), estimate(plan)
+    width = max(width, MIN_WIDTH)
+    # Some steps are scheduled only at run time. Assume times for them, so that they can be shown too.
+    estimated = estimate(plan)
+    plan_with_estimates = estimated.plan if estimated.steps else plan
     parts = [
         f"{plan.scenario.name}: {_describe_size(plan)}, seed {plan.seed}",
         *_section(
@@ -43,7 +46,7 @@ def text(plan: Plan, width: int = 100) -> str:
         *_section("timeline", list(_timeline_lines(estimated, width))),
         *_section(
             "predicted network state",
-            list(_phase_lines(estimated.plan if estimated.steps else plan, estimated, width)),
+            list(_phase_lines(plan_with_estimates, estimated, width)),
         ),
         *_section(
             "warnings", [line for warning in all_warnings(plan) for line in _wrapped(warning, "  ! ", width)]
@@ -245,11 +248,13 @@ def _draw_occurrence(bar: list[str], occurrence: PlannedOccurrence, scale: _Scal
     The occurrence's whole duration is dotted, and the columns in which it acts then get a symbol.
     """
     end = scale.end_s if occurrence.end_s is None else occurrence.end_s
-    # ``beside`` marks a fault that runs outside the agents, such as a request, and reports its own end.
-    if not occurrence.fault.momentary or occurrence.fault.beside:
+    # A momentary fault has no duration, unless it runs outside the agents (``beside``), as a request does.
+    has_duration = not occurrence.fault.momentary or occurrence.fault.beside
+    if has_duration:
         for column in range(scale.column(occurrence.start_s), scale.column(end)):
             bar[column] = "·"
-    # A span's ``units`` are the nodes or links that it covers, or None for all. Count them only if needed.
+    # The symbol shows whether the fault is active on all its nodes or links (``units``), or only on some.
+    # A span whose ``units`` is None covers all. If every span does, the real count does not matter.
     has_partial_span = any(span.units is not None for span in occurrence.spans)
     unit_count = max(len(occurrence.fault.units(occurrence.chosen)), 1) if has_partial_span else 1
     for column in range(scale.columns):
@@ -296,7 +301,11 @@ def _draw_window(bar: list[str], window: PlannedWindow, scale: _Scale) -> None:
 
 
 def _phase_lines(plan: Plan, estimated: Estimate, width: int) -> Iterator[str]:
-    """Yield the table of predicted phases, up to ``MAX_PHASES`` rows."""
+    """Yield a table of the network's predicted state, with one row per phase, up to ``MAX_PHASES``.
+
+    A phase is a period in which the active faults do not change. Its row shows into which components the
+    network is split, whether it has a quorum, and what is faulted.
+    """
     rows, estimated_times = list(_merge_phases(phases(plan), plan)), estimated.times()
 
     def format_boundary(at_s: float) -> str:
@@ -306,16 +315,19 @@ def _phase_lines(plan: Plan, estimated: Estimate, width: int) -> Iterator[str]:
     if estimated_times:
         yield "  (~ marks an estimated time; faults may overlap differently in the run)"
     yield f"  {'from':>9} {'to':>9}  {'components':<12}{'sizes':<12}{'quorum':<14}conditions; faults"
-    for phase, counts in rows[:MAX_PHASES]:
+    for phase, condition_counts in rows[:MAX_PHASES]:
         end = "end" if phase.end_s is None else format_boundary(phase.end_s)
-        head = (
+        sizes = descriptions.format_sizes(phase.components, plan.participants.count)
+        fixed_columns = (
             f"  {format_boundary(phase.start_s):>9} {end:>9}  {len(phase.components):<12}"
-            f"{_truncate(descriptions.format_sizes(phase.components, plan.participants.count), 11):<12}"
-            f"{_truncate(_describe_quorum(phase, plan), 13):<14}"
+            f"{_truncate(sizes, 11):<12}{_truncate(_describe_quorum(phase, plan), 13):<14}"
         )
-        text = "; ".join([*counts, ", ".join(phase.active)] if phase.active else counts)
+        details = list(condition_counts)  # texts such as "4 degraded links"
+        if phase.active:
+            details.append(", ".join(phase.active))  # the names of the active faults
+        last_column = "; ".join(details) or "–"
         yield from textwrap.wrap(
-            head + (text or "–"),
+            fixed_columns + last_column,
             width,
             subsequent_indent=" " * 60,  # continue below the last column
             drop_whitespace=False,

@@ -141,20 +141,20 @@ def _label(name: str, y: int, *, soft: bool = False) -> str:
 
 
 def _bars(occurrence: PlannedOccurrence, y: int, horizon: float, x_of: Columns) -> Iterator[str]:
-    """Yield a bar for each span of an occurrence, or a triangle for a momentary fault.
+    """Yield the SVG shapes of one fault occurrence: a bar for each period (span) in which it is active.
 
-    A bar's opacity is the fraction of the fault's nodes or links that the span covers. ``y`` is the top of
-    the lane, ``horizon`` the time at the right edge, and ``x_of`` converts a time to an x coordinate.
+    A momentary fault gets a triangle instead. A bar is paler if the fault is active on only some of its nodes
+    or links (``units``).
+
+    ``y`` is the top of the lane, ``horizon`` the time at the right edge, and ``x_of`` converts a time to an x
+    coordinate.
     """
     colour = next(
         (claim_colour for claim, claim_colour in COLOURS.items() if claim in occurrence.fault.claims()), OTHER
     )
-    # A unit is one of the fault's nodes or links. A span without ``units`` covers all of them.
-    unit_count = (
-        len(occurrence.fault.units(occurrence.chosen))
-        if any(span.units is not None for span in occurrence.spans)
-        else 1
-    )
+    # A span whose ``units`` is None covers all of them. If every span does, the count is not used.
+    has_partial_span = any(span.units is not None for span in occurrence.spans)
+    unit_count = len(occurrence.fault.units(occurrence.chosen)) if has_partial_span else 1
     title = escape(
         f"{descriptions.describe_fault(occurrence.fault)}; {descriptions.describe_duration(occurrence)}"
     )

@@ -37,13 +37,13 @@ class Scale:
 
     def ticks(self) -> list[dict[str, Any]]:
         """Return labelled ticks at round times."""
-        step_s = next(
-            (interval_s for interval_s in STEPS_S if (self.end_s - self.start_s) / interval_s <= MAX_TICKS),
-            STEPS_S[-1],
-        )
+        # Use the smallest step that does not give too many ticks, or else the largest step.
+        length_s = self.end_s - self.start_s
+        step_s = next((candidate for candidate in STEPS_S if length_s / candidate <= MAX_TICKS), STEPS_S[-1])
         first_multiple = -int(-self.start_s // step_s)  # ``start_s / step_s``, rounded up
-        multiples = range(first_multiple, int(self.end_s // step_s) + 1)
-        return [{"left": self.left(i * step_s), "text": f"{i * step_s:g}"} for i in multiples]
+        last_multiple = int(self.end_s // step_s)
+        times_s = [multiple * step_s for multiple in range(first_multiple, last_multiple + 1)]
+        return [{"left": self.left(time_s), "text": f"{time_s:g}"} for time_s in times_s]
 
 
 def rows(verdict: Mapping[str, Any], scale: Scale) -> list[dict[str, Any]]:
@@ -52,7 +52,8 @@ def rows(verdict: Mapping[str, Any], scale: Scale) -> list[dict[str, Any]]:
     fault_rows = [_fault_row(fault, scale) for fault in faults]
     expectation_rows = [_expectation_row(expectation, faults, scale) for expectation in expectations]
     all_rows = _limit_rows(fault_rows) + _limit_rows(expectation_rows)
-    # Mark the last row of each group for the template. ``all_rows`` holds the same dicts.
+    # The last row of each group gets a separator line. This also marks it in ``all_rows``, which holds the
+    # same dicts.
     for group in (fault_rows, expectation_rows):
         if group:
             group[-1]["last"] = True
@@ -89,7 +90,11 @@ def _annotation(scale: Scale, at_s: float, label: str) -> dict[str, Any]:
 
 
 def _fault_row(fault: Mapping[str, Any], scale: Scale) -> dict[str, Any]:
-    """Build a fault's row: pale while commanded, solid from verified effect to verified heal."""
+    """Build a fault's row of the timeline, with bars for each interval in which the fault was applied.
+
+    A pale bar shows when the fault was applied, and a solid bar when it was verified to be in effect. A fault
+    that was not verified or not healed gets a warning label after its last bar.
+    """
     bars: list[dict[str, Any]] = []
     first_active = last_end = 0.0
     for number, interval in enumerate(fault.get("intervals") or ()):

@@ -31,12 +31,18 @@ def workload_lanes(loads: Mapping[str, WorkloadHistory], zero: float, scale: Sca
 
 
 def _lane(load: WorkloadHistory, edges: Sequence[float]) -> dict[str, Any]:
-    """Return one workload's chart, given the times of the column edges on the run's clock."""
+    """Return the SVG paths and axis labels of one workload's chart.
+
+    The chart shows throughput, latency, and the requests that were refused or have an unknown outcome. It is
+    divided into columns, and ``edges`` has the times of their boundaries on the run's clock. Every curve is
+    scaled to the range 0 to 1.
+    """
     # Each stream sends one request per ``load.every`` seconds. Round the column width up to a multiple of
     # that, so that a steady rate is drawn as a steady line.
     width_s = load.every * ceil((edges[1] - edges[0]) / load.every)
     counts = [_outcomes(load, column_end - width_s, column_end) for column_end in edges[1:]]
-    offered = max(len(load.streams), 1) / load.every  # requests per second
+    offered_per_s = max(len(load.streams), 1) / load.every
+    throughput = [tallied.acknowledged / width_s / offered_per_s for tallied in counts]
     p50 = [tallied.quantile_ms(0.5) for tallied in counts]
     p95 = [tallied.quantile_ms(0.95) for tallied in counts]
     latencies = [ms for ms in (*p50, *p95) if ms is not None]
@@ -49,15 +55,15 @@ def _lane(load: WorkloadHistory, edges: Sequence[float]) -> dict[str, Any]:
     zeros = [0.0] * COLUMNS
     return {
         "name": load.name,
-        "offered": f"{round(offered, 2):g}/s",
-        "throughput": _area(zeros, [tallied.acknowledged / width_s / offered for tallied in counts]),
+        "offered": f"{round(offered_per_s, 2):g}/s",
+        "throughput": _area(zeros, throughput),
         "low": format_latency(low),
         "high": format_latency(high),
         # "half" is the median latency, and "most" the band from the median to p95.
         "half": _line(_log_scaled(p50, low, high)),
         "most": _area(_log_scaled(p50, low, high), _log_scaled(p95, low, high)),
         "refused": _area(zeros, refused),
-        "unknown": _area(refused, unacked),
+        "unknown": _area(refused, unacked),  # stacked on top of the refused requests
     }
 
 
@@ -82,7 +88,11 @@ def _y(fraction: float) -> str:
 
 
 def _line(values: Sequence[float | None]) -> str:
-    """Return the SVG path of a step line, with gaps for missing values."""
+    """Return the SVG path of a step line with one value per column. A value of None leaves a break.
+
+    Column ``i`` is a horizontal stroke (``H``) from x = i to i + 1. Each unbroken run of columns starts with
+    a move (``M``), and lines (``L``) connect its strokes.
+    """
     segments = []
     for has_values, columns in groupby(enumerate(values), key=lambda column: column[1] is not None):
         if has_values:

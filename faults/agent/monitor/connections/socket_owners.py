@@ -33,11 +33,16 @@ class Owners:
         self._scanned_at = 0.0
 
     def of(self, nodes: Iterable[WatchedNode], inodes: set[int]) -> Mapping[int, int]:
-        """Return socket inode → index of the owning node, rescanning /proc if ``inodes`` has new sockets."""
+        """Return which node owns each socket, as socket inode → node index.
+
+        Finding the owners takes a slow scan of /proc, so the result is cached. The scan is repeated only if
+        ``inodes``, the sockets that exist now, has one that the last scan did not cover.
+        """
         nodes = list(nodes)
         pids = [watched.pids for watched in nodes]
         now = monotonic()
-        # Sockets without a known owner are looked up again periodically, or when the processes change.
+        # ``_unowned`` keeps sockets without an owner from causing a scan every time. Give them another chance
+        # periodically, and when the nodes' processes change.
         if pids != self._pids or now - self._scanned_at >= REFRESH_EVERY_S:
             self._unowned.clear()
         new_inodes = inodes - self._node_by_inode.keys() - self._unowned
@@ -105,11 +110,17 @@ def open_socket_inodes(pids: Iterable[int]) -> set[int]:
 def ambiguous_endpoints(
     rows: Iterable[Row], owner: Mapping[int, int], index: Mapping[bytes, int]
 ) -> AmbiguousEndpoints:
-    """Return (address, port) → address ID, for sockets whose source address is not one of their owner's.
+    """Find the sockets whose address does not show which node owns them.
 
-    An address ID is a number that encodes a node and one of its addresses. Each node also has an ID for all
-    addresses that it does not list, which these sockets get. ``rows`` are TCP sockets, ``owner`` maps their
-    inodes to node indices, and ``index`` maps raw addresses to address IDs.
+    A peer is normally identified by its address. That fails if, for example, two nodes in one namespace both
+    connect from the same address. Such a socket must be identified by its address and port. The result maps
+    that (address, port) to an address ID of the socket's owner.
+
+    An address ID is a number that encodes a node and one of its addresses. Each node has one more ID that
+    stands for any other address, and these sockets get that ID.
+
+    ``rows`` are TCP sockets, ``owner`` maps their inodes to node indices, and ``index`` maps raw addresses to
+    address IDs.
     """
     endpoints = {}
     for row in rows:

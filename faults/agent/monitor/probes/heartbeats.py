@@ -86,7 +86,7 @@ class Heartbeats:
         self._receiving_pairs: list[Pair] = []
         self._stale = False
         """Whether a node's namespace or address has changed since the last ``_rebuild_indexes``."""
-        self._steady_since = 0.0
+        self._on_schedule_since = 0.0
         """The time since which all heartbeats were sent on schedule."""
         self._reported_at = 0.0  # the time of the last ``sending`` event
         self._period = 0.05  # seconds between ticks
@@ -196,29 +196,34 @@ class Heartbeats:
         ]
 
     def _paths(self, pair: Pair) -> list[Path]:
-        """Return the paths (protocol, addresses and ports) of the crafted packets from a pair's local sender.
+        """Return the paths (protocol, addresses and ports) over which to send a pair's crafted heartbeats.
 
-        Packets are crafted for a pair that probes a node's port, or that has a route. A route lists the
-        addresses and ports at which a receiver behind a firewall can be reached. A probe has the probed port
-        at one end, and the heartbeat port (``PORT``) at the other.
+        The sender (``a``) must be on this host. A pair needs crafted packets for one or both of these
+        reasons:
+
+        - It has a port probe, which tests whether one of a node's ports is cut. The packets have that port at
+          one end, and the heartbeat port (``PORT``) at the other.
+        - It has a route, because the receiver (``b``) is behind a firewall. The packets must then use the
+          addresses and ports that the route lists.
         """
         sender = self._nodes.get(pair.a)
         receiver = self._nodes.remote.get(pair.b) or self._nodes.get(pair.b)
         probe, route = pair.port_probe, pair.route
         if probe is None:
             return route.paths(self._nodes, sender, sender.port(PORT)) if route else []
-        if probe.to:  # the probe goes to the receiver's port
+        probes_receiver_port = probe.to
+        if probes_receiver_port:
             src_port = sender.port(PORT)
             dst_port = number_of(self._nodes.ports_of(pair.b), probe.port) or 0
-        else:  # the probe comes from the sender's port
+        else:  # the probed port is the sender's
             src_port = number_of(self._nodes.ports_of(pair.a), probe.port) or 0
             dst_port = receiver.port(PORT)
         if route and route.protocol == probe.protocol:
-            # A probe to the port uses the route's paths to that port, and a probe from it all the others.
             receiver_port = number_of(self._nodes.ports_of(pair.b), probe.port)
             route_paths = route.paths(self._nodes, sender, src_port)
-            if probe.to:
+            if probes_receiver_port:
                 return [path for path in route_paths if path.to_port == receiver_port]
+            # Only the sender's port is tested, so avoid the receiver's port of the same name.
             return [path for path in route_paths if path.to_port != receiver_port]
         return [Path(probe.protocol, sender.address, src_port, receiver.address, dst_port)]
 
@@ -254,11 +259,15 @@ class Heartbeats:
             self._timer.cancel()
         self._rebuild_indexes()
         if self._pairs:
-            self._next_tick_at = self._last_tick_at = self._steady_since = monotonic()
+            self._next_tick_at = self._last_tick_at = self._on_schedule_since = monotonic()
             self._timer = self._loop.at(self._next_tick_at, self._tick)
 
     def _on_nodes_changed(self, names: frozenset[str]) -> None:
-        """Close the sockets of replaced namespaces. The next tick reopens them."""
+        """Reset the heartbeats of the named nodes, whose network namespace or address has changed.
+
+        Their sockets are closed, and the next tick opens new ones. Their pending heartbeats are discarded, so
+        that the change does not look like packet loss.
+        """
         self._stale = True
         for key in [(name, protocol) for name, protocol in self._endpoints if name in names]:
             self._endpoints.pop(key).sock.close()
@@ -281,13 +290,18 @@ class Heartbeats:
         self._rebuild_indexes()
 
     def _rebuild_indexes(self) -> None:
-        """Recompute each pair's destination and paths, and the lookup tables that a tick uses."""
+        """Recompute everything that depends on the watched pairs or the nodes' addresses.
+
+        A tick runs many times a second, so it uses these precomputed addresses and lists. In each pair, ``a``
+        is the sender and ``b`` the receiver. ``remote`` has the nodes on other hosts.
+        """
         remote = self._nodes.remote
         for pair in self._pairs:
             pair.destination = self._destination(pair.b)
             if pair.protocol and pair.a not in remote:  # this host sends crafted packets, not ordinary UDP
                 pair.paths = self._paths(pair)
-            pair.due = max(pair.due, self._stall_free_time_s)  # expect no remote heartbeats from before now
+            # ``due`` is when a remote sender's next heartbeat is expected. It must not be in the past.
+            pair.due = max(pair.due, self._stall_free_time_s)
         self._stale = False
         self._needed_endpoint_count = len(self._local_endpoints(self._pairs))
         self._by_key = {watched.key: watched for watched in self._pairs}
@@ -310,7 +324,7 @@ class Heartbeats:
         # If any receiver is on another host, confirm periodically that heartbeats are being sent.
         if len(self._receiving_pairs) < len(self._pairs) and now - self._reported_at >= REPORT_EVERY_S:
             self._reported_at = now
-            self._emit({"event": "sending", "at": now, "from": self._steady_since})
+            self._emit({"event": "sending", "at": now, "from": self._on_schedule_since})
         self._schedule_next_tick(now)
 
     def _advance_clock(self, now: float) -> None:
@@ -322,7 +336,7 @@ class Heartbeats:
         self._stall_free_time_s += min(elapsed_s, 2 * self._period)  # any time beyond two periods is a stall
         # A stall ends the period of steady sending. A long one is also reported as a gap in observation.
         if elapsed_s > LOST_AFTER_S:
-            self._steady_since = now
+            self._on_schedule_since = now
         if elapsed_s > BLIND_S:
             self._emit({"event": "blind", "at": now, "from": self._last_tick_at, "to": now})
         self._last_tick_at = now
@@ -339,12 +353,17 @@ class Heartbeats:
         self._timer = self._loop.at(self._next_tick_at, self._tick)
 
     def _send(self, pair: Pair) -> None:
-        """Send a pair's next heartbeat, over each of its paths if it is a crafted packet."""
+        """Send the next heartbeat from a pair's sender (``a``) to its receiver (``b``).
+
+        An ordinary heartbeat is one UDP datagram. A pair that probes a port or crosses a firewall instead
+        sends a crafted packet over each of its ``paths``. A heartbeat that cannot be sent counts as lost,
+        unless this host was overloaded.
+        """
         sent_at, sequence = monotonic(), pair.sequence
-        beat = pair.sent(sent_at, self._stall_free_time_s)
+        beat = pair.sent(sent_at, self._stall_free_time_s)  # adds it to the pending heartbeats
         endpoint = self._endpoints.get((pair.a, pair.protocol))
         data = _BEAT.pack(pair.key, sequence, sent_at)
-        # An ordinary UDP heartbeat (protocol 0) has no path, and is sent once.
+        # Protocol 0 means an ordinary heartbeat, for which the loop runs once, without a path.
         paths: Iterable[Path | None] = pair.paths if pair.protocol else (None,)
         for path in paths:
             try:
@@ -352,12 +371,13 @@ class Heartbeats:
                     path.send(endpoint.sock, data)
                 elif endpoint:
                     endpoint.sock.sendto(data, pair.destination)
-            except OSError as error:  # counts as loss, unless local overload caused it
-                if error.errno in OURS:  # local overload, which reveals nothing about the network
+            except OSError as error:
+                is_local_overload = error.errno in OURS
+                if is_local_overload:
                     beat.is_uncertain = True
-                    self._steady_since = sent_at  # the period of sending without a gap starts again
+                    self._on_schedule_since = sent_at
         if pair.b in self._nodes.remote:
-            pair.forget()  # the receiver's host evaluates it
+            pair.forget()  # keep nothing pending, because only the receiver's host sees what arrives
 
     def _drain(self) -> None:
         """Read the queued heartbeats from every receiver's socket, and record their arrival."""
@@ -377,12 +397,13 @@ class Heartbeats:
                     pair.arrive(sequence)
 
     def _judge(self, pair: Pair) -> None:
-        """Evaluate a pair's pending heartbeats, and emit an event for each change of reachability."""
-        if pair.a in self._nodes.remote:  # the sender is on another host, so its heartbeats are extrapolated
+        """Check which of a pair's heartbeats arrived, and emit an event whenever its reachability changes."""
+        if pair.a in self._nodes.remote:
+            # The sender is on another host, so predict from the rate which heartbeats it has sent by now.
             pair.expect(self._stall_free_time_s, self._period)
-        for reachable, since in pair.judge(
-            self._stall_free_time_s, partial(self._check_drops, (pair.b, pair.protocol))
-        ):
+        # Before a heartbeat counts as lost, this rules out that the receiver's socket buffer overflowed.
+        check_drops = partial(self._check_drops, (pair.b, pair.protocol))
+        for reachable, since in pair.judge(self._stall_free_time_s, check_drops):
             self._emit({**pair.event_fields(), "at": monotonic(), "through": reachable, "since": since})
 
     def _check_drops(self, receiver: _Key) -> None:

@@ -23,28 +23,31 @@ def compress(names: Sequence[str], missing: Collection[tuple[int, int]]) -> dict
 
 
 def _equivalent_nodes(node_count: int, missing: Collection[tuple[int, int]]) -> list[list[int]]:
-    """Group the node indices whose rows and columns are equal, given the unreachable (``missing``) pairs.
+    """Group the nodes that have the same reachability, so that the matrix can list each group once.
 
-    Row equality depends on the diagonal. The first pass treats it as reachable, which groups mutually
-    reachable nodes. The second treats it as unreachable, which groups mutually unreachable nodes. No node has
-    an equivalent in both passes, since those two would have to both reach and not reach each other. So the
-    second pass needs only the nodes that the first left ungrouped.
+    Nodes are indices, and ``missing`` has the unreachable (sender, receiver) pairs. Two nodes are equivalent
+    if they reach the same other nodes, and are reached by the same other nodes. There are two kinds of group:
+
+    - Nodes that all reach each other, such as one side of a partition.
+    - Nodes that all cannot reach each other, such as several isolated nodes.
+
+    No node can be in a group of both kinds, so the second kind is sought only among the remaining nodes.
     """
     # Bit sets: the nodes that each node cannot reach, and those that cannot reach it.
     rows, columns = [0] * node_count, [0] * node_count
     for sender, receiver in missing:
         rows[sender] |= 1 << receiver
         columns[receiver] |= 1 << sender
-    # First pass.
+    # Nodes that reach each other are equivalent if their bit sets are equal.
     mutually_reachable: dict[Hashable, list[int]] = {}
     for i in range(node_count):
         mutually_reachable.setdefault((rows[i], columns[i]), []).append(i)
     groups = [members for members in mutually_reachable.values() if len(members) > 1]
-    # Second pass.
+    # Nodes that cannot reach each other have each other's bit, but not their own. Add it before comparing.
     mutually_unreachable: dict[Hashable, list[int]] = {}
     ungrouped = [members[0] for members in mutually_reachable.values() if len(members) == 1]
     for i in ungrouped:
-        # Setting the node's own bit treats the diagonal as unreachable.
-        mutually_unreachable.setdefault((rows[i] | 1 << i, columns[i] | 1 << i), []).append(i)
+        own_bit = 1 << i
+        mutually_unreachable.setdefault((rows[i] | own_bit, columns[i] | own_bit), []).append(i)
     groups += mutually_unreachable.values()
     return sorted(groups)

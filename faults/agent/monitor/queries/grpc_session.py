@@ -137,15 +137,17 @@ class GrpcSession:
         offset = 0
         while len(data) - offset >= _FRAME_HEADER_BYTES:
             size_and_type, flags, stream = struct.unpack_from(">IBI", data, offset)
-            size, kind = size_and_type >> 8, size_and_type & 255
-            if size > _MAX_FRAME or not (self.is_established or kind == SETTINGS):
+            size, kind = size_and_type >> 8, size_and_type & 255  # a 24-bit size, then an 8-bit type
+            is_wrong_first_frame = not self.is_established and kind != SETTINGS
+            if size > _MAX_FRAME or is_wrong_first_frame:
                 raise MalformedResponse(NOT_GRPC)
             end = offset + _FRAME_HEADER_BYTES + size
             if end > len(data):
                 break
+            stream_id = stream & 0x7FFFFFFF  # the top bit is reserved
+            payload = data[end - size : end]
             try:
-                # The top bit of the stream ID is reserved.
-                self._take_frame(kind, flags, stream & 0x7FFFFFFF, data[end - size : end])
+                self._take_frame(kind, flags, stream_id, payload)
             except (struct.error, IndexError, zlib.error):
                 raise MalformedResponse("its gRPC response is malformed") from None
             offset = end
@@ -232,14 +234,16 @@ class GrpcSession:
         has as many messages as the query asks for.
         """
         assert self._query is not None
+        wanted_message_count = self._query.messages
         self._partial_message += payload
         while self.outcome is None and len(self._partial_message) >= _MESSAGE_HEADER_BYTES:
             is_compressed, size = struct.unpack_from(">BI", self._partial_message)
             end = _MESSAGE_HEADER_BYTES + size
-            # An oversized message is not awaited: its declared size alone cancels the call below.
-            if self._response_bytes + end <= MAX_BODY:
+            # Do not wait for a message that is too large. Its declared size is enough to cancel the call.
+            fits_limit = self._response_bytes + end <= MAX_BODY
+            if fits_limit:
                 if len(self._partial_message) < end:
-                    return
+                    return  # wait for the rest of the message
                 message = bytes(self._partial_message[_MESSAGE_HEADER_BYTES:end])
                 del self._partial_message[:end]
                 if is_compressed:  # adding 32 makes zlib detect gzip or deflate from the header
@@ -249,7 +253,7 @@ class GrpcSession:
             self._response_bytes += _MESSAGE_HEADER_BYTES + size
             if self._response_bytes > MAX_BODY:
                 self.cancel(Outcome(why="too large"))
-            elif len(self.messages) == self._query.messages:
+            elif len(self.messages) == wanted_message_count:
                 self.cancel(self._success())
 
     def _success(self) -> Outcome:
@@ -267,12 +271,14 @@ class GrpcSession:
         elif grpc_status not in (None, "0"):
             outcome = _failure(str(grpc_status), self.headers.get("grpc-message", ""))
         elif len(http_status) == 3 and http_status[0] in "345" and http_status.isdecimal():
-            # A plain HTTP error, as from a proxy. Its 404 is about the method, so it becomes 501 and is not
-            # taken for an absent block. A rate limit (429) is recognized by its bare status.
-            outcome = Outcome(
-                501 if http_status == "404" else int(http_status),
-                why="" if http_status == "429" else NOT_GRPC,
-            )
+            # The response is a plain HTTP error, as from a proxy.
+            if http_status == "404":
+                # The method was not found. Report 501, because callers take 404 to mean an absent block.
+                outcome = Outcome(501, why=NOT_GRPC)
+            elif http_status == "429":
+                outcome = Outcome(429, why="")  # callers recognize a rate limit only if it has no reason
+            else:
+                outcome = Outcome(int(http_status), why=NOT_GRPC)
         else:
             outcome = Outcome(500, why="INTERNAL: the response is incomplete")
         if is_open or self._unsent:
