@@ -83,25 +83,29 @@ def _without_absent(
 def _pick(
     selector: Targets, nodes: Sequence[NodeInfo], named: frozenset[str], busy: frozenset[str], pool: Pool
 ) -> tuple[str, ...]:
-    """Pick the amount ``selector.pick`` of the participants in ``nodes``, and return their nodes.
+    """Choose as many targets from ``nodes`` as ``selector.pick`` asks for. Raises ChoiceError.
 
-    ``busy`` has the nodes that an overlapping step of the same kind targets, and ``named`` those that the
-    selector gives by node or step name. Free participants are picked first, at random, then busy ones that
-    were named. The amount is relative to all participants in ``nodes``. Raises ChoiceError.
+    The amount counts participants, not nodes. For example, ``pick: 1`` chooses one validator together with
+    its sentry, if both are in ``nodes``. The names of all chosen nodes are returned.
+
+    ``busy`` has the nodes that an overlapping step of the same kind already targets. A participant with such
+    nodes comes last, and is eligible only if the selector ``named`` them by node or step name.
     """
     assert selector.pick is not None
     participants, noun = pool.participants, pool.participants.noun
     matching = {n.name: n for n in nodes}
-    # From here on, one node represents each participant. ``clients`` maps it to all its matching nodes.
-    clients = {participants.representatives(names)[0]: names for names in participants.split(matching)}
-    representatives = [matching[name] for name in clients]
+    # From here on, one node represents each participant. ``nodes_of`` maps it to all its matching nodes.
+    nodes_of = {participants.representatives(names)[0]: names for names in participants.split(matching)}
+    representatives = [matching[name] for name in nodes_of]
     total = len(representatives)
-    busy_clients = {name: busy.intersection(names) for name, names in clients.items()}
-    free = [n for n in representatives if not busy_clients[n.name]]
-    busy_but_named = [n for n in representatives if busy_clients[n.name] and busy_clients[n.name] <= named]
+
+    busy_nodes_of = {name: busy.intersection(names) for name, names in nodes_of.items()}
+    free = [n for n in representatives if not busy_nodes_of[n.name]]
+    busy_but_named = [n for n in representatives if busy_nodes_of[n.name] and busy_nodes_of[n.name] <= named]
     pool.rng.shuffle(free)
     pool.rng.shuffle(busy_but_named)
     candidates = free + busy_but_named
+
     if selector.by == "stake" and selector.pick.kind != "count":
         chosen = by_stake(selector.pick, candidates, sum(n.stake for n in representatives), pool.quorum)
     else:
@@ -112,8 +116,8 @@ def _pick(
         raise ChoiceError(
             f"{describe(selector)}: 'pick' selects all {total} {noun}: omit 'pick' to target all nodes"
         )
-    chosen_clients = {client for name in chosen for client in clients[name]}
-    return tuple(name for name in matching if name in chosen_clients)
+    chosen_nodes = {node for name in chosen for node in nodes_of[name]}
+    return tuple(name for name in matching if name in chosen_nodes)
 
 
 def _pick_by_count(selector: Targets, candidates: Sequence[NodeInfo], total: int, pool: Pool) -> list[str]:
@@ -175,12 +179,16 @@ def amount_to_count(amount: Amount, size: int, quorum: float = 2 / 3) -> int:
 
 
 def by_stake(amount: Amount, order: Sequence[NodeInfo], total: float, quorum: float = 2 / 3) -> list[str]:
-    """Select nodes greedily, in the given order, until their stake is ``amount`` of ``total``.
+    """Choose nodes that together hold ``amount`` of the ``total`` stake, and return their names.
 
-    ``minority`` stays below half of the stake, and ``f`` below the stake whose loss would break the
-    ``quorum``; both skip nodes that do not fit. ``majority`` and ``f+1`` reach these thresholds and then drop
-    unnecessary nodes. A percentage is approached from below, with one more node if that is closer. The result
-    is deterministic but not always optimal.
+    - A percentage: close to that part of the stake.
+    - ``minority``: as much as fits below half of the stake.
+    - ``majority``: just more than half.
+    - ``f``: as much as can fail while the other nodes still hold the ``quorum``.
+    - ``f+1``: just enough to break the quorum.
+
+    The nodes are taken greedily in the given ``order``, so the result is deterministic but not always the
+    best fit.
     """
     stakes = [(n.name, _exact(n.stake)) for n in order]
     exact_total, quorum_fraction = _exact(total), _quorum_fraction(quorum)
@@ -208,7 +216,12 @@ def _subset_below(stakes: Sequence[tuple[str, Fraction]], limit: Fraction) -> li
 
 
 def _nearest_subset(stakes: Sequence[tuple[str, Fraction]], target: Fraction) -> list[str]:
-    """Take nodes while their stake fits within ``target``, then the lightest other if that is closer."""
+    """Choose nodes whose total stake is close to ``target``, and return their names.
+
+    Go through the (name, stake) pairs in order, and take each node that still fits within ``target``. Then
+    add the lightest remaining node if that brings the total closer. For example, with stakes 3, 3 and 5 and a
+    target of 5, the first node fits, and the second is added because 6 is closer to 5 than 3 is.
+    """
     taken, weight = [], Fraction(0)
     for name, stake in stakes:
         if weight + stake <= target:
@@ -229,7 +242,12 @@ def _nearest_subset(stakes: Sequence[tuple[str, Fraction]], target: Fraction) ->
 def _minimal_subset(
     stakes: Sequence[tuple[str, Fraction]], is_enough: Callable[[Fraction], bool]
 ) -> list[str]:
-    """Take nodes until their stake is enough, then drop the unnecessary ones. Empty if it never is."""
+    """Choose nodes whose total stake ``is_enough``, none of which could be spared. Return their names.
+
+    First take the (name, stake) pairs in order until the total is enough. Then drop each node that is not
+    needed after all. For example, with stakes 1, 2 and 5 and a need for 6, all three are taken, and then the
+    first is dropped. The result is empty if even all nodes are not enough.
+    """
     taken: list[tuple[str, Fraction]] = []
     weight = Fraction(0)
     for name, stake in stakes:

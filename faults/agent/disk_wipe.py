@@ -144,8 +144,11 @@ def _written_outside(pids: Sequence[int], data_folder: str | None, log: str | No
 def _is_open_for_overwrite(pid: int, fd: str) -> bool:
     """Return whether a process's file descriptor is open for writing, without O_APPEND."""
     with open(f"/proc/{pid}/fdinfo/{fd}", encoding="ascii") as file:
-        flags = next(int(line.split()[1], 8) for line in file if line.startswith("flags:"))
-    return bool(flags & (os.O_WRONLY | os.O_RDWR)) and not flags & os.O_APPEND
+        flags_line = next(line for line in file if line.startswith("flags:"))
+    flags = int(flags_line.split()[1], 8)  # the flags of open(2), in octal
+    is_writable = bool(flags & (os.O_WRONLY | os.O_RDWR))
+    only_appends = bool(flags & os.O_APPEND)
+    return is_writable and not only_appends
 
 
 def _list_files(data_folder: str | None) -> Iterator[File]:

@@ -137,10 +137,11 @@ class Loop:
         self._run_due_timers()
 
     def _timeout_s(self, max_s: float) -> float:
-        """Return how long epoll may wait for the next timer, at most ``max_s`` seconds.
+        """Return how long epoll may block without making the next timer late, at most ``max_s`` seconds.
 
-        epoll counts whole milliseconds. If an exact timer is due within ``_FINAL_S``, this method therefore
-        sleeps until then itself, and returns 0.
+        epoll counts whole milliseconds, which is too coarse for an exact timer. So epoll is told to wake up
+        slightly early. Once the timer is due within ``_FINAL_S``, this method sleeps for that last moment
+        itself, and returns 0.
         """
         wait_s = min(max_s, self._timers[0].due_at - now()) if self._timers else max_s
         # The next timer is approximate, so round up to epoll's resolution of 1 ms.
@@ -155,16 +156,19 @@ class Loop:
         return max(0.0, early_wait_ms / 1000)
 
     def _may_overrun(self) -> bool:
-        """Return whether the next timer may fire late: it is approximate, and no exact one is due with it."""
+        """Return whether the loop may wake up slightly late for the next timer.
+
+        It may, unless that timer or one that is due just after it is exact.
+        """
         until = self._timers[0].due_at + 2 * _FINAL_S  # a late wake-up could delay the timers due by then
-        # Walk the heap from its root, appending to the list during the loop. Entry i has the children 2i+1
-        # and 2i+2, which are never due earlier, so the walk ends at entries that are due after ``until``.
-        positions = [0]
-        for position in positions:
+        # Visit only the timers due by ``until``. In the heap, entry i has the children 2i+1 and 2i+2.
+        # A child is never due before its parent, so the children of a later timer need no visit.
+        positions_to_visit = [0]
+        for position in positions_to_visit:  # the list grows during the loop
             if position < len(self._timers) and self._timers[position].due_at <= until:
                 if self._timers[position].timer.is_exact:
                     return False
-                positions += [2 * position + 1, 2 * position + 2]
+                positions_to_visit += [2 * position + 1, 2 * position + 2]
         return True
 
     def _run_due_timers(self) -> None:

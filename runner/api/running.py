@@ -72,11 +72,16 @@ def run(
 
 
 def start(scenario: Source, options: Options, **engine: Any) -> RunProcess:
-    """Validate the options and start a trial's process. ``engine`` holds further ``RunOptions``."""
+    """Validate the user's ``options``, and start a trial in a child process without waiting for it.
+
+    ``engine`` holds fields of ``RunOptions`` that the calling API function sets itself, such as
+    ``undisturbed=True``.
+    """
     if unknown := sorted(options.keys() - Options.__optional_keys__):
         raise TypeError(f"unknown option '{unknown[0]}': use {', '.join(Options.__annotations__)}")
     require_linux()
     timeout, lease = options.get("timeout"), options.get("lease")
+    is_externally_controlled = bool(engine.get("led"))  # by control requests, not by a timeline
     engine |= {
         "seed": integer("seed", options.get("seed")),
         "timeout_s": None if timeout is None else wall_seconds("timeout", duration(timeout)),
@@ -90,7 +95,7 @@ def start(scenario: Source, options: Options, **engine: Any) -> RunProcess:
         network=os.path.expanduser(options.get("network") or ""),
         params=parse_pairs("--param", assignments("params", options.get("params"))),
         sets=parse_pairs("--set", assignments("overrides", options.get("overrides"))),
-        network_only=bool(engine.get("led")),  # ``led``: control requests drive the run, not a timeline
+        network_only=is_externally_controlled,
         progress=bool(options.get("progress")),
     )
     return RunProcess(CHILD, request.to_json())

@@ -94,9 +94,11 @@ def median_of(values: Sequence[float]) -> float:
 
 
 def median_interval(values: Sequence[float], *, confidence: float = 0.95) -> tuple[float, float, float]:
-    """Return a distribution-free confidence interval for the median, and its actual confidence.
+    """Return (low, high, actual confidence): a confidence interval for the median of any distribution.
 
-    The bounds are order statistics. If too few values reach ``confidence``, they are the minimum and maximum.
+    The bounds are two of the values themselves. Start with the minimum and the maximum, and move both inwards
+    as long as the interval keeps the required ``confidence``. With few values, even the widest interval falls
+    short: five values give only 93.75%.
     """
     ordered, n = sorted(values), len(values)
     if not n:
@@ -104,9 +106,13 @@ def median_interval(values: Sequence[float], *, confidence: float = 0.95) -> tup
     # Each value is equally likely to lie below or above the true median, which gives 2**n outcomes. In
     # ``tail_outcomes`` of them, at most ``rank`` values lie below it, so that ``ordered[rank]`` is too high.
     rank, tail_outcomes = 0, 1
-    # Narrow the interval while its two tails together stay within the allowed error probability.
-    while 2 * (wider_tail := tail_outcomes + math.comb(n, rank + 1)) / 2**n <= 1 - confidence:
-        rank, tail_outcomes = rank + 1, wider_tail
+    while True:
+        next_tail_outcomes = tail_outcomes + math.comb(n, rank + 1)
+        # The factor 2 counts the same error at the upper bound.
+        keeps_confidence = 2 * next_tail_outcomes / 2**n <= 1 - confidence
+        if not keeps_confidence:
+            break
+        rank, tail_outcomes = rank + 1, next_tail_outcomes
     error_probability = 2 * tail_outcomes / 2**n
     return ordered[rank], ordered[n - 1 - rank], max(1 - error_probability, 0.0)
 

@@ -80,7 +80,11 @@ class _Interrupted(Exception):
 
 
 def _network_for(plan: Plan, *, externally_controlled: bool) -> Network:
-    """Return the scenario's network, with the details of the plan that its driver needs in advance."""
+    """Return the scenario's network, with the details of the plan that its driver needs before the start.
+
+    These are the nodes that need their own disk or intercepted system calls for a storage fault, the time at
+    which the last fault ends, and the seed.
+    """
     # The plan does not show when the faults of an external client end.
     faults_end_s = None if externally_controlled else last_fault_end_s(plan)
     return replace(
@@ -306,7 +310,10 @@ class LiveRun:
         return self.is_abandoned
 
     def announce(self, text: str) -> None:
-        """Show progress that precedes the journal's header or follows its end."""
+        """Show a progress message to the user without writing it to the journal.
+
+        Use this before the journal's first event and after its last one.
+        """
         if self._listener is not None:
             now = self.clock.now()
             self._listener({"t": now, "wall": self.clock.wall(now), "event": "progress", "text": text})
@@ -389,10 +396,13 @@ class LiveRun:
             self._advance_timeline()
 
     def if_reachable(self, work: Callable[[], None]) -> None:
-        """Run ``work`` unless the agents are unreachable, and ignore a connection that is lost meanwhile.
+        """Run ``work``, which sends requests to the agents, unless they are unreachable at the moment.
 
-        ``work`` is also skipped while a host has reconnected but its events are not yet processed, because
-        its lease may have expired. Skipped work is not queued, so the caller must try again.
+        Also skip ``work`` if a host has reconnected but the run has not yet processed that host's events.
+        Those events may show that its lease expired while it was away.
+
+        A connection that is lost during ``work`` raises no error. Skipped work is not queued, so the caller
+        must try again.
         """
         link = self.driver.link
         if not link.reachable:
@@ -431,28 +441,31 @@ class LiveRun:
         self.scheduler.send_ahead()
         closes_s = self._last_window_closes_s()
         restart_delay_s = self.agent_events.restart_delay_s(self.clock.now())
-        # Slow the heartbeats and the event loop down while no fault is near, unless measurements, readiness
-        # checks or probes need exact timers.
-        is_waiting = self.reachability.busy or self.readiness.is_waiting or self.activities.has_probes
-        is_quiet = self._quiet_periods.includes(self.scheduler.plan, self.clock.timeline(), closes_s)
-        self._set_quiet(is_quiet and not is_waiting)
+        # Slow the heartbeats and the event loop down while no fault is near, unless something needs them.
+        needs_exact_timers = self.reachability.busy or self.readiness.is_waiting or self.activities.has_probes
+        no_fault_is_near = self._quiet_periods.includes(self.scheduler.plan, self.clock.timeline(), closes_s)
+        self._set_quiet(no_fault_is_near and not needs_exact_timers)
         self._end_if_due(closes_s, restart_delay_s)
 
     def _end_if_due(self, closes_s: float | None, restart_delay_s: float) -> None:
-        """End the run once its last window has closed and nothing extends it, or its verdict is decided.
+        """End the run if it has reached its planned end, or if its verdict allows an early end.
 
-        The last expectation window closes at the timeline time ``closes_s``, which is None while unknown.
-        Nodes that restarted late postpone the end by ``restart_delay_s``.
+        The planned end is ``closes_s``, the timeline time at which the last expectation window closes. It is
+        None while unknown. Four things can postpone that end:
+
+        - Nodes were restarted late, by ``restart_delay_s``.
+        - A host stalled, and an expectation is failing.
+        - A restarted node is still starting. The run waits for at most ``_start_wait_s``.
+        - The judge needs more time to see whether the chain keeps growing.
         """
         # The time since the run was due to end. It is negative before then, and while the end is unknown.
         overdue_s = -1.0 if closes_s is None else self.clock.timeline() - closes_s - restart_delay_s
         if overdue_s >= 0:
-            self.process_events(0)  # whether the run must continue depends on the backlog
+            self.process_events(0)  # decide on the latest observations
             if self.is_abandoned:
                 return
-            # If the host itself stalled, a failing run is observed for longer, which postpones the end.
-            overdue_s -= self._extension.seconds(self.clock.now())
-        # Nodes that are still starting extend the run, by at most ``_start_wait_s``.
+            stall_extension_s = self._extension.seconds(self.clock.now())
+            overdue_s -= stall_extension_s
         awaits_starting_nodes = 0 <= overdue_s < self._start_wait_s and self.watch.awaits_start
         is_over = overdue_s >= 0 and not awaits_starting_nodes
         # An externally controlled run is ended by its client instead.
@@ -520,12 +533,13 @@ class LiveRun:
         self._process_events(wait_s, at_least=self._events.qsize())
 
     def _process_events(self, wait_s: float, *, at_least: int) -> None:
-        """Process ``at_least`` events, and further ones for one time slice, because a backlog may never end.
+        """Handle the queued agent events and control requests, waiting up to ``wait_s`` for the first one.
 
-        The lease is renewed between events, so a backlog cannot make it expire.
+        Events may arrive faster than they are handled, so the queue may never become empty. This method
+        therefore also stops when its time slice is used up, provided that it has handled ``at_least`` events.
+        The lease is renewed between events, so that it cannot expire meanwhile.
 
-        Wait up to ``wait_s`` for the first event. Afterwards, poll the log sizes and the deferred control
-        replies.
+        Afterwards, poll the log sizes and retry the deferred control replies.
         """
         slice_end = self.clock.now() + wait_s + SLICE_S
         while (event := self.clock.next_event(self._events, wait_s)) is not None:
@@ -585,9 +599,10 @@ class LiveRun:
 
     @property
     def is_abandoned(self) -> bool:
-        """Whether the run ends because of a signal, a timeout or an error, so that no backlog is awaited.
+        """Whether the run is being given up, and so should end quickly instead of finishing pending work.
 
-        A run that ended before its steady state also counts. A finished run whose network is kept does not.
+        That is the case after a signal, a timeout or an error, and if the run ended before its steady state.
+        It is never the case for a finished run whose network is kept up.
         """
         if self.finished_plan is not None:
             return False
@@ -662,8 +677,8 @@ class LiveRun:
     def keep_network(self) -> None:
         """Keep the network up until a signal, ``seatrial down`` or the agent's exit."""
         self.finished_plan = self.scheduler.plan  # this also marks the run as finished
-        # If samples have been discarded, restart the polling: a sample has only the changes since the
-        # previous one, so a full one is needed. With ``swept``, each includes a reachability scan.
+        # A sample has only the changes since the previous one, so the samples after a discarded one are
+        # useless. Restart the polling to get a full sample. ``swept`` adds a reachability scan to each.
         if self.agent_events.drops_samples:
             self.agent_events.drops_samples = False
             self.if_reachable(

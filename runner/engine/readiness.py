@@ -105,22 +105,27 @@ class Readiness:
         )
 
     def poll(self) -> None:
-        """Collect finished checks, and poll the nodes that are not ready yet.
+        """Advance the readiness of all starting nodes without blocking. Call this regularly.
 
-        An incarnation is one process of a node. It has ``passed`` once its check succeeds, and is ``done``
-        once it has been reported or its set-up has begun. Nodes with the same check are polled together.
+        Checks and set-ups run in worker threads. Each call collects those that have finished, and starts
+        those that are due. An incarnation is the current process of a node.
         """
+        # Collect the checks that have finished.
         for check, (future, checked) in list(self._pending_checks.items()):
             if future.done():
                 del self._pending_checks[check]
                 self._next_check_at[check] = time.monotonic() + RETRY_S
                 self._on_check_result(check, future, checked)
+
+        # Group the nodes that have not passed yet by their check. The others move on, once.
         waiting: dict[Ready, dict[str, _Incarnation]] = {}
         for node, incarnation in self._incarnations.items():
             if not incarnation.passed:
                 waiting.setdefault(self._checks[node], {})[node] = incarnation
             elif not incarnation.done:
                 self._set_up_or_report(node, incarnation)
+
+        # Run each check for all its nodes together, unless it is still running or ran a moment ago.
         now = time.monotonic()
         for check, incarnations in waiting.items():
             if check not in self._pending_checks and self._next_check_at.get(check, now) <= now:
@@ -175,7 +180,10 @@ class Readiness:
                     self._report(node, finished_at, up=False, why=reason)
 
     def _set_up_or_report(self, node: str, incarnation: _Incarnation, at: float | None = None) -> None:
-        """Set up a node whose check passed or is absent; if it needs no set-up, report it as ready.
+        """Take the next step for a node that has passed its readiness check, or has no such check.
+
+        If the node still needs its set-up steps, start them in a worker thread; ``_collect_setups`` handles
+        their result. Otherwise report the node as ready. A node without a check is never reported.
 
         ``incarnation`` is the node's current process. ``at`` is when its check passed; the default is now.
         """
@@ -183,9 +191,8 @@ class Readiness:
         # Drivers written for the first release have no set_up_again.
         if node in self._needs_set_up and hasattr(self._driver, "set_up_again"):
             self._needs_set_up.discard(node)
-            self._running_setups.append(
-                (node, incarnation, self._submit(partial(self._driver.set_up_again, node)))
-            )
+            future = self._submit(partial(self._driver.set_up_again, node))
+            self._running_setups.append((node, incarnation, future))
         elif node in self._checks:
             ready_at = time.monotonic() if at is None else at
             self._report(node, ready_at, up=True, why=describe_success(self._checks[node]))

@@ -68,10 +68,12 @@ class _Run:
         self._faults.feed(event)
         active_now = self._faults.active
         yield self._document(event, str(event["event"]), _message(event), _searchable_fields(event))
-        for name in sorted(active_now.keys() ^ active_before.keys()):
-            change, affected = (
-                ("began", active_now[name]) if name in active_now else ("ended", active_before[name])
-            )
+        began_or_ended = active_now.keys() ^ active_before.keys()
+        for name in sorted(began_or_ended):
+            if name in active_now:
+                change, affected = "began", active_now[name]
+            else:
+                change, affected = "ended", active_before[name]
             occurrence, nodes = occurrences[name], sorted(affected)
             attributes = {"fault": occurrence.step, "trial": name, "kind": occurrence.kind, "nodes": nodes}
             text = f"{name} ({occurrence.kind}) {change}: {names(nodes)}"

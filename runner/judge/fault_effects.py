@@ -146,11 +146,17 @@ def _twins(index: JournalIndex, occurrence: Occurrence) -> str:
 
 
 def _dns(index: JournalIndex, occurrence: Occurrence) -> str:
-    """Require that a DNS response to a target was dropped. Return the problem, or an empty string."""
+    """Check that a DNS fault affected its targets. Return the problem, or an empty string.
+
+    It did if at least one DNS response to a target was dropped while the fault was active.
+    """
     start, end = occurrence.start - TOLERANCE_S, occurrence.end or inf
-    drops = (event for event in index.effects if event["event"] == "dns_dropped")
-    if any(drop["node"] in occurrence.targets and drop["from"] < end and start < drop["t"] for drop in drops):
-        return ""
+    for event in index.effects:
+        if event["event"] == "dns_dropped" and event["node"] in occurrence.targets:
+            # The event covers the drops in the period between its ``from`` and its ``t``.
+            overlaps_fault = event["from"] < end and start < event["t"]
+            if overlaps_fault:
+                return ""
     return f"no DNS response to {names(occurrence.targets)} was dropped: the names were cached or not queried"
 
 
@@ -193,9 +199,10 @@ def _memory_samples(index: JournalIndex, node: str, start: float, end: float) ->
 
 
 def _owns_other_limit(index: JournalIndex, occurrence: Occurrence, node: str) -> bool:
-    """Return whether a node's CPU or disk limit can be attributed to this fault.
+    """Return whether the CPU or disk limit that a node has during this fault comes from this fault.
 
-    It cannot if this fault limits only memory while another fault limits the same node's resources.
+    The journal shows a node's limits, but not which fault set them. So the answer is False only if this fault
+    limits nothing but memory, and another fault limits the same node at the same time.
     """
     limited_resources = occurrence.drawn_fields
     if limited_resources != {"memory"}:

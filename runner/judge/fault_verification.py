@@ -52,11 +52,12 @@ class Proof:
         return self.effective is True and self.healed is not False
 
     def _remedy(self) -> str:
-        """Return the first remedy that a claim of any interval suggests."""
-        return next(
-            (claim.remedy for interval in self.intervals for _, claim in interval.measured if claim.remedy),
-            "",
-        )
+        """Return the first remedy that a claim of any interval suggests, or "" if there is none."""
+        for interval in self.intervals:
+            for _, claim_result in interval.measured:
+                if claim_result.remedy:
+                    return claim_result.remedy
+        return ""
 
     def verdict(self, zero: float) -> records.FaultVerdict:
         """Return the record for ``verdict.json``, with times relative to ``zero``."""
@@ -123,13 +124,15 @@ def _prove(index: JournalIndex, occurrence: Occurrence) -> Proof:
     if not intervals:
         reason = "the run ended before the fault began"
         return Proof(occurrence, intervals=(), effective=None, healed=None, reason=reason, ended_by=ended_by)
+
     # Leave out the targets that could no longer be observed, for example because their host was lost.
     reachable_part = _reachable_part(index, occurrence)
     if occurrence.targets and not reachable_part.targets:
         return _until_lost(index, occurrence, intervals, ended_by)
     verified = tuple(_verify_interval(index, reachable_part, interval) for interval in intervals)
     wipes = wipe_evidence(index, occurrence)
-    # Evidence of whether the fault stayed in place: its removal by others, escaped nodes and disk wipes.
+    # Besides taking effect, the fault must stay in place. Look for signs that another program removed it,
+    # that a node evaded it, or that data survived a disk wipe.
     continuity_evidence = (
         *_lapses(index, occurrence, intervals),
         *escape_evidence(index, occurrence, intervals),
@@ -139,20 +142,26 @@ def _prove(index: JournalIndex, occurrence: Occurrence) -> Proof:
     effective, reason = _overall(occurrence, verified, continuity_evidence)
     if effective is not True:
         # The agents' errors are the likely cause, so they come first.
-        reason = "; ".join([*_injection_errors(index, intervals), *filter(None, [reason])])
+        reasons = _injection_errors(index, intervals)
+        if reason:
+            reasons.append(reason)
+        reason = "; ".join(reasons)
     healed, heal_problem = _healed(index, occurrence, verified)
+
     # A confirmed fault becomes unverified if a target was unreachable at its start or a wipe is unverified.
     if effective:
         unreachable_reason = _unreachable_reason(index, occurrence, intervals[0].start)
         if unverified_reason := unreachable_reason or unverified_wipe(occurrence, wipes):
             effective, reason = None, unverified_reason
-    # So does a confirmed fault that did not touch the nodes.
+
+    # It also becomes unverified if it began too late, or is not known to have affected the nodes.
     remedy = ""
     if effective and (no_effect := missing_effect(index, occurrence, intervals)):
         missing_evidence, remedy = no_effect
         effective = None
         reason = missing_evidence.seen
         evidence = (*evidence, missing_evidence)
+
     # The heal is unverified if any node was lost, even one that is not a target.
     if healed and (lost := _lost_nodes(index, occurrence)):
         healed = None
@@ -163,13 +172,14 @@ def _prove(index: JournalIndex, occurrence: Occurrence) -> Proof:
 def _until_lost(
     index: JournalIndex, occurrence: Occurrence, intervals: list[Interval], ended_by: EndedBy
 ) -> Proof:
-    """Verify a fault occurrence up to the loss of all its targets. Its heal stays unknown.
+    """Verify a fault whose targets all became unobservable, for example because their host was lost.
 
-    Verification ends when the first target becomes unobservable. The result is confirmed or unknown, never
-    disproved.
+    Only the time before the first target was lost is examined. If that time confirms the fault, it counts as
+    effective. Otherwise its effect is unknown, never disproved. Its heal is always unknown.
     """
     lost_at = min(index.unobservable_since[node] for node in occurrence.targets)
     reason = _unreachable_reason(index, occurrence, float("inf"))
+    # Cut the intervals off at the loss.
     observed = [
         replace(interval, end=lost_at if interval.end is None else min(interval.end, lost_at))
         for interval in intervals
@@ -216,9 +226,9 @@ def _reachable_part(index: JournalIndex, occurrence: Occurrence) -> Occurrence:
 
 def _unreachable_reason(index: JournalIndex, occurrence: Occurrence, t: float) -> str:
     """Describe the targets that were unreachable by ``t``, or return an empty string."""
-    return _describe_unreachable(
-        [node for node in occurrence.targets if index.unobservable_since.get(node, t) < t]
-    )
+    lost_at = index.unobservable_since
+    lost_targets = [node for node in occurrence.targets if node in lost_at and lost_at[node] < t]
+    return _describe_unreachable(lost_targets)
 
 
 def _describe_unreachable(nodes: list[str]) -> str:
@@ -269,19 +279,22 @@ def _longest_injection_lag_s(
     return max(lags_s, default=None)
 
 
-def _injection_errors(index: JournalIndex, intervals: list[Interval]) -> dict[str, None]:
-    """Return the errors reported during injection, as the keys of a dict, which removes duplicates.
+def _injection_errors(index: JournalIndex, intervals: list[Interval]) -> list[str]:
+    """Return the errors that the agents reported while they applied these intervals, each error once.
 
-    They are a likely cause of an ineffective fault, not evidence.
+    Such errors help to explain why a fault had no effect, but do not decide whether it had one.
     """
     changes = [index.model_timeline.near(interval.start) for interval in intervals]
-    return dict.fromkeys(problem for change in changes if change for problem in change.problems)
+    errors = [problem for change in changes if change for problem in change.problems]
+    return list(dict.fromkeys(errors))
 
 
 def _claims(occurrence: Occurrence, interval: Interval | VerifiedInterval) -> list[str]:
-    """Return the effects of a fault that must be verified in one of its active intervals.
+    """Return the names of the fault's claims that must be verified in one of its intervals.
 
-    If a fault has both instantaneous and lasting claims, each applies only to its own kind of interval.
+    Usually these are all its claims. But a fault may claim both an instantaneous effect and a lasting one.
+    Then an interval of zero length gets only the instantaneous claims, and a longer interval only the lasting
+    ones.
     """
     instant_claims = occurrence.claims & instantaneous_claims()
     lasting_claims = occurrence.claims - instant_claims
@@ -294,17 +307,17 @@ def _claims(occurrence: Occurrence, interval: Interval | VerifiedInterval) -> li
 def _overall(
     occurrence: Occurrence, verified: tuple[VerifiedInterval, ...], lapses: tuple[records.Evidence, ...]
 ) -> tuple[bool | None, str]:
-    """Return whether the fault took effect, and the reason if it was disproved or is unverified.
+    """Combine all evidence about a fault into (whether it took effect, the reason if not confirmed).
 
-    The result is None if it is unverified. ``lapses`` is the evidence of whether the fault stayed in place.
+    The first value is True if confirmed, False if disproved, and None if unverified. A single piece of
+    contrary evidence disproves the fault. It can come from a measured claim in ``verified``, or from
+    ``lapses``, which shows whether the fault stayed in place.
     """
-    refuted_evidence = [
-        item
-        for interval in verified
-        for _, result in interval.measured
-        if result.effective is False
-        for item in result.evidence
-    ]
+    refuted_evidence: list[records.Evidence] = []
+    for interval in verified:
+        for _, claim_result in interval.measured:
+            if claim_result.effective is False:
+                refuted_evidence.extend(claim_result.evidence)
     # Prefer a lapse (a period in which the fault was not in place) as the reason: it has a time range and
     # explains the other failures.
     disproof = next((item for item in [*lapses, *refuted_evidence] if item.agrees is False), None)
@@ -341,31 +354,37 @@ def _healed(
     results = [result for interval in verified for _, result in interval.measured]
     if failed := [result for result in results if result.healed is False]:
         return False, failed[0].why_left
-    # Objects that the final heal could not undo count against a temporary fault whose heal is unverified.
+    # The heal at the end of the run may have left something behind. Blame this fault for that, unless the
+    # fault is permanent or its own heal was measured.
     if leftovers and not occurrence.permanent and any(interval.healed is None for interval in verified):
         return False, "; ".join(map(str, leftovers))
     if results and all(result.healed is True for result in results):
         return True, ""
-    reason = next((result.why_left for result in results if result.healed is None and result.why_left), "")
     if occurrence.has_lasting_effect:
         return None, ""  # a fault that lasts to the end of the run has no heal to verify
+    reason = next((result.why_left for result in results if result.healed is None and result.why_left), "")
     return None, reason or "the fault's removal was not measured"
 
 
 def _lapses(
     index: JournalIndex, occurrence: Occurrence, intervals: list[Interval]
 ) -> tuple[records.Evidence, ...]:
-    """Return evidence that the fault was removed externally while it should have been active."""
+    """Return evidence that another program removed the fault while it should have been active.
+
+    The agents emit a ``lapsed`` event when a kernel mechanism (``what``), such as an nftables rule, is
+    missing. The event counts against this fault if it concerns one of the fault's mechanisms and nodes, and
+    overlaps one of its ``intervals``.
+    """
     evidence: dict[tuple[str, str, float], records.Evidence] = {}
-    # An agent's ``lapsed`` event reports that a kernel mechanism (``what``) was missing. Only the mechanisms
-    # on which this fault's claims rely are of interest.
-    mechanisms = {kind for claim in occurrence.claims if claim in claims() for kind in claims()[claim].lapses}
+    known_claims = [claims()[claim] for claim in occurrence.claims if claim in claims()]
+    mechanisms = {mechanism for claim in known_claims for mechanism in claim.lapses}
     for event in index.lapses:
         node = event.get("node")
         if event.get("what") not in mechanisms or (node and node not in occurrence.involved_nodes):
             continue
         start = float(event.get("from") or event["t"])
-        end = index.closed if (reported_end := event.get("to")) is None else float(reported_end)
+        reported_end = event.get("to")
+        end = index.closed if reported_end is None else float(reported_end)
         if any(_overlap_s(interval, start, end) > 0 for interval in intervals):
             # The report of a lapse's end replaces the report of its start.
             evidence[str(event.get("what")), str(node), start] = _lapse_evidence(index, event, start, end)

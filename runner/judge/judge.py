@@ -94,6 +94,7 @@ def judge(
     journal = events if isinstance(events, Reader) else Upgraded(events)
     index, event_count = index_of(journal)
     units = {**scenario.network.units, **(index.header.get("units") or {})}
+    # The workload checks excuse a node that is still recovering from a fault, for at most this long.
     index.loads.recovery_s = _longest_recovery_s(scenario, units)
     proofs = prove(index)  # for each fault occurrence, the evidence that it took effect and healed
     is_control_trial = bool(index.header.get("undisturbed"))
@@ -164,11 +165,14 @@ def _evaluate_windows(
     event_count: int,
     stages: bool,
 ) -> tuple[History, list[Case], list[WatchedCondition], PeerComparisons]:
-    """Replay the journal into new expectation windows, stop conditions and peer comparisons; return those.
+    """Evaluate all expectations, stop conditions and peer comparisons by replaying the journal.
 
-    Progress checks depend on the block intervals. If the replay learns more about these than the steady state
-    had shown, it is repeated once with that knowledge. Only the ``event_count`` indexed events are replayed,
-    because the journal of a run in progress may have grown. ``stages`` also times the recovery stages.
+    To tell a halt from a normal pause, a ``progress`` check must know how often blocks usually arrive. The
+    steady state may have been too short to show that. If the rest of the run shows more, the journal is
+    replayed a second time, with that knowledge available from the start.
+
+    Only the first ``event_count`` events are replayed, because the journal of a run in progress may have
+    grown since it was indexed. ``stages`` also times the recovery stages.
     """
     history = _new_history(scenario, index)
     rolling_steps = {step.name for step in scenario.timeline if step.roll is not None}
@@ -186,13 +190,13 @@ def _evaluate_windows(
         _replay(islice(journal, event_count), history, peer_comparisons, cases, stop_conditions, units)
         # The block intervals that became known only after the steady state.
         late_intervals = history.learned_late(facts_needing_interval(scenario))
-        # The longest natural gaps of the facts that failed ``progress`` but turned out to rise irregularly.
-        possible_gaps_s = history.irregular_in_hindsight(_stalled_facts(cases))
-        if is_second_replay or not (late_intervals or possible_gaps_s):
+        # A fact that failed ``progress`` may just rise irregularly. If so, this has its longest normal pause.
+        normal_pauses_s = history.irregular_in_hindsight(_stalled_facts(cases))
+        if is_second_replay or not (late_intervals or normal_pauses_s):
             break
         history = _new_history(scenario, index)
         history.memory.late_intervals = late_intervals
-        history.memory.possible_gaps_s = possible_gaps_s
+        history.memory.possible_gaps_s = normal_pauses_s
     return history, cases, stop_conditions, peer_comparisons
 
 
@@ -204,22 +208,27 @@ def _new_history(scenario: Scenario, index: JournalIndex) -> History:
 
 
 def _stalled_facts(cases: Iterable[Case]) -> set[str]:
-    """Return the facts whose ``progress`` failed at some sample."""
-    tracks = (track for case in cases for track in case.window.member_tracks)
-    failed_expressions = (
-        track.that
-        for track in tracks
-        if any(sample.answer is Answer.VIOLATED for sample in track.sample_results)
-    )
-    return {fact for expression in failed_expressions if (fact := progress_fact(expression))}
+    """Return the facts, such as ``height``, for which a ``progress`` check failed at some sample."""
+    facts: set[str] = set()
+    for case in cases:
+        # A track holds one condition (``that``) of the window, and its result at each sample.
+        for track in case.window.member_tracks:
+            has_failed = any(sample.answer is Answer.VIOLATED for sample in track.sample_results)
+            if has_failed and (fact := progress_fact(track.that)):
+                facts.add(fact)
+    return facts
 
 
 def index_of(journal: Iterable[Event]) -> tuple[JournalIndex, int]:
-    """Return a journal's index and event count. Raise JournalError if it is damaged."""
+    """Read the journal once to build its index. Return the index and the number of events.
+
+    Raise JournalError if the journal is damaged.
+    """
     index, number = JournalIndex(), 0
-    # While ``brief`` returns True, the reader saves time by omitting the samples' node entries, unless they
-    # report a version.
-    events = journal.events(brief=index.waits_for_no_node) if isinstance(journal, Reader) else journal
+    # The index rarely needs the per-node entries of samples. A ``Reader`` saves time by skipping them
+    # whenever the callback ``brief`` returns True. It never skips entries that report a version.
+    may_skip_node_entries = index.waits_for_no_node
+    events = journal.events(brief=may_skip_node_entries) if isinstance(journal, Reader) else journal
     for number, event in enumerate(events, 1):
         if number == 1 and event.get("event") != "run":
             break
@@ -266,25 +275,31 @@ def _ramp_window(
     units: Mapping[str, float],
     rolling_steps: Collection[str],
 ) -> Window | None:
-    """Return an extra window for those conditions that can be checked during a staggered fault's ramps.
+    """Return an extra window that checks some conditions while a staggered fault starts and heals.
 
-    The ramps are the periods in which the fault is being applied or healed. If one of the expectation's
-    conditions cannot be checked then, its ``frame`` (the times of its window) omits the ramps for all of
-    them, and has ``caveats``. Return None if ``frame`` omits nothing, or if no condition can be checked.
+    A staggered fault, such as a rolling restart, reaches its targets one after another. Its ramps are the
+    periods in which only some of its parts are active. Some conditions cannot be judged then. If an
+    expectation has such a condition, its whole window (``frame``) skips the ramps, and says so in
+    ``caveats``.
+
+    The extra window checks the expectation's other conditions over the whole fault. Return None if ``frame``
+    skips nothing, or if there are no other conditions.
     """
     if not frame.caveats:
         return None
     checkable_conditions, whole_frames = [], []
     for condition in conjuncts(expectation.that):
         # Compute the frames that this condition would have as an expectation of its own.
-        for own_frame in frames_of(replace(expectation, that=condition), index, proofs, units, rolling_steps):
+        condition_alone = replace(expectation, that=condition)
+        for own_frame in frames_of(condition_alone, index, proofs, units, rolling_steps):
             if own_frame.occurrence == frame.occurrence and not own_frame.caveats:
                 checkable_conditions.append(condition)
                 whole_frames.append(own_frame)
     if not checkable_conditions:
         return None
+    reduced_expectation = replace(expectation, that=All(tuple(checkable_conditions)))
     # All these frames cover the whole of the same occurrence, so any of them serves.
-    return Window(replace(expectation, that=All(tuple(checkable_conditions))), whole_frames[0])
+    return Window(reduced_expectation, whole_frames[0])
 
 
 def view_of(
@@ -303,12 +318,21 @@ def view_of(
     occurrence: str = "",
     deadline: float = inf,
 ) -> View:
-    """Build a predicate's view of the history at the snapshot ``now``. Times are on the run clock.
+    """Build the view on which predicates are evaluated: the history, as of the snapshot ``now``.
 
-    The window opened at ``since``, and its fault (``occurrence``) began at ``begun``. In a ``during`` window,
-    ``counted`` and ``onset`` are when the fault first and last took effect, and ``reopened`` is when the
-    current flap's span opened. Log lines and crashes count up to ``until``. ``missing`` is the fraction of
-    the window in which gaps are excused. In an ``after`` window, a recovery must begin by ``deadline``.
+    The keyword arguments describe the expectation's window. All times are on the run clock.
+
+    - ``since``: when the window opened.
+    - ``occurrence`` and ``begun``: the name of the window's fault, and when it began.
+    - ``until``: the time up to which log lines and crashes count.
+    - ``missing``: the fraction of the window in which gaps are excused.
+    - ``deadline``: in an ``after`` window, the time by which a recovery must begin.
+
+    Three more apply to a ``during`` window, in which a flapping fault takes effect several times:
+
+    - ``counted``: when the fault first took effect.
+    - ``onset``: when it most recently took effect.
+    - ``reopened``: when samples began to count again for the current flap.
     """
     return View(
         now=now,
@@ -362,20 +386,28 @@ def _replay(
 
 
 def _finish_if_ended(window: Window, t: float, history: History, units: Mapping[str, float]) -> None:
-    """Finish the window with the latest snapshot, if the window ended before ``t``.
+    """Give a window its final evaluation, on the latest snapshot, if it ended before the time ``t``.
 
-    If forbidden events, such as crashes, count beyond the window's end, the window is finished a second time
-    at the end of that period.
+    A window can be due twice, hence the loop. It is first finished at its own end. If it also watches for
+    forbidden events, such as crashes, beyond that end, it is finished again when that period is over.
     """
-    while history.snapshot is not None and (until := window.closing_time(t)) is not None:
+    while history.snapshot is not None:
+        until = window.closing_time(t)
+        if until is None:
+            return
         window.finish(_window_view(window, history, history.snapshot, units, until=until))
 
 
 def _window_view(
     window: Window, history: History, now: Snapshot, units: Mapping[str, float], *, until: float
 ) -> View:
-    """Return the window's view at the snapshot ``now``. Log lines and crashes count up to ``until``."""
+    """Return the view on which a window's predicates are evaluated at the snapshot ``now``.
+
+    This passes the window's times (its ``frame``) to ``view_of``, which describes each of them. Log lines and
+    crashes count up to ``until``.
+    """
     frame = window.frame
+    first_took_effect_at = frame.onsets[0] if frame.onsets else None
     return view_of(
         history,
         now,
@@ -383,7 +415,7 @@ def _window_view(
         since=frame.opens,
         begun=frame.fault_began_at,
         units=units,
-        counted=frame.onsets[0] if frame.onsets else None,
+        counted=first_took_effect_at,
         onset=frame.onset(now.t),
         until=until,
         missing=window.expectation.missing,
@@ -432,9 +464,10 @@ def _verdict(
         stages = {"flow_s": flow_s, **recovery.stages_of(case.stages)}
     late_recovery_at = late_recovery(window) if result.answer is Answer.VIOLATED else None
 
-    # The window's times are reported only if its deadline counts from a special ``origin``. The reported end
-    # of an ``after`` window is its deadline.
-    end = frame.limit if window.phase == "after" else frame.closes
+    # A deadline normally counts from the end of the fault. If it counts from something else (``origin``), the
+    # reader cannot infer the window's times, so report them.
+    recovery_deadline = frame.limit
+    end = recovery_deadline if window.phase == "after" else frame.closes
     window_s = (frame.opens - frame.zero, end - frame.zero) if frame.origin else None
     return ExpectationVerdict(
         name=case.name,
@@ -480,18 +513,20 @@ def _resolve_case(
 def _only_with_evidence(
     result: Resolution, window: Window, index: JournalIndex, proofs: Mapping[str, Proof]
 ) -> Resolution:
-    """Downgrade a violated ``during`` or ``after`` result to unknown if a relevant fault was not verified.
+    """Turn a violated ``during`` or ``after`` result into unknown if a fault was not verified.
 
-    The window's own fault and all faults that overlap the window are relevant. A window for ``faults``
-    belongs to all faults. A fault without ``intervals`` never began, and is ignored.
+    If a fault did not work as planned, the failure may be the test's and not the network's. For example,
+    nodes cannot reconnect after a partition that was never healed.
+
+    This considers the window's own fault, and all faults that overlap the window. A window for ``faults`` has
+    all faults as its own. A fault without ``intervals`` never began, and is ignored.
     """
     if window.phase not in ("during", "after"):
         return result
     own_fault = window.frame.occurrence
     for proof in proofs.values():
-        is_relevant = own_fault in (proof.occurrence.name, "faults") or overlaps(
-            index, proof.occurrence, window.frame
-        )
+        is_own_fault = own_fault in (proof.occurrence.name, "faults")
+        is_relevant = is_own_fault or overlaps(index, proof.occurrence, window.frame)
         if is_relevant and proof.intervals and not proof.is_proved:
             text = (
                 f"{result.reason}; not counted as a violation, because fault '{proof.occurrence.name}' was "

@@ -13,13 +13,17 @@ from runner.scenario.model import Is, Named, That
 
 
 def covers_ramps(expression: That, occurrence: Occurrence, bystanders: Set[str], *, rolls: bool) -> bool:
-    """Return whether a ``during`` window also covers the gradual onset and heal of a staggered fault.
+    """Return whether a ``during`` expectation is also checked while a staggered fault starts and heals.
 
-    It does if the fault is a rolling one (``rolls``) or stops nodes, and no condition that is checked at
-    every sample may require the fault's full effect. ``bystanders`` are the nodes that it does not target.
+    In those periods, the ramps, only some parts of the fault are active. They are checked only for a fault
+    that is rolling (``rolls``) or stops nodes. Even then, they are skipped if a condition may need the whole
+    fault in order to be met. For example, ``version == v2`` is false until a rolling upgrade is complete.
+
+    ``bystanders`` are the nodes that the fault does not target.
     """
     if not (rolls or _stops_nodes(occurrence)):
         return False
+    # A cumulative condition is decided only at the end of the window, so the ramps cannot fail it.
     sampled = (part for part in conjuncts(expression) if not is_cumulative(part))
     return not any(_may_require_effect(part, occurrence, bystanders) for part in sampled)
 
@@ -29,26 +33,24 @@ def _stops_nodes(occurrence: Occurrence) -> bool:
 
 
 def _may_require_effect(expression: That, occurrence: Occurrence, bystanders: Set[str]) -> bool:
-    """Return whether a condition might only be met once all parts of the fault are active.
+    """Return whether a condition may be false merely because the fault is not fully active yet.
 
-    The condition is a predicate (``Named``), a bound on a fact (``Is``), or a combination of those.
-    ``bystanders`` are the nodes that the fault does not target.
+    For example, ``version == v2`` on the targets of a rolling upgrade is false until all are upgraded. When
+    in doubt, return True. The condition is a predicate (``Named``), a bound on a fact (``Is``), or a
+    combination of those. ``bystanders`` are the nodes that the fault does not target.
     """
     if isinstance(expression, Named):
         return expression.predicate.describes_fault
-    # Negations, and bounds on the graph, may describe the fault itself.
-    if (
-        not isinstance(expression, Is)
-        or expression.bound.negated
-        or expression.bound.fact in (*GRAPH_FACTS, "degree")
-    ):
+    if not isinstance(expression, Is):
+        return True  # a combination is not analysed
+    # A negated bound, or a bound on the graph, may describe the fault itself.
+    if expression.bound.negated or expression.bound.fact in (*GRAPH_FACTS, "degree"):
         return True
-    # The bound excludes the fault's targets if its ``but`` names the step, or its ``of`` only bystanders.
+    # Any other bound depends on the fault only if it is checked on the fault's targets. It is not if its
+    # ``but`` names the step, if its ``of`` names only bystanders, or if the fault stops its targets.
     excludes_targets = occurrence.step in (expression.but or ()) or (
         expression.of and set(expression.of) <= bystanders
     )
-    # A bound on the fault's targets may describe its effect, as in 'version == v2', unless the fault stops
-    # them: stopped nodes are not checked.
     return not (excludes_targets or _stops_nodes(occurrence))
 
 

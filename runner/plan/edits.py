@@ -42,15 +42,11 @@ def with_steps(
         scenario = replace(scenario, limits=Limits(lose_quorum=True, time=scenario.limits.time))
     extended = replace(plan, scenario=scenario)
     if seed is not None:
-        # Plan once with the other seed and keep only the targets, so that the plan retains its own seed.
+        # The plan must keep its own seed. So plan a copy with the other seed, and store the targets that it
+        # selects in ``choices``. The planner reuses stored choices instead of selecting again.
         reseeded = planning.again(replace(extended, seed=seed))
-        extended = replace(
-            extended,
-            choices={
-                **extended.choices,
-                **{occurrence.name: occurrence.chosen for occurrence in reseeded.occurrences},
-            },
-        )
+        selected_targets = {occurrence.name: occurrence.chosen for occurrence in reseeded.occurrences}
+        extended = replace(extended, choices={**extended.choices, **selected_targets})
     return planning.again(extended)
 
 
@@ -93,12 +89,14 @@ def load_document(document: Mapping[str, Any], what: str) -> Scenario:
 def with_expectations(
     scenario: Scenario, more: Sequence[Mapping[str, Any]], *, skipped: bool = False
 ) -> Scenario:
-    """Return the scenario with additional expectations. Raises InvalidStep.
+    """Return the scenario with the expectations ``more`` appended. Raises InvalidStep.
 
-    ``skipped`` drops the scenario's own expectations, except those with ``before``.
+    If ``skipped`` is true, they replace the scenario's own expectations, of which only the ``before`` ones
+    stay.
     """
     existing = scenario.resolved.get("expect") or ()
-    expect = [*(expectation for expectation in existing if not skipped or "before" in expectation), *more]
+    kept = [expectation for expectation in existing if not skipped or "before" in expectation]
+    expect = [*kept, *more]
     return load_document({**scenario.resolved, "expect": expect}, scenario.file)
 
 
@@ -118,9 +116,11 @@ def without_steps(scenario: Scenario) -> Scenario:
 
 
 def with_actual_durations(plan: Plan) -> Scenario:
-    """Return the plan's scenario with a duration for each ``for: rest`` step that has been healed.
+    """Return the plan's scenario, with each healed ``for: rest`` step rewritten to its real duration.
 
-    ``plan.finished`` gives the time at which each such occurrence began to heal.
+    ``for: rest`` means "until the end of the run", but a controller can heal such a step earlier. For
+    example, a step that began at 10 s and was healed at 25 s gets ``for: 15.000s``. ``plan.finished`` has the
+    times of these heals.
     """
     steps = _raw_steps(plan)
     healed = [
@@ -139,7 +139,11 @@ def with_actual_durations(plan: Plan) -> Scenario:
 
 
 def _reduced_document(scenario: Scenario, timeline: list[dict[str, Any]]) -> dict[str, Any]:
-    """Return the document with this timeline, no ``abort`` and only ``before`` expectations."""
+    """Return the scenario as plain data, with its steps replaced by ``timeline``.
+
+    The ``abort`` conditions and the expectations could refer to a removed step, so they are dropped. Only the
+    ``before`` expectations stay, because they define the steady state.
+    """
     before_expectations = [
         expectation for expectation in scenario.resolved.get("expect") or () if "before" in expectation
     ]
@@ -166,7 +170,10 @@ def end_faults(plan: Plan, at_s: float, steps: Collection[str] | None = None) ->
 
 
 def _is_active(occurrence: PlannedOccurrence, at_s: float) -> bool:
-    """Return whether a fault occurrence has started by ``at_s``, and has not ended or has batches pending."""
+    """Return whether a fault occurrence is under way at ``at_s``.
+
+    A rolling fault is under way as long as some of its batches are ``pending``, whatever its ``end_s``.
+    """
     return occurrence.start_s <= at_s and (
         occurrence.end_s is None or occurrence.end_s > at_s or bool(occurrence.pending)
     )
@@ -178,12 +185,13 @@ def cancel_steps(plan: Plan, steps: Collection[str], at_s: float) -> Plan:
     Their active faults end at ``at_s``. Their pending faults, and steps that depend on those, are dropped.
     """
     plan = end_faults(plan, at_s, steps)
-    # The first start of each step that has begun (reversed, so that the first wins). Replanning must keep it.
+    # When each step that has begun first started. The order is reversed so that its first occurrence wins.
     start_by_step = {
         occurrence.step: occurrence.start_s
         for occurrence in reversed(plan.occurrences)
         if occurrence.start_s <= at_s
     }
+    # A step that has not begun is cancelled as a whole.
     cancelled = _unstarted_with_dependents(plan, steps, started=start_by_step.keys())
     # A repeating step that has begun loses only its later occurrences.
     cancelled |= {
@@ -191,7 +199,7 @@ def cancel_steps(plan: Plan, steps: Collection[str], at_s: float) -> Plan:
         for occurrence in plan.occurrences
         if occurrence.step in steps and occurrence.start_s > at_s
     }
-    # That includes its next occurrence, if that has not been planned yet (``next_draws``).
+    # Its next occurrence may not be planned yet. Such an occurrence is listed in ``next_draws``.
     cancelled |= {draw.name for step, draw in plan.next_draws.items() if step in steps}
     activated = {**start_by_step, **plan.activated}
     # Replan. The planner skips the ``withdrawn`` names, and keeps the start times in ``activated``.
@@ -199,13 +207,19 @@ def cancel_steps(plan: Plan, steps: Collection[str], at_s: float) -> Plan:
 
 
 def _unstarted_with_dependents(plan: Plan, steps: Collection[str], started: Collection[str]) -> set[str]:
-    """Return the unstarted ones of ``steps``, and the unstarted steps that depend on them, transitively."""
+    """Return the steps that are dropped as a whole when ``steps`` are cancelled.
+
+    These are the ones of ``steps`` that have not ``started``, and all unstarted steps that depend on a
+    dropped step. For example, if c waits for b and b waits for a, cancelling an unstarted a drops all three.
+    """
     dependencies = step_dependencies(plan)
     unstarted = dependencies.keys() - started
     selected = unstarted.intersection(steps)
-    while dependents := {name for name in unstarted - selected if dependencies[name] & selected}:
+    while True:
+        dependents = {name for name in unstarted - selected if dependencies[name] & selected}
+        if not dependents:
+            return selected
         selected |= dependents
-    return selected
 
 
 def clear_faults(plan: Plan, at_s: float) -> Plan:
@@ -222,15 +236,20 @@ def clear_faults(plan: Plan, at_s: float) -> Plan:
 
 
 def prune_finished(plan: Plan, until_s: float) -> Plan:
-    """Drop cancelled steps and steps that ended by ``until_s`` with no lasting effect.
+    """Remove from the plan the steps that no longer matter at ``until_s``, so their names can be reused.
 
-    Their names become reusable. Steps that the remaining steps depend on are kept.
+    A step no longer matters if it was cancelled, or has ended without a lasting effect. It stays if a
+    remaining step depends on it. The plan's records about removed steps, such as their targets, are removed
+    too.
     """
     dependencies = step_dependencies(plan)
     kept_steps = {occurrence.step for occurrence in plan.occurrences if not _is_past(occurrence, until_s)}
     kept_steps.update(plan.open_steps)
     # Also keep the steps that the kept ones depend on, transitively.
-    while needed := {dependency for step in kept_steps for dependency in dependencies[step]} - kept_steps:
+    while True:
+        needed = {dependency for step in kept_steps for dependency in dependencies[step]}
+        if needed <= kept_steps:
+            break
         kept_steps |= needed
     pruned = {occurrence.name for occurrence in plan.occurrences if occurrence.step not in kept_steps}
     return replace(
@@ -244,7 +263,10 @@ def prune_finished(plan: Plan, until_s: float) -> Plan:
 
 
 def _min_duration(step: Step) -> Duration:
-    """Return the duration that a valid step must outlast: its first flap, or its onset."""
+    """Return the lower limit for a step's duration (``for``); the step is valid only if it lasts longer.
+
+    The limit is one period for a flapping step, the length of the onset for a gradual step, and otherwise 0.
+    """
     if step.flap:
         return step.flap.every
     return step.onset.over if step.onset else Duration(0)
@@ -275,14 +297,17 @@ def _step_name(occurrence_name: str) -> str:
 
 
 def _keep_steps(plan: Plan, kept_steps: Collection[str]) -> Plan:
-    """Return the plan of a long-lived network, reduced to the steps in ``kept_steps``."""
+    """Return the plan without the steps that are not in ``kept_steps``, and without their occurrences.
+
+    The scenario has its timeline twice: parsed (``timeline``) and as plain data (``resolved``). Both are
+    reduced. The scenario's ``abort`` conditions are dropped.
+    """
     raw_steps = [raw_step for name, raw_step in _raw_steps(plan).items() if name in kept_steps]
     timeline = tuple(step for step in plan.scenario.timeline if step.name in kept_steps)
+    document = _reduced_document(plan.scenario, raw_steps)
     return replace(
         plan,
-        scenario=replace(
-            plan.scenario, timeline=timeline, abort=(), resolved=_reduced_document(plan.scenario, raw_steps)
-        ),
+        scenario=replace(plan.scenario, timeline=timeline, abort=(), resolved=document),
         occurrences=tuple(occurrence for occurrence in plan.occurrences if occurrence.step in kept_steps),
         withdrawn=frozenset(name for name in plan.withdrawn if _step_name(name) in kept_steps),
     )

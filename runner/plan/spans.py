@@ -78,7 +78,11 @@ def order_units(units: Sequence[Unit], order: str, rng: random.Random) -> tuple[
 
 
 def group_units(units: Sequence[Unit], participants: Participants) -> dict[Unit, list[Unit]]:
-    """Group the nodes of one participant, or the links between two, under the first of them."""
+    """Group the nodes or links (``units``) that must be faulted together, keyed by each group's first one.
+
+    The nodes of one participant belong together, and so do the links from one participant to another. For
+    example, if v1 and its sentry s1 are a participant, [v1, s1, v2] gives {v1: [v1, s1], v2: [v2]}.
+    """
     groups: dict[Unit, list[Unit]] = {}
     for unit in units:
         group_key: Unit
@@ -120,11 +124,13 @@ def schedule_spans(timing: Timing, units: Sequence[Unit]) -> SpanSchedule:
 
 
 def schedule_own_spans(timing: Timing, moments: Sequence[tuple[Unit, float, float | None]]) -> SpanSchedule:
-    """Compute the spans of a fault that has its own schedule, such as churn.
+    """Place a fault that has its own schedule, such as churn, on the timeline.
 
-    ``moments`` holds (unit, start, end) in seconds since the occurrence's start. An end of None outlasts the
-    occurrence. An early heal drops the later times, except those at the planned end, which move to the actual
-    end.
+    ``moments`` holds (node or link, start, end), in seconds since the occurrence's start. An end of None
+    means that the effect outlasts the occurrence.
+
+    If the fault is healed early, the times after the heal are dropped. The exception is a time at the planned
+    end, which moves to the time of the heal.
     """
     start = timing.start_s
     duration_s = _actual_duration(timing)
@@ -142,10 +148,11 @@ def schedule_own_spans(timing: Timing, moments: Sequence[tuple[Unit, float, floa
 
 
 def _clamp_offset(offset_s: float | None, duration_s: float | None, planned_s: float | None) -> float | None:
-    """Adjust a time offset within a fault that may have been healed early; None if it is dropped.
+    """Return when something that is scheduled ``offset_s`` into a fault really happens; None if never.
 
-    ``duration_s`` is the fault's actual duration, and ``planned_s`` the planned one. An offset at or after
-    the planned end moves to the actual end, and one between the two ends is dropped.
+    The fault was to last ``planned_s``, but an early heal may have shortened it to ``duration_s``. For
+    example, take a fault of 60 s that is healed after 20 s. An offset of 10 stays 10. An offset of 40 is
+    dropped. An offset of 60 or more belongs to the fault's end, and so becomes 20.
     """
     if offset_s is None or duration_s is None or offset_s <= duration_s:
         return offset_s
@@ -204,7 +211,11 @@ def _gradual_spans(timing: Timing, units: Sequence[Unit], duration_s: float | No
 
 
 def _spread_times(spread: UnitSpread | None, units: Sequence[Unit], start: float) -> dict[Unit, float]:
-    """Spread the units evenly over the period from ``start``; without a spread, all get ``start``."""
+    """Return the time at which each node or link changes in a gradual onset or heal.
+
+    The changes are evenly spaced, in the order of ``spread``. For example, three nodes over 10 s change 0, 5
+    and 10 s after ``start``. Without a spread, all ``units`` change at ``start``.
+    """
     if spread is None:
         return dict.fromkeys(units, round_time(start))
     order = spread.order
@@ -229,7 +240,12 @@ def _merge_spans(intervals: Sequence[tuple[float, float | None, Unit]]) -> tuple
 
 
 def _rolling_spans(timing: Timing, units: Sequence[Unit]) -> SpanSchedule:
-    """Lay out one span per batch whose start is known; the remaining batches are pending."""
+    """Schedule a rolling fault, which affects its nodes or links (``units``) one batch after another.
+
+    Each batch gets one span. With ``roll_every_s``, the batches start at that fixed interval. Otherwise the
+    run decides when each further batch starts. A batch whose start is not decided yet gets no span, and is
+    returned as ``pending``.
+    """
     size = timing.roll_batch
     batches = [tuple(units[i : i + size]) for i in range(0, len(units), size)]
     if timing.roll_every_s is not None:
@@ -249,8 +265,8 @@ def _rolling_spans(timing: Timing, units: Sequence[Unit]) -> SpanSchedule:
             end = timing.stop_s if end is None else min(end, timing.stop_s)
         spans.append(Span(start, end, frozenset(batch)))
     ends = [span.end_s for span in spans if span.end_s is not None]
-    # The occurrence ends with its last span, and never if any span has no end.
-    end_s = max(ends, default=timing.start_s) if len(ends) == len(spans) else None
+    all_spans_end = len(ends) == len(spans)
+    end_s = max(ends, default=timing.start_s) if all_spans_end else None
     return SpanSchedule(tuple(spans), end_s, heals_s=end_s, pending=pending)
 
 

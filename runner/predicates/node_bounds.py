@@ -20,10 +20,13 @@ COMPUTED_FACTS = ("degree", "lag", "finality_age", *DEPTHS, "restarts")
 
 
 def examine_fact(view: View, node: str, bound: Bound) -> tuple[NodeEvidence, float]:
-    """Compare a node's latest value with a bound; return the outcome and the distance from the bound.
+    """Compare a node's latest value with a bound. Return ((outcome, description), distance from the bound).
 
-    A computed ``lag`` or ``fork_depth`` depends on the other nodes. While one of them is unobserved, the
-    value is only a lower bound, and the outcome is a gap if a greater value would change it.
+    A computed ``lag`` or ``fork_depth`` depends on the other nodes. While one of them is unobserved, the true
+    value may be greater than the computed one. If that could change the outcome, the outcome is a gap.
+
+    For example, with a computed lag of 1, ``lag <= 2`` is a gap, because the unobserved node may be far
+    ahead. With a computed lag of 5, it fails in any case.
     """
     view = view.of_layer(node)  # only the nodes whose heights are comparable with this node's
     result, value = _examine_observed(view, node, bound)
@@ -34,8 +37,8 @@ def examine_fact(view: View, node: str, bound: Bound) -> tuple[NodeEvidence, flo
     _, some_height_is_unobserved = view.top_height
     if not some_height_is_unobserved:
         return result
-    # The true value may be greater. The outcome can change only at the bound's own value or beyond it, so
-    # test just that value and infinity.
+    # To see whether a greater value changes the outcome, it is enough to try the bound's own value and
+    # infinity.
     possible_values = (
         possible for possible in (bound.value, inf) if isinstance(possible, int | float) and possible > value
     )
@@ -51,9 +54,10 @@ def _outcome_of(view: View, bound: Bound, value: float) -> Observed:
 
 
 def _examine_observed(view: View, node: str, bound: Bound) -> tuple[tuple[NodeEvidence, float], Any]:
-    """Compare a node's fact with a bound, ignoring that unobserved nodes could change a computed value.
+    """Compare a node's fact with a bound, using only what was observed.
 
-    Return the result, as ((outcome, description), distance from the bound), and the compared value.
+    Return (result, the value that was compared). The result is ((outcome, description), distance from the
+    bound). An unobserved node could change a computed value such as ``lag``; the caller must allow for that.
     """
     # A reorg or fork depth that the node does not report itself is computed, as a range of possible values.
     is_computed_depth = bound.fact in DEPTHS and view.fact(node, bound.fact) is None
@@ -74,27 +78,28 @@ def _depth(view: View, node: str, fact: str) -> Depth | None:
     if ledger is None or view.fact(node, "head") is None:
         return None
     depth = view.memory.reorgs.depth(node, view.since, view.now.t, view.sample_s)
-    # The fork depth is the deepest of the node's own reorgs, a known fork, and a fork that cannot be ruled
-    # out.
     if fact == "fork_depth":
-        possible = view.possible_fork_depths.get(node, Depth())
-        depth = deepest(depth, ledger.fork_depth(node, view.running()), possible)
-    # The greatest depth is derived from unchanged blocks, which only journals of versions with a final audit
-    # record. For an older journal, return the least depth as both limits.
-    journals_unchanged_blocks = view.memory.has_final_audit
-    return depth if journals_unchanged_blocks else Depth(depth.least, depth.least)
+        # Besides the node's own reorgs, this covers its forks from the other nodes.
+        possible_fork = view.possible_fork_depths.get(node, Depth())  # one that cannot be ruled out
+        known_fork = ledger.fork_depth(node, view.running())
+        depth = deepest(depth, known_fork, possible_fork)
+    # The greatest possible depth is known only from blocks that were read again and had not changed. Journals
+    # of versions without a final audit do not record those, so only their least depth is usable.
+    records_unchanged_blocks = view.memory.has_final_audit
+    return depth if records_unchanged_blocks else Depth(depth.least, depth.least)
 
 
 def _examine_depth(view: View, bound: Bound, depth: Depth) -> tuple[NodeEvidence, float]:
-    """Compare a range of possible reorg or fork depths with a bound.
+    """Compare a reorg or fork depth that is only known as a range with a bound.
 
-    The outcome is known only if it is the same for the whole range. Otherwise it is pending while queries can
-    still narrow the range, and a gap after that or once the window has closed.
+    Return ((outcome, description), distance from the bound). For example, a depth between 1 and 4 meets ``<=
+    5`` and fails ``<= 0``, but leaves ``<= 2`` undecided. An undecided outcome is pending while queries can
+    still narrow the range, and otherwise a gap.
     """
     result = examine_value(view, bound, depth.least)
     (outcome, _description), _distance = result
-    # ``outcome`` is that of the least depth. A greater depth can change it only at the bound's own value or
-    # at the end of the range, so test just those two.
+    # To see whether a greater depth changes that outcome, it is enough to try the bound's own value and the
+    # end of the range.
     possible_depths = (
         possible
         for possible in (bound.value, depth.most)
@@ -108,10 +113,11 @@ def _examine_depth(view: View, bound: Bound, depth: Depth) -> tuple[NodeEvidence
 
 
 def compared_value(view: View, node: str, bound: Bound) -> Any:
-    """Return the node's value to compare with a bound.
+    """Return the value of a node's fact in the form that ``bound`` tests, or None if it is unknown.
 
-    A bound without an operator, such as ``leader``, tests whether a fact is true. If that fact's value is the
-    name of a node, return whether it names this node.
+    Usually this is just the fact's value. But a bound without an operator, such as ``leader``, needs True or
+    False, while the fact may hold the name of a node. For example, if the nodes report ``leader: n2``, the
+    result is True for n2 and False for the others.
     """
     value = value_of(view, node, bound.fact)
     if bound.op is not None or isinstance(value, bool):
@@ -122,8 +128,9 @@ def compared_value(view: View, node: str, bound: Bound) -> Any:
         return None
     if value == "":  # the fact names no node, as when there is no leader
         return False
-    is_named_by_node = view.names(bound.fact)  # empty if the fact names no node
-    return is_named_by_node.get(node, value)
+    # Node → whether the fact names it. This is empty if the fact's values are not names of nodes.
+    is_named = view.names(bound.fact)
+    return is_named.get(node, value)
 
 
 def _reports_anything(node: NodeView) -> bool:
@@ -132,7 +139,15 @@ def _reports_anything(node: NodeView) -> bool:
 
 
 def value_of(view: View, node: str, fact: str) -> Any:
-    """Return a node's reported value, otherwise the computed value, otherwise None."""
+    """Return the current value of a node's fact, or None if it is unknown.
+
+    A value that the node reports always wins. If there is none, these facts are computed:
+
+    - ``restarts``: how often the node has restarted since the timeline began.
+    - ``reorg_depth`` and ``fork_depth``: the least depth that the observed blocks prove.
+    - ``finality_age``: the seconds since the node's finalized block last changed.
+    - ``lag``: how far the node's height is behind that of the highest node.
+    """
     reported = view.fact(node, fact)
     if reported is not None or fact not in COMPUTED_FACTS:
         return reported
@@ -143,9 +158,8 @@ def value_of(view: View, node: str, fact: str) -> Any:
         return sum(restarted_at >= timeline_start for restarted_at in memory.restarts.get(node, ()))
     if fact in DEPTHS:
         return depth.least if (depth := _depth(view, node, fact)) else None
-    # The time since the finalized block last changed. A fact in the units of ``head``, such as
-    # ``finalized_slot``, is preferred.
     if fact == "finality_age":
+        # Prefer a fact in the units of ``head``, such as ``finalized_slot``.
         for finalized_fact in (memory.layers.of(node).in_head_units("finalized"), "finalized"):
             if memory.number(finalized_fact, node, t) is not None:
                 return t - memory.series(finalized_fact)[node].unchanged_since()

@@ -11,13 +11,14 @@ from runner.workload.history import WorkloadHistories
 
 
 def recoveries(loads: WorkloadHistories, node: str, reads: Sequence[float]) -> list[Span]:
-    """Return the extra periods in which a node need not serve reads, because it was still recovering.
+    """Return the periods in which a node served no reads, but is excused because it was still recovering.
 
-    ``loads.excused`` has the periods in which a node need not serve anyway: each fault, and a start-up grace
-    after it. An extra period runs from the end of a grace to the node's next read or next excused period. It
-    counts only if it ends by the recovery deadline, and the node does serve again.
+    A node is always excused during a fault, and for a start-up grace after it (``loads.excused``). A slow
+    node may need longer. That extra time is excused too, if it ends by the recovery deadline and the node
+    does serve again. ``reads`` has the sorted times of the reads that the node served.
 
-    ``reads`` has the sorted times of the reads that the node served.
+    For example, if the grace ends at 20 s and the next read is at 26 s, the period is (20, 26). If the
+    deadline was at 25 s, there is no such period.
     """
     intervals: list[Span] = []
     excused = loads.excused.get(node, ())
@@ -38,9 +39,10 @@ def recoveries(loads: WorkloadHistories, node: str, reads: Sequence[float]) -> l
 
 
 def recovery_caveats(spans: Mapping[str, Sequence[Span]]) -> list[str]:
-    """Return a caveat that names the nodes that were allowed extra time to serve reads again, if any were.
+    """Return a caveat that names the nodes that were slow to serve reads after a fault, if any were.
 
-    ``spans`` maps each node to those periods. Each begins when the start-up grace after a fault ends.
+    After a fault, every node has ``STARTUP_GRACE_S`` seconds in which it need not serve reads. ``spans`` maps
+    each node to the extra periods that it was allowed after such a grace.
     """
     slow = [node for node, node_spans in spans.items() if node_spans]
     if not slow:

@@ -27,7 +27,10 @@ def graph_needs(graph: str | None) -> Needs:
 
 
 def missing_lists(view: View, graph: str) -> Mapping[str, NodeEvidence]:
-    """Return the running nodes without a current peer list, and why."""
+    """Return the running nodes that have no current peer list for ``graph``, each as (outcome, reason).
+
+    A node lacks one if it was not observed recently, or if its response had no usable list.
+    """
     reported = view.now.reported.get(graph, _NO_REPORTS)
     unobserved = observations.unobserved(view, (list_fact(graph),))
     absent = f"reports no peer list for the graph '{graph}'"
@@ -49,10 +52,14 @@ def current_graph(view: View, graph: str) -> ReportedGraph:
 
 
 def at_both_ends(view: View, graph: str, examine: Callable[[View], Evidence]) -> Evidence:
-    """Examine a graph with and without the edges that only one end lists, and return the worse result.
+    """Run the check ``examine`` on a graph, allowing for connections that only one of their ends reports.
 
-    Such an edge neither connects the two nodes nor shows that they have parted. This applies only to a
-    reported graph whose peers listed each other in the baseline; any other is examined once.
+    For example, n1 lists n2 as a peer, but n2 does not list n1. This proves neither that they are connected
+    nor that they have parted. So the check runs once with such edges and once without, and the worse result
+    counts.
+
+    This applies only if the graph comes from peer lists, and the peers listed each other before the faults.
+    Any other graph is examined once.
     """
     evidence = examine(view)
     baseline = graph_baseline(view) if graph in view.now.reported else None
@@ -61,6 +68,7 @@ def at_both_ends(view: View, graph: str, examine: Callable[[View], Evidence]) ->
     one_sided = _one_sided(view, graph)
     if not one_sided:
         return evidence
+    # Examine a copy of the snapshot from which the one-sided edges are removed.
     reported = view.now.reported[graph]
     lists = {node: peers.difference(one_sided.get(node, ())) for node, peers in reported.lists.items()}
     mutual_snapshot = replace(
@@ -74,12 +82,14 @@ def at_both_ends(view: View, graph: str, examine: Callable[[View], Evidence]) ->
 
 
 def _one_sided(view: View, graph: str) -> dict[str, list[str]]:
-    """Return, by node, the peers that it lists although their own current lists omit it.
+    """Return, for each node, the peers that it lists although they do not list it in return.
 
-    Two lists are polled at different times, so such a pair counts only once it has lasted longer than a
-    polling interval plus the time resolution. In ``after``, it counts at once.
+    Two nodes are polled at different times, so their lists can disagree briefly without any fault. A pair
+    therefore counts only once it has disagreed for longer than a polling interval plus the time resolution.
+    In an ``after`` window, it counts at once.
     """
-    current, one_sided = current_graph(view, graph), dict[str, list[str]]()
+    current = current_graph(view, graph)
+    one_sided: dict[str, list[str]] = {}
     poll_s = view.memory.visibility.poll_interval_s(list_fact(graph))
     for (node, peer), since in current.one_sided.items():
         is_lasting = view.phase == "after" or exceeds_resolution(view.now.t - since - poll_s, view.sample_s)
@@ -103,18 +113,21 @@ def within_coverage(
     local: bool = False,
     stable: Observed | None = None,
 ) -> Evidence:
-    """Mark node results as unknown if a missing peer list could change them.
+    """Return the result of a graph check, with every outcome that a missing peer list could change unknown.
 
-    ``evidence`` was derived for the ``targets`` from the peer lists that make up ``graph``. Set ``local`` if
-    a node's outcome depends only on its own edges. ``stable`` is an outcome that more edges cannot change, so
-    it stands whatever is missing.
+    ``evidence`` is the check's result for the ``targets``. It was computed from the peer lists that are
+    available. A node without a list may have edges that the check did not see, so the result may be wrong.
+
+    Two arguments let more outcomes stand. Set ``local`` if a node's outcome depends only on its own edges.
+    Set ``stable`` to an outcome that additional edges cannot change. For example, "has at least 3 peers"
+    stays true with more edges.
     """
     # A graph that Seatrial observes itself does not depend on peer lists.
     missing = {} if graph in OBSERVED_GRAPHS or not targets else missing_lists(view, graph)
     if not missing:
         return evidence
-    # If peers list each other (``is_mutual``), only an edge between two nodes without a list can be hidden.
-    # No such edge exists if just one list is missing, and none touches a node that has its own list.
+    # If peers list each other (``is_mutual``), an edge is hidden only if both of its ends lack a list. So
+    # with just one missing list, no edge is hidden. And no edge of a node that has a list is ever hidden.
     known_edges_suffice = (local or len(missing) == 1) and current_graph(view, graph).is_mutual
     pending = all(outcome is Observed.PENDING for outcome, _ in missing.values())
     unknown_outcome = Observed.PENDING if pending else Observed.GAP

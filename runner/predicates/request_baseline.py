@@ -16,13 +16,15 @@ _WEIGHT_SCALE = 10**18
 
 
 def measure_baseline(load: WorkloadHistory, recipients: list[str], start: float, end: float) -> Baseline:
-    """Return the outcomes of the requests between two times, for use as a baseline.
+    """Measure how the ``recipients`` served requests from ``start`` until the first fault at ``end``.
 
-    Periods in which the load generator was late or short of CPU are left out. If too few requests remain, all
-    are used, and the baseline is marked ``busy`` if that adds any.
+    Periods in which the load generator was late or short of CPU would distort this baseline, so they are left
+    out. If that leaves too few requests, or no acknowledged one, all requests are used instead. The baseline
+    is then marked ``busy`` if it includes requests from such periods.
     """
     median_ms = tally((load.streams[node], start, end) for node in recipients).median_ms or 0.0
-    # Drop the last requests, which were still in flight when the first fault began, but keep enough others.
+    # The fault may have hit the requests that were still in flight. So end two median latencies earlier, but
+    # not so early that too few requests remain.
     in_flight_from = end - 2 * median_ms / 1000
     earliest_end = start + recent_s(load, len(recipients))
     end = min(end, max(in_flight_from, earliest_end))
@@ -57,10 +59,12 @@ class ExpectedService:
 
 
 def expected_service(baseline: Baseline, recent_by_node: Mapping[str, Tally]) -> ExpectedService | None:
-    """Return the outcomes and latencies that the recent requests would have had before the first fault.
+    """Return how well the recent requests would have been served before the first fault.
 
-    Nodes may differ, as a leader does from its followers, so each node's baseline is weighted by the number
-    of recent requests. Return None if these cannot be compared yet.
+    Nodes may differ, as a leader does from its followers. So each node's baseline is weighted by its number
+    of recent requests. For example, if requests now go only to slow followers, slow responses are expected.
+
+    Return None if the recent requests cannot be compared with the baseline yet.
     """
     if not baseline.by_node:
         return ExpectedService()
@@ -69,8 +73,11 @@ def expected_service(baseline: Baseline, recent_by_node: Mapping[str, Tally]) ->
     serving = {node: requests for node, requests in measured.items() if requests.acknowledged}
     # Recently: the nodes for which a request was due.
     requested = {node: requests for node, requests in recent_by_node.items() if requests.due}
-    # If only some nodes accept requests, a node without a recent request may be one of those.
-    if len(serving) < len(measured) and len(requested) < len(recent_by_node):
+    # If only some nodes serve, as when only the leader accepts writes, wait until every node has had a
+    # request. Otherwise the one node that serves now may not have been asked.
+    only_some_nodes_serve = len(serving) < len(measured)
+    some_node_had_no_request = len(requested) < len(recent_by_node)
+    if only_some_nodes_serve and some_node_had_no_request:
         return None
     responding = {node: requests for node, requests in requested.items() if requests.acknowledged}
     # A node without a baseline of its own, such as a late joiner, is compared with the average node.
@@ -92,20 +99,23 @@ def expected_service(baseline: Baseline, recent_by_node: Mapping[str, Tally]) ->
 def _paired_total(
     nodes: list[tuple[Tally, Tally]], *, rank: Callable[[Tally], float], size: Callable[[Tally], int]
 ) -> Tally:
-    """Add up the nodes' baselines, each scaled to the ``size`` of one node's recent requests.
+    """Add up the nodes' baselines, weighted so that the total is comparable with the recent requests.
 
-    ``nodes`` holds (baseline, recent requests) for each node. The leader's role can move to another node, so
-    the two are paired in order of ``rank``: the best node before with the best node now.
+    ``nodes`` holds (baseline, recent requests) for each node. Each baseline is scaled to the ``size`` of the
+    recent requests that it is paired with.
+
+    A baseline is not always paired with its own node, because roles can move. For example, if the fast leader
+    was n1 and is now n2, then n2 must be compared with the baseline of n1. So both lists are sorted by
+    ``rank``, which pairs the best node before with the best node now.
     """
     nodes = sorted(nodes, key=lambda node: rank(node[0]))
     baselines = [baseline for baseline, _ in nodes]
     recents = sorted((recent for _, recent in nodes), key=rank)  # a tie keeps a node with its own baseline
-    return _weighted_total(
-        [
-            (baseline, _WEIGHT_SCALE * size(recent) // size(baseline))
-            for baseline, recent in zip(baselines, recents, strict=True)
-        ]
-    )
+    weighted_baselines = [
+        (baseline, _WEIGHT_SCALE * size(recent) // size(baseline))
+        for baseline, recent in zip(baselines, recents, strict=True)
+    ]
+    return _weighted_total(weighted_baselines)
 
 
 def total(tallies: Iterable[Tally]) -> Tally:

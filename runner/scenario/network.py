@@ -106,6 +106,7 @@ def read_network(raw: Any, loc: Loc, context: Context) -> ParsedNetwork:
     groups, all_members_known = read_groups(raw.get("nodes"), (*loc, "nodes"), read_one_group, context)
     groups = read_participants(raw, loc, groups, context)
 
+    # Read the other sections. Each reader reports its own problems, so that the user sees all at once.
     units = _read_units(raw.get("units"), (*loc, "units"), groups, context)
     observe, facts = _read_observers(raw.get("observe"), (*loc, "observe"), groups, driver, context)
     setup = read_setup(raw.get("setup"), (*loc, "setup"), context)
@@ -119,6 +120,7 @@ def read_network(raw: Any, loc: Loc, context: Context) -> ParsedNetwork:
     if group_model is not None:
         discovery.check_groups(groups, context)
 
+    # Build the network. ``complete`` means that the scenario itself names all nodes, without discovery.
     complete = driver in DRIVERS and all_members_known and bool(groups)
     will_be_discovered = group_model is not None and bool(groups)
     all_groups_are_valid = all(group.validated is not None for group in groups)
@@ -292,11 +294,14 @@ def _default_ports(groups: tuple[ParsedGroup, ...]) -> dict[str, int]:
 def _read_observers(
     raw: Any, loc: Loc, groups: tuple[ParsedGroup, ...], driver: str | None, context: Context
 ) -> tuple[tuple[Observe, ...] | None, frozenset[str] | None]:
-    """Parse ``observe`` (``raw``); return its queries and the names of all facts that the nodes provide.
+    """Parse the network's ``observe`` (``raw``). Return (its queries, the names of all available facts).
 
-    The facts include those of the groups' own queries and, if ``observe`` is absent, of the devnet's built-in
-    observer. Without any of these, only the facts that the kernel shows are available. Both results are None
-    if ``observe`` is invalid, and the facts are None if they depend on an unknown driver.
+    Facts come from three sources: these queries, each group's own ``observe``, and the built-in observer of
+    devnet nodes. The built-in observer applies only if the network has no ``observe``. Without any source,
+    only the facts that the kernel shows are available.
+
+    If ``observe`` is invalid, both results are None. If there is no source and the driver is unknown, the
+    facts are None.
     """
     ports = _default_ports(groups)
     queries = () if raw is None else read_observe(raw, loc, ports, context)

@@ -15,10 +15,14 @@ _ACKNOWLEDGED = bytes(code >= ACKNOWLEDGED for code in range(256))
 
 
 def inclusion(load: WorkloadHistory, within_s: float) -> Inclusion:
-    """Count the writes included in a block within ``within_s`` of their scheduled time, and cache that.
+    """Count the writes that were included in a block within ``within_s`` of their scheduled time.
 
-    The result has four cumulative counts for each second since the workload's start: writes that were
-    acknowledged, certainly included in time, possibly included in time, and without a recorded response.
+    Blocks are polled, so the time of inclusion is not exact. The result therefore has four counts: the writes
+    that were acknowledged, certainly included in time, possibly included in time, and without a recorded
+    response.
+
+    Each count is a running total for every second since the workload's start, so the count for any period is
+    a difference of two entries. The result is cached in ``load.included``.
     """
     if within_s not in load.included:
         seconds = int(load.stopped - load.started_at) + 1
@@ -32,14 +36,14 @@ def inclusion(load: WorkloadHistory, within_s: float) -> Inclusion:
 
 
 def _count_stream(load: WorkloadHistory, stream: Stream, within_s: float, columns: list[list[int]]) -> None:
-    """Add one stream's writes to the four per-second columns of an ``Inclusion``.
+    """Count the writes that were sent to one node (``stream``), and add them to the per-second ``columns``.
 
-    The columns count the writes that were acknowledged, certainly included in time, possibly included in
+    The four columns count the writes that were acknowledged, certainly included in time, possibly included in
     time, and without a recorded response. A write's deadline is ``within_s`` after its scheduled time.
 
-    A write's block appeared after it was last absent (``absent_ms``), and before it was first seen
-    (``seen_ms``). The write was certainly in time if the block was seen by the deadline, and possibly in time
-    if the block was last absent by then.
+    Polling shows only that a write's block appeared between two times: when it was last absent
+    (``absent_ms``) and when it was first seen (``seen_ms``). For example, take a block that was absent at 4 s
+    and seen at 6 s. It certainly meets a deadline at 7 s, possibly meets one at 5 s, and misses one at 3 s.
     """
     seen_ms = _padded(load.block_seen_ms.get(stream.number, array("I")), stream.sent)
     absent_ms = _padded(load.block_absent_ms.get(stream.number, array("I")), stream.sent)
@@ -56,9 +60,12 @@ def _count_stream(load: WorkloadHistory, stream: Stream, within_s: float, column
         first_deadline_ms = (stream.due(first) - load.started_at + within_s) * 1000
         interval_ms = stream.every * 1000
 
-        # Iterators keep these loops in C: ``count`` yields each write's deadline, and ``compress`` keeps the
-        # acknowledged writes. A write that was never found has the time 0, which precedes every deadline.
-        not_found = sum(compress(map((0).__eq__, seen_slice_ms), is_acknowledged))
+        # For speed, these loops are iterators. Each ``map`` yields True or False for every write, and
+        # ``sum(compress(...))`` counts the True ones among the acknowledged writes.
+        # A write that was never found has the time 0, so it would wrongly pass as seen in time.
+        was_never_seen = map((0).__eq__, seen_slice_ms)
+        not_found = sum(compress(was_never_seen, is_acknowledged))
+        # ``count`` yields the deadline of each write, and ``le`` tests "time <= deadline".
         seen_by_deadline = map(le, seen_slice_ms, count(first_deadline_ms, interval_ms))
         certain = sum(compress(seen_by_deadline, is_acknowledged)) - not_found
         last_absent_by_deadline = map(le, absent_ms[first:stop], count(first_deadline_ms, interval_ms))
@@ -78,7 +85,11 @@ def _padded(times_ms: array[int], length: int) -> array[int]:
 
 
 def _completed_read_back_end(load: WorkloadHistory) -> float | None:
-    """Return until when the nodes were searched for the writes, or None if no read-back was completed."""
+    """Return the time up to which the read-back would have found a write, or None if it never completed.
+
+    The read-back searches the nodes for the acknowledged writes after the workload has stopped. A write that
+    it did not find is known to be missing only up to this time.
+    """
     if not any(result is True for result in (load.read_back or {}).values()):
         return None
     if not load.has_final_audit:

@@ -81,7 +81,8 @@ class TracerService:
     def _set(self, node: str, node_state: ClockedNode, skew: Line | None) -> dict[str, Any]:
         """Apply a clock skew to a node and return the reply for the client. None restores its clocks.
 
-        Processes that are already traced are updated first. New ones are then attached until no more appear.
+        First update the processes that are already traced. Then attach to the node's other processes. These
+        may fork meanwhile, so search again until no new process appears, for at most ``_ROUNDS`` rounds.
         """
         if skew is None:
             return self._release(node_state)
@@ -90,9 +91,9 @@ class TracerService:
                 f"{node} shares the agent's own network namespace, so its processes cannot be identified"
             )
         traced_node, tracer = self._traced_node(node_state, skew)
-        problems = tracer.call(
-            partial(_for_each_pid, traced_node.processes, partial(traced_node.update, line=skew))
-        )
+        # All ptrace calls for a node must be made by its tracer thread, through ``tracer.call``.
+        update_skew = partial(traced_node.update, line=skew)
+        problems = tracer.call(partial(_for_each_pid, traced_node.processes, update_skew))
         for attempt in range(_ROUNDS):
             # The first round may reuse a recent scan of /proc, so only a later one can end the search.
             processes = self._processes(node_state, lately=attempt == 0)
@@ -125,15 +126,20 @@ class TracerService:
         return self._build_reply(traced_node, line, problems, only=pid)
 
     def measure(self, node: str, inode: int, pids: Iterable[int] | None = None) -> list[dict[str, Any]]:
-        """Measure the current clock offset of each process of the node.
+        """Measure the current clock offset of each process of the node, and return one row per process.
 
-        The processes are the traced ones, plus ``pids`` or else those in the network namespace ``inode``. A
-        ``pids`` of None and an ``inode`` of 0 default to the values last set for the node.
+        The processes that are being traced are always measured. The node's other processes are given by
+        ``pids``, or else are those in the network namespace ``inode``. If ``pids`` is None or ``inode`` is 0,
+        the value that was last set for the node is used.
         """
         tracked = self._nodes.get(node, ClockedNode())
         traced_node = tracked.traced_node
-        selection = ClockedNode(inode or tracked.inode, frozenset(pids) if pids is not None else tracked.pids)
-        node_pids = sorted({*self._processes(selection), *(traced_node.processes if traced_node else ())})
+        given_pids = frozenset(pids) if pids is not None else tracked.pids
+        # A temporary node, so that these arguments do not change the stored one.
+        selection = ClockedNode(inode or tracked.inode, given_pids)
+        member_pids = self._processes(selection)
+        traced_pids = traced_node.processes if traced_node else ()
+        node_pids = sorted({*member_pids, *traced_pids})
         return self._measure_with_retry(node_pids, traced_node.skew if traced_node else None)
 
     def close(self) -> dict[str, Any]:
@@ -167,25 +173,17 @@ class TracerService:
                 node.tracer.call(partial(node.traced_node.handle_status, tid, status))
 
     def _owner(self, tid: int) -> ClockedNode | None:
-        """Return the node whose tracer thread traces ``tid``, or None.
-
-        A node's ``traced_node`` holds the threads that it is known to trace.
-        """
+        """Return the node to which the traced thread ``tid`` belongs, or None."""
         for node in self._nodes.values():
             if node.traced_node and node.traced_node.traces(tid):
                 return node
-        # A thread that was attached automatically is not registered yet, so ask the kernel who traces it.
+        # The kernel attaches new threads and children automatically, before they are registered here. Each
+        # node has its own tracer thread, so ask the kernel which one traces this thread.
         tracer_tid = status_field(tid, "TracerPid")
-        return next(
-            (
-                candidate
-                for candidate in self._nodes.values()
-                if candidate.tracer and str(candidate.tracer.tid) == tracer_tid
-            ),
-            None,
-        )
-
-    # -- internals
+        for node in self._nodes.values():
+            if node.tracer and str(node.tracer.tid) == tracer_tid:
+                return node
+        return None
 
     def _traced_node(self, node_state: ClockedNode, skew: Line) -> tuple[TracedNode, Tracer]:
         """Return the node's traced processes and its tracer thread, creating both on first use.
@@ -225,7 +223,12 @@ class TracerService:
     def _build_reply(
         self, traced_node: TracedNode, skew: Line, problems: dict[int, str], only: int | None = None
     ) -> dict[str, Any]:
-        """Measure the traced processes (or just the pid ``only``) and build the reply, with any problems."""
+        """Build the reply after a skew was applied, with each process's measured and expected offset.
+
+        The reply covers all traced processes, or just the pid ``only``. ``problems`` has the errors so far,
+        by pid. It is extended with the processes that the skew cannot affect, and those that could not be
+        patched.
+        """
         pids = [traced_pid for traced_pid in traced_node.processes if only in (None, traced_pid)]
         rows = self._measure_with_retry(pids, skew)
         measured_rows = [row for row in rows if row["offset_ns"] is not None]
@@ -294,9 +297,11 @@ class TracerService:
         return row
 
     def _release(self, node_state: ClockedNode) -> dict[str, Any]:
-        """Restore the clocks of all the node's processes, stop tracing them, and verify their vDSOs.
+        """End a node's clock skew: restore the clocks of all its processes, and stop tracing them.
 
-        Returns the reply for the client, in which ``restored`` is true if there were no problems.
+        The skew is a patch to each process's vDSO, the kernel code through which it reads the clock. So
+        finally check that each vDSO is the original again. Return the reply for the client, in which
+        ``restored`` is true if there were no problems.
         """
         handled_pids, problems = self._restore_all(node_state)
         if node_state.traced_node and node_state.tracer:

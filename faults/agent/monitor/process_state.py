@@ -67,24 +67,26 @@ _NO_PROCESSES = ProcessSummary(NONE, None)
 
 
 def summarize_processes(nodes: Iterable[WatchedNode], own_inode: int) -> dict[str, ProcessSummary]:
-    """Return the current process summary of each node.
+    """Return, for each node, whether its processes are running and when the oldest one started.
 
-    ``own_inode`` is the inode of the monitor process's own namespace, which never identifies a node.
+    A node's processes are found in one of three ways:
+
+    - If the node has a cgroup (``group``), they are the members of that cgroup.
+    - If it is in a ``shared`` network namespace, they are the PIDs that the agent has listed.
+    - Otherwise they are all processes in its network namespace. That works only if no other node uses the
+      namespace, and it is not the monitor process's own (``own_inode``). If not, the node is left out.
     """
     nodes = list(nodes)
     inodes = {node.name: node.identity[1] for node in nodes}  # of their network namespaces
-    shared_inodes = {
-        namespace for namespace, count in collections.Counter(inodes.values()).items() if count > 1
-    } | {own_inode}
-    # A node with a private namespace and no cgroup (``group``) owns every process in that namespace. These
-    # summaries are keyed by the namespace's inode. They start empty, and the scan of /proc fills them in.
+    node_count_by_inode = collections.Counter(inodes.values())
+    shared_inodes = {inode for inode, count in node_count_by_inode.items() if count > 1} | {own_inode}
+    # Start with an empty summary for each private namespace. The scan of /proc fills them in.
     summaries = {
         inodes[node.name]: _NO_PROCESSES
         for node in nodes
         if not node.group and inodes[node.name] not in shared_inodes
     }
     _scan_processes(summaries)
-    # The other nodes are identified by their cgroup, or by the PIDs that the agent has listed.
     by_cgroup_or_pids = {
         node.name: _summarize_cgroup(node) if node.group else _summarize_listed(node)
         for node in nodes
@@ -99,19 +101,27 @@ def summarize_processes(nodes: Iterable[WatchedNode], own_inode: int) -> dict[st
 
 
 def _scan_processes(summaries: dict[int, ProcessSummary]) -> None:
-    """Add each process in /proc to the summary of its namespace (by inode), and prune the caches."""
+    """Add every process in /proc to the summary of its network namespace, updating ``summaries`` in place.
+
+    ``summaries`` is keyed by the namespace's inode. Processes in other namespaces are ignored.
+
+    This runs for every sample, so it must be cheap. Once a process is known to belong to a node, its
+    namespace is cached for a short time, and its stat file is kept open (``_cached_stats``).
+    """
     all_pids = [name for name in os.listdir("/proc") if name.isdecimal()] if summaries else []
     now = time.monotonic()
     for name in all_pids:
         try:
-            # Fast path: the process's namespace is cached, and its stat file is still open.
-            if (cached := _cached_stats.get(name)) is not None:
+            # Fast path: read the stat file that is still open.
+            cached = _cached_stats.get(name)
+            if cached is not None:
                 if now < cached.until and cached.inode in summaries:
                     with contextlib.suppress(ProcessLookupError):  # the PID was reused
                         stat = os.pread(cached.file, _MAX_STAT_BYTES, 0)
                         summaries[cached.inode], _ = _add_stat(summaries[cached.inode], stat)
                         continue
                 _close_cached(name)
+            # Slow path: look up the namespace, and open the stat file.
             inode = os.stat(f"/proc/{name}/ns/net").st_ino
             if inode not in summaries:
                 continue
@@ -153,7 +163,11 @@ def known_processes(nodes: Iterable[WatchedNode]) -> dict[str, list[int]]:
 
 
 def _summarize_listed(node: WatchedNode) -> ProcessSummary:
-    """Summarize a node in a shared namespace: the processes that the agent has named, until they exit."""
+    """Summarize the processes of a node that shares its network namespace with other programs.
+
+    The namespace does not identify such a node, so the agent lists its PIDs (``node.pids``). A PID that was
+    listed once is remembered in ``_listed_processes``, and counts until its process exits.
+    """
     summary = _NO_PROCESSES
     # Both map a PID to its start time.
     previous = _listed_processes.get(node.name, {})
@@ -161,8 +175,10 @@ def _summarize_listed(node: WatchedNode) -> ProcessSummary:
     for pid in {*previous, *node.pids}:
         with contextlib.suppress(OSError), open(f"/proc/{pid}/stat", "rb", buffering=0) as file:
             updated, started = _add_stat(summary, file.read(_MAX_STAT_BYTES))
-            if previous.get(pid, started) == started:  # otherwise the PID was reused
-                summary, alive[pid] = updated, started
+            pid_was_reused = pid in previous and previous[pid] != started
+            if not pid_was_reused:
+                summary = updated
+                alive[pid] = started
     _listed_processes[node.name] = alive
     return summary
 
@@ -190,8 +206,9 @@ def _add_process(summary: ProcessSummary, pid: str) -> ProcessSummary:
     finally:
         os.close(fd)
     updated, started = _add_stat(summary, stat)
-    # ``_is_auxiliary`` reads the process's environment, so skip it if the process makes no difference.
-    return summary if updated != summary and _is_auxiliary(pid, started) else updated
+    if updated == summary:
+        return updated  # the process makes no difference, so save the read of its environment
+    return summary if _is_auxiliary(pid, started) else updated
 
 
 def _add_stat(summary: ProcessSummary, stat: bytes) -> tuple[ProcessSummary, int]:

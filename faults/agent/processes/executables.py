@@ -26,9 +26,11 @@ def is_program(path: str) -> bool:
 
 
 def script_of(arguments: Sequence[str], folder: str, *, root: str = "") -> str:
-    """Return the path of the first argument that is a program, including Python's ``-m MODULE``, or "".
+    """Return the path of the script that an interpreter runs, or "" if its ``arguments`` name none.
 
-    Relative paths are resolved against ``folder``, and absolute ones are prefixed with ``root``.
+    This is the first argument that names a script or an executable file. For Python's ``-m a.b``, it is
+    ``a/b.py`` or ``a/b/__main__.py``. A relative path is looked up in ``folder``. An absolute path is looked
+    up below ``root``, the process's root directory.
     """
     for previous_argument, argument in zip(["", *arguments], arguments):
         module = argument.replace(".", "/")

@@ -88,13 +88,15 @@ class HttpTransport:
         node = str(described["node"])
         key_length = len(key_text(factory.prefix, (0, 0)))  # all keys have the same length
         template = Template(node, described, key_length, factory.words)
-        classify, fill = ResponseClassifier(described, finding).judge, factory.fill
+        classify = ResponseClassifier(described, finding).judge
+        fill = factory.fill  # fills in the placeholders of a text for one request
 
         def on_response(key: Key, at: float, status: int, body: bytes) -> None:
             done(key, at, classify(status, body, partial(fill, key)))
 
         def on_failure(key: Key, was_sent: bool, reason: str) -> None:
-            done(key, monotonic(), (UNKNOWN if was_sent else UNSENT, reason))
+            outcome = UNKNOWN if was_sent else UNSENT  # a request that was sent may have taken effect
+            done(key, monotonic(), (outcome, reason))
 
         self._pool = Pool(
             factory.loop, factory.nodes, template.query, factory.max_connections, on_response, on_failure

@@ -36,24 +36,24 @@ def alterations(path: Path) -> list[str]:
 
 
 def _blocks_resume(finding: Finding, stored_manifest: manifest.Manifest, path: Path) -> bool:
-    """Return whether a file's difference from the manifest must block resuming the gate in folder ``path``.
+    """Return whether a file that differs from the manifest forbids resuming the gate in the folder ``path``.
 
-    An interrupted resume also leaves differences, such as new trials. Only the other differences block.
+    A resume writes a new manifest, which would hide any tampering with the earlier results. But not every
+    difference is tampering: an earlier resume that was interrupted leaves some too, such as new trials.
+    Return False for those, and for files that hold no results.
     """
     # For a file of a trial, ``rest`` is the trial's folder, followed by the path within that folder.
     top_name, *rest = finding.file.split("/")
     if finding.what == "added":
         # Block only a run file or log that was added to the folder of a trial that had ended.
         return len(rest) > 1 and rest[1] in (*manifest.RUN_FILES, "logs")
-    # A resume may replace the definition, but keeps a copy that must match the manifest's hash.
     if top_name == state.DEFINITION:
-        replaced_definitions = (
-            manifest.read_bounded(file) or b"" for file in path.glob(state.REPLACED.format("*"))
-        )
-        return all(
-            hashlib.sha256(definition).hexdigest() != stored_manifest.files[top_name]
-            for definition in replaced_definitions
-        )
+        # A resume may replace the gate's definition, but then keeps a copy of the one in the manifest.
+        for file in path.glob(state.REPLACED.format("*")):
+            old_definition = manifest.read_bounded(file) or b""
+            if hashlib.sha256(old_definition).hexdigest() == stored_manifest.files[top_name]:
+                return False
+        return True
     if top_name == folder.FILE:
         # A resume rewrites gate.json. But without a folder of trial records, the gate is from an earlier
         # version, which kept those records in gate.json.

@@ -32,10 +32,11 @@ def power_loss_defaults(space: SearchSpace) -> set[int]:
 
 
 def twin_hazards(plan: Plan | None) -> tuple[str, ...]:
-    """Return a label if a plan has more twins than its quorum tolerates, or else no label.
+    """Return a label if a plan has more twins than a correct network must survive, or else no label.
 
-    A twin is a second node with a validator's keys, and so acts as a Byzantine validator. Twins are tolerated
-    if the participants without one hold a quorum, and that quorum is more than a simple majority.
+    A twin is a second node with a validator's keys, so that validator can vote twice, like a Byzantine one. A
+    network must survive this only if the validators without a twin still hold a quorum. A network whose
+    quorum is a simple majority tolerates only crashes, so even one twin is too many.
     """
     if plan is None or not twin_originals(plan):
         return ()

@@ -36,7 +36,8 @@ def storage_warnings(plan: Plan) -> tuple[str, ...]:
         for capability, required_by in required_capabilities(plan).items()
         if capability in ("power_loss", "intercept")
     }
-    # A capability's value is True if it is supported, or else the reason why not.
+    # A power loss needs a loop device, and intercepting system calls needs seccomp. Each value is True if
+    # this machine supports the feature, or else the reason why not.
     support = {
         "loop_device": power.unsupported_reason() or True,
         "seccomp": seccomp.unsupported_reason() or True,

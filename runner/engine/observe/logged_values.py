@@ -44,10 +44,11 @@ class LoggedValues:
             self._lines.append(values)
 
     def _add_derived_facts(self, values: dict[str, Any]) -> None:
-        """Add to one line's ``values`` the facts that can be derived from that line alone.
+        """Compute the derived facts of one log line, and add them to that line's ``values``.
 
-        Inputs from different lines may belong to different blocks, so a fact is skipped if the line lacks one
-        of its inputs. It is also skipped if another query takes precedence for it (``_source``).
+        A derived fact is computed from other facts, such as a block from its height and its hash. All its
+        inputs must come from this line, because another line may describe another block. If several queries
+        define the same fact, only the one that takes precedence (``_source``) provides it.
         """
         for derived_query in self._derived:
             absent_facts = self._source.keys() - values.keys()
@@ -58,13 +59,17 @@ class LoggedValues:
                     values[name] = value
 
     def take(self, sampled: Mapping[str, Any]) -> tuple[list[dict[str, Any]], list[str]]:
-        """Return and reset the facts of each line, and the names of facts for which lines were dropped.
+        """Return what was logged since the previous sample, and start collecting for the next one.
 
-        No lines are returned if the ``sampled`` facts already show all their values.
+        The result is (the facts of each log line, the names of the facts for which the agent dropped lines).
+        The lines reveal values that a sample misses. For example, if heights 7 and 8 were logged, ``sampled``
+        shows only 8.
+
+        If the lines add nothing to ``sampled``, no lines are returned.
         """
         lines, self._lines = self._lines, []
         skipped, self._skipped = sorted(self._skipped), set()
-        # A fact whose last reported line differed from the sample is reported again, even if they now agree.
+        # A value must be reported if it differs from the sample, or if the fact's last reported value did.
         has_value_to_report = any(
             name in self._differs_from_sample or sampled.get(name) != value
             for line in lines
@@ -72,6 +77,7 @@ class LoggedValues:
         )
         if not has_value_to_report:
             return [], skipped
+        # Remember for the next call which facts end on a value that differs from the sample.
         last_values = {name: value for line in lines for name, value in line.items()}
         now_differing = {name for name, value in last_values.items() if sampled.get(name) != value}
         self._differs_from_sample = (self._differs_from_sample - last_values.keys()) | now_differing

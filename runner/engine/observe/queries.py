@@ -99,11 +99,13 @@ def build_queries(
     put_of: Mapping[str, Substitute] | None = None,
     watched: WatchedFacts = UNWATCHED,
 ) -> dict[str, tuple[NodeQuery, ...]]:
-    """Return each node's queries; none for a node that is observed only through the kernel.
+    """Return the queries with which each node in ``names`` is polled for its facts.
 
-    ``put_of`` maps each node to a function that substitutes its variables in fact paths, or is None while the
-    variables are unknown. ``watched`` has the block facts that need extra queries to read blocks again.
-    The nodes of a group share their queries where possible, apart from the key and node name.
+    A node that is observed only through the kernel has none. Building queries is done once per group and
+    reused, except for a node that has its own ports or whose fact paths contain variables.
+
+    ``put_of`` maps each node to a function that substitutes its variables. It is None while the variables are
+    unknown. ``watched`` has the block facts that need extra queries to read blocks again.
     """
     groups = {member: group for group in scenario.network.groups for member in group.members}
     by_group: dict[str, list[NodeQuery]] = {}
@@ -122,6 +124,7 @@ def build_queries(
             queries = _group_queries(specs, group, scenario.network.units, watched)
             if is_shareable:
                 by_group[group.name] = queries
+        # Give each query a unique key: "n1" for the node's first, then "n1/1", "n1/2" and so on.
         by_node[name] = tuple(
             replace(query, key=f"{name}/{index}" if index else name, node=name)
             for index, query in enumerate(queries)
@@ -132,7 +135,11 @@ def build_queries(
 def _group_queries(
     specs: Sequence[Observe], group: Group, units: Mapping[str, float], watched: WatchedFacts
 ) -> list[NodeQuery]:
-    """Build the queries for the nodes of a group."""
+    """Build the queries for the nodes of a group: one for each of its ``specs``, plus on-demand ones.
+
+    An on-demand query is not polled regularly. It reads a known block again by its height, to see whether the
+    block has changed. This is needed for finalized blocks, and for the facts in ``watched``.
+    """
     queries = []
     for spec in specs:
         observer = observer_of(spec, group)
@@ -142,40 +149,36 @@ def _group_queries(
         )
         # The key and the node name stay empty here; ``build_queries`` fills them in for each node.
         height_fact, is_hexadecimal = _height_fact(spec, observer)
-        queries.append(
-            NodeQuery(
-                key="",
-                node="",
-                observer=observer,
-                every_s=interval_s,
-                spec=spec,
-                height_fact=height_fact,
-                hexadecimal=is_hexadecimal,
-                timeout_s=timeout_s,
-            )
+        query = NodeQuery(
+            key="",
+            node="",
+            observer=observer,
+            every_s=interval_s,
+            spec=spec,
+            height_fact=height_fact,
+            hexadecimal=is_hexadecimal,
+            timeout_s=timeout_s,
         )
-        # An observer may offer lookups that read a known block again by its height. Add those for finalized
-        # blocks and for the facts in ``watched``, with the same settings as the query above.
+        queries.append(query)
+        # ``by_height`` has the lookups that this observer offers for reading a block again.
         for lookup in observer.by_height:
-            if (fact := lookup.facts[0]) == "finalized" or fact in watched.facts:
-                queries.append(
-                    replace(
-                        queries[-1],
-                        observer=replace(lookup, port=observer.port),
-                        height_fact=fact,
-                        on_demand=True,
-                    )
-                )
+            fact = lookup.facts[0]
+            if fact == "finalized" or fact in watched.facts:
+                lookup_observer = replace(lookup, port=observer.port)
+                queries.append(replace(query, observer=lookup_observer, height_fact=fact, on_demand=True))
     return _with_reread_queries(queries, watched)
 
 
 def _with_reread_queries(queries: list[NodeQuery], watched: WatchedFacts) -> list[NodeQuery]:
-    """Return the queries, plus on-demand copies of those that read a watched fact by height."""
-    # A query has only one request in flight, which comparisons between nodes need, so re-reads use a copy.
+    """Return the queries, plus copies of them that read earlier blocks again to detect changes.
+
+    A query has only one request in flight at a time. The regular queries by height are busy comparing the
+    nodes, so reading a block again needs a copy. A copy is ``on_demand``: it is not polled regularly.
+    """
     polled = [query for query in queries if query.is_by_height and not query.on_demand]
     # An observer's ``points`` are its block facts, whose values are (height, hash).
     copies = [replace(query, on_demand=True) for query in polled if query.observer.points & watched.facts]
-    # To measure reorg depths, one query by height is copied so that several heights are read at once.
+    # Finding the depth of a reorg means reading many heights at once, which takes ``BATCH_SIZE`` more copies.
     reorg_queries = [
         query for query in polled if query.observer.points & watched.reorgs and not query.spec.command
     ]
@@ -249,7 +252,11 @@ def entry_without_credentials(
 
 
 def at_height(request: Mapping[str, Any], height: int | str) -> dict[str, Any]:
-    """Return a request with ``$height`` filled in. On its own, ``$height`` becomes a number."""
+    """Return a copy of a request with the placeholder ``$height`` replaced by ``height``.
+
+    Within a longer string, it is replaced as text: ``/block/$height`` becomes ``/block/7``. A string that is
+    exactly ``$height`` becomes the value itself, so that a JSON body gets the number 7 and not "7".
+    """
 
     def fill_height(text: str) -> int | str:
         return height if text == QUERIED_HEIGHT else text.replace(QUERIED_HEIGHT, str(height))

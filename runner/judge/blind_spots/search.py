@@ -42,15 +42,16 @@ class Search:
     """The windows that caught the defect with an earliest onset, at any node."""
 
     def run(self, node: str, onsets: Sequence[Onset]) -> dict[Onset, Outcome]:
-        """Return the outcome of planting the defect at ``node`` at each of the ``onsets``, which are sorted.
+        """Find out, for each of the sorted ``onsets``, whether the expectations catch the defect at ``node``.
 
-        To plant a defect is to simulate it in a copy of the journal, from an *onset* time on. A replay judges
-        that copy. To save replays, only the latest and the earliest possible onsets are tried directly. Those
-        between are inferred or bisected.
+        An onset is a time at which the defect begins. To test one, the defect is simulated in a copy of the
+        journal, and the copy is judged. Such a replay is slow, so the search has two stages. It first tests
+        the latest and the earliest onset at which the defect can occur. ``_fill`` then derives the outcomes
+        between those two.
         """
         outcomes: dict[Onset, Outcome] = {}
         remaining = list(onsets)
-        # Try the latest onset, then the earliest, dropping those at which the defect cannot occur.
+        # From each end of the list in turn, drop onsets until one is found at which the defect can occur.
         last, first = -1, 0
         for position in (last, first):
             while remaining:
@@ -75,17 +76,21 @@ class Search:
         return outcomes
 
     def _reaches_back(self, latest_outcome: Outcome, onset: Onset) -> bool:
-        """Return whether a window that caught the latest onset is known to catch the earlier ``onset`` too.
+        """Return whether the defect is known to be caught at the earlier ``onset`` too, without a replay.
 
-        That is known if the window has caught ``onset`` at any node.
+        ``latest_outcome`` names the expectation windows that caught the defect at this node's latest onset. A
+        window covers the same period at every node. So if one of them has caught ``onset`` at another node,
+        it catches it here too.
         """
-        return bool(latest_outcome.windows & self._reach.get(onset, frozenset()))
+        windows_that_caught_onset = self._reach.get(onset, frozenset())
+        return bool(latest_outcome.windows & windows_that_caught_onset)
 
     def _fill(self, node: str, onsets: Sequence[Onset], outcomes: dict[Onset, Outcome]) -> None:
-        """Fill in the outcomes between the first and the last onset, which are known, by bisection.
+        """Add to ``outcomes`` the onsets between the first and the last of ``onsets``, with few replays.
 
-        An onset is a time at which the defect is planted. An outcome's ``windows`` names the expectation
-        windows that catch the defect.
+        An onset is a time at which the defect is simulated. The outcomes at both ends must be known already.
+        If they agree, the onsets between get the same outcome. Otherwise, replay the middle onset, and repeat
+        for each half.
         """
         if len(onsets) < 3:
             return
@@ -104,12 +109,14 @@ class Search:
         self._fill(node, onsets[middle_index:], outcomes)
 
     def _misses(self, node: str, onsets: Sequence[Onset]) -> bool:
-        """Check that the defect is missed at all onsets, given that it is missed at an earlier one.
+        """Return whether the expectations miss the defect at all of these onsets.
 
-        A ``MOMENTARY`` defect, such as a crash, ends at once. Any other defect persists after its onset.
+        The caller must know that they miss it at an earlier onset. For a lasting defect, such as a halt, that
+        settles it: the earlier halt covered all later times too. A ``MOMENTARY`` defect, such as a crash,
+        covers only its own onset, so it needs a replay.
         """
         if self.defect not in MOMENTARY:
-            return True  # The earlier defect lasted through all of these onsets.
+            return True
         # Plant a momentary defect at all onsets in one journal, so that a single replay is enough.
         events = self.replays.events
         for onset in onsets:

@@ -28,17 +28,18 @@ class ChangeTracker:
             self._confirmations.setdefault(key, {})[host] = event
 
     def pop_confirmed(self, hosts: Set[str], away: Set[str]) -> list[dict[str, Any]]:
-        """Pop the fault changes that all reachable hosts have confirmed, as one event each.
+        """Remove and return the fault changes that are fully applied, as one merged event for each change.
 
-        ``away`` lists the unreachable hosts.
+        A change is fully applied once every host that received it has confirmed it. Unreachable hosts
+        (``away``) are not waited for. Changes are sent in numbered batches, called generations. If the
+        recipients of a generation were not recorded, all ``hosts`` count as its recipients.
         """
         with self._lock:
-            confirmed_keys = [
-                (generation, change_key)
-                for (generation, change_key), events_by_host in self._confirmations.items()
-                # If the generation's recipients were not recorded, all hosts must confirm.
-                if events_by_host.keys() >= self._recipients.get(generation, hosts) - away
-            ]
+            confirmed_keys = []
+            for (generation, change_key), events_by_host in self._confirmations.items():
+                awaited_hosts = self._recipients.get(generation, hosts) - away
+                if events_by_host.keys() >= awaited_hosts:
+                    confirmed_keys.append((generation, change_key))
             return [
                 _merge_events(self._confirmations.pop(key), several=len(hosts) > 1) for key in confirmed_keys
             ]

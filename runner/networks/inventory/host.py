@@ -47,7 +47,7 @@ def hosts_by_selector(hosts: Sequence[Host]) -> Mapping[str, tuple[str, ...]]:
     for host in hosts:
         for group in (*host.groups, *(f"{key}={value}" for key, value in host.labels.items())):
             by_selector.setdefault(group, []).append(host.name)
+    hosts_by_group = {selector: tuple(names) for selector, names in by_selector.items()}
+    hosts_by_name = {host.name: (host.name,) for host in hosts}
     # A host's name takes precedence over a group or label of the same name.
-    return {selector: tuple(names) for selector, names in by_selector.items()} | {
-        host.name: (host.name,) for host in hosts
-    }
+    return hosts_by_group | hosts_by_name

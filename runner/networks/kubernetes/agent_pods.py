@@ -143,10 +143,11 @@ class AgentPods:
         return sorted(self._pods)
 
     def connect(self, host: str) -> Pipe:
-        """Connect to the host's agent daemon through an exec stream, starting the daemon if needed.
+        """Return a pipe to the host's agent, through an exec stream into its pod. Start the agent if needed.
 
-        Raises HostLost if the cluster cannot reach the host either, and otherwise OSError. Their errno is 0,
-        because only the text (``strerror``) is used.
+        A pipe that was opened at deployment is used first. Raises HostLost if the cluster itself cannot reach
+        the host, and another OSError for any other failure. These errors have the errno 0, because callers
+        use only their text.
         """
         open_pipe = self._unused_pipes.pop(host, None)
         if open_pipe is not None:

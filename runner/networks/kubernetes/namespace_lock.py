@@ -84,9 +84,11 @@ class NamespaceLock:
                     raise
 
     def _lease_if_owned(self) -> Json | None:
-        """Fetch the Lease; return None if it is gone or has another holder. Raises NetworkError.
+        """Fetch the current Lease if this run still holds it, or else return None. Raises NetworkError.
 
-        A renewal whose response was lost leaves this run as the holder of an unknown resource version.
+        Call this after a write was rejected as a conflict. A conflict need not mean that the lock is lost: if
+        the response to an earlier renewal never arrived, this run merely has an outdated copy of its own
+        Lease.
         """
         try:
             current = self._cluster.get(LEASES, NAME, self._namespace)
@@ -105,9 +107,12 @@ class NamespaceLock:
                 continue  # the next renewal may still succeed in time
 
     def _renew_once(self, lease: Json) -> Json | None:
-        """Renew and return the Lease. Raises NetworkError.
+        """Renew the Lease and return its new version, or None if the lock was lost. Raises NetworkError.
 
-        Return None if the lock was lost. When the Lease expired, the agents' leases expired too.
+        The server rejects the update if ``lease`` is an outdated copy. In that case, fetch the Lease and try
+        again, provided that this run still holds it.
+
+        The lock is lost only after a long time without renewals, in which the agents' own leases expire too.
         """
         current: Json | None = lease
         while current is not None:

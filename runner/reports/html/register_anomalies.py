@@ -17,10 +17,11 @@ MAX_STEPS = 40
 
 
 def unordered_operations(index: JournalIndex, causes: Sequence[Cause]) -> dict[str, Any] | None:
-    """Return the first register anomaly on a key that the causes of a ``linearizable`` violation name.
+    """Return the operations that show why ``linearizable`` was violated, for display in the report.
 
-    The result has the format of a request's history, with steps of (seconds since the steady state, text).
-    Return None if there is no such anomaly.
+    An anomaly is a set of reads and writes of one key that cannot be put in a valid order. Take the first
+    anomaly on a key that the violation's ``causes`` name, or return None if there is none. The result's
+    ``steps`` list its operations as (seconds since the steady state, text), and end with the problem.
     """
     keys = {cause.key for cause in causes}
     histories = (load.register for load in index.loads.values() if load.register)

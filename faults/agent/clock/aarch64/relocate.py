@@ -41,15 +41,26 @@ def _field(word: int, lowest_bit: int, width: int) -> int:
 
 
 def _with_field(word: int, lowest_bit: int, width: int, value: int) -> int:
-    """Return the instruction with a bit field set to ``value``. Raises RelocationError on overflow."""
-    if not -(1 << (width - 1)) <= value < 1 << (width - 1):
+    """Return the instruction ``word`` with the signed ``value`` stored in one of its bit fields.
+
+    The field has ``width`` bits, from ``lowest_bit`` up. Raises RelocationError if the value does not fit.
+    """
+    limit = 1 << (width - 1)
+    if not -limit <= value < limit:
         raise RelocationError("the target of the relocated instruction is out of range")
     mask = (1 << width) - 1
-    return word & ~(mask << lowest_bit) | (value & mask) << lowest_bit
+    without_field = word & ~(mask << lowest_bit)
+    new_field = (value & mask) << lowest_bit
+    return without_field | new_field
 
 
 def _offset_field(word: int) -> tuple[int, int] | None:
-    """Return the lowest bit and width of an instruction's PC-relative word offset, if any."""
+    """Return where an instruction stores its target, as (lowest bit, width), or None if it has no target.
+
+    Branches and literal loads give their target as a number of instructions from their own address. That
+    field must change when the instruction is moved. Each test below masks out the operands of ``word`` and
+    compares the remaining opcode bits.
+    """
     if word & 0x7C000000 == 0x14000000:  # b, bl
         return 0, 26
     if word & 0xFF000000 == 0x54000000:  # b.condition, bc.condition
@@ -76,21 +87,23 @@ def syscall_stub(number: int) -> bytes:
 
 
 def choose_patch_site(image: bytes, entry: int, size: int) -> tuple[int, bytes, bytes]:
-    """Choose the instruction to patch, keeping any landing pad at the function's entry.
+    """Choose which instruction of a vDSO function to replace with a branch to Seatrial's stub.
 
-    The function has ``size`` bytes from the offset ``entry`` of the vDSO image. Returns three values:
+    The function has ``size`` bytes from the offset ``entry`` of the image. Normally its first instruction is
+    replaced. But that may be a landing pad: a BTI or PAC instruction, which the CPU may require at the target
+    of an indirect call. A landing pad must stay, so the second instruction is replaced instead.
 
-    - the offset of the instruction to patch;
-    - the instruction with which the stub undoes the landing pad, if it needs undoing;
-    - in that case the landing pad itself, which the trampoline repeats.
+    Return (offset to patch, undo instruction, landing pad). The last two are empty unless the pad is a PAC
+    instruction, which signs the return address. The stub must undo that, and the trampoline back into the
+    function must repeat it.
 
     Raises Refusal if the function branches back to the patched instruction, which would re-enter the stub.
     """
-    # ``_PADS`` maps each landing pad (a BTI or PAC instruction) to the instruction that undoes it, or None.
+    # ``_PADS`` maps each landing pad to the instruction that undoes it, or None.
     first_instruction = _word(image, entry)
     undo_instruction = _PADS.get(first_instruction)
     patch_offset = entry + 4 if first_instruction in _PADS else entry
-    # Instructions are 4 bytes long, and a PC-relative offset counts instructions.
+    # Look for a branch to that offset. Instructions are 4 bytes long, and a branch counts in instructions.
     for source in range(entry, min(entry + size, len(image) - 3), 4):
         instruction = _word(image, source)
         offset_field = _offset_field(instruction)
@@ -105,20 +118,24 @@ def choose_patch_site(image: bytes, entry: int, size: int) -> tuple[int, bytes, 
 
 
 def relocate_instruction(word: int, source: int, place: int) -> int:
-    """Re-encode the instruction at ``source`` for execution at ``place``.
+    """Return the instruction ``word``, adjusted to do the same at the offset ``place`` as at ``source``.
 
-    Both are offsets in a page-aligned image. Raises RelocationError.
+    An instruction that refers to an address relative to its own gets a new distance to the same target. Both
+    offsets are in a page-aligned image. Raises RelocationError if the instruction cannot be moved.
     """
     offset_field = _offset_field(word)
     if offset_field:
-        if word >> 26 == 0x25:  # bl
+        is_call = word >> 26 == 0x25  # the opcode of bl
+        if is_call:
             raise RelocationError(
                 "cannot relocate a bl instruction: it could return to the trampoline at any time"
             )
         # Keep the target. The offset field counts instructions, which are 4 bytes long.
         target = source + 4 * _field(word, *offset_field)
-        return _with_field(word, *offset_field, (target - place) >> 2)
-    if word & 0x1F000000 == 0x10000000:  # adr, adrp
+        instructions_to_target = (target - place) >> 2
+        return _with_field(word, *offset_field, instructions_to_target)
+    is_adr_or_adrp = word & 0x1F000000 == 0x10000000
+    if is_adr_or_adrp:
         return _relocate_adr(word, source, place)
     if _is_position_independent(word):
         return word
@@ -145,9 +162,11 @@ def _relocate_adr(word: int, source: int, destination: int) -> int:
 
 
 def _is_position_independent(word: int) -> bool:
-    """Return whether an instruction is known to behave the same at any address.
+    """Return whether an instruction can be copied to another address without any change.
 
-    The caller must have ruled out PC-relative branches, literal loads, ``adr`` and ``adrp``.
+    The decision goes by the instruction's class in the A64 encoding. The caller must have ruled out
+    PC-relative branches, literal loads, ``adr`` and ``adrp``. Two other kinds use their own address, to
+    authenticate a pointer, and are rejected here.
     """
     encoding_class = (word >> 25) & 0b1111  # bits 25-28, the field op0 of the A64 encoding
     if encoding_class in (4, 6, 12, 14):  # loads and stores
@@ -160,6 +179,8 @@ def _is_position_independent(word: int) -> bool:
         return not is_pc_based_authentication
     if encoding_class in (7, 15):  # SIMD and floating point
         return True
+    # The rest are mostly branches and system instructions. Accept only hints such as ``nop``, memory
+    # barriers, and reads of a system register (``mrs``).
     is_hint = word & 0xFFFFF01F == 0xD503201F
     is_barrier = word & 0xFFFFF000 == 0xD5033000
     is_mrs = word & 0xFFF00000 == 0xD5300000

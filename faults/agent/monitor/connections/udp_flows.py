@@ -102,11 +102,12 @@ class UdpFlows:
                     pool.submit(namespace.counters.close)
 
     def detect(self, table: Table) -> Task[None]:
-        """In automatic mode, start counting UDP packets if a node has a UDP socket and no two nodes use TCP.
+        """In automatic mode, find out whether the nodes talk over UDP, and if so start counting packets.
 
-        ``table`` is the current TCP socket table. A change of its listening ports also makes all flows be
-        attributed again.
+        They are taken to use UDP if no two peers have a TCP connection, and some node has a bound UDP port.
+        ``table`` is the current TCP socket table.
         """
+        # Whether a flow may be only peer discovery depends on the listening TCP ports, so recheck all flows.
         if self._automatic and table.listening != self._listening:
             self._listening = table.listening
             self.forget_addresses()
@@ -134,11 +135,12 @@ class UdpFlows:
             for watched in (*self._nodes, *self._nodes.remote.values())
             if watched.name in self._helpers
         }
-        # ``node_of`` converts the ID of a connection's end to the index of its node.
-        return any(
-            helper_indices.isdisjoint((node_of(local_id), node_of(remote_id)))
-            for local_id, _, remote_id, _ in table.ends
-        )
+        for local_id, _, remote_id, _ in table.ends:
+            # ``node_of`` converts the ID of a connection's end to the index of its node.
+            node_indices = node_of(local_id), node_of(remote_id)
+            if helper_indices.isdisjoint(node_indices):
+                return True
+        return False
 
     def read(self) -> Task[None]:
         """Read the UDP packet counters, yielding to the event loop between time slices."""
@@ -165,7 +167,11 @@ class UdpFlows:
                 slice_end = monotonic() + SLICE_S
 
     def report(self) -> dict[str, Any]:
-        """Return a sample's ``udp``: node → its senders since the last report, or why they are unknown."""
+        """Return the ``udp`` field of a sample, and start collecting for the next one.
+
+        Each node maps to the list of nodes that sent it UDP packets since the last report. If those are
+        unknown, it maps to a string with the reason instead.
+        """
         problems = self._ambiguous | self._errors
         report = {name: problems.get(name) or list(senders) for name, senders in self._senders.items()}
         if self._counting:
@@ -175,13 +181,17 @@ class UdpFlows:
         return report
 
     def datagrams(self, crossing: set[tuple[str, str]]) -> list[list[Any]]:
-        """Return ``[source, target, ports, packets]`` for each flow of these ordered pairs."""
-        return [
-            [flow.source, flow.target, flow.ports, int.from_bytes(packets, "big")]
-            for namespace in self._namespaces.values()
-            for key, packets in namespace.packets.items()
-            if (flow := namespace.flows.get(key)) and (flow.source, flow.target) in crossing
-        ]
+        """Return the packet counts of the UDP flows between the (sender, receiver) pairs in ``crossing``.
+
+        Each row is ``[sender, receiver, ports, packet count]``.
+        """
+        rows: list[list[Any]] = []
+        for namespace in self._namespaces.values():
+            for key, raw_count in namespace.packets.items():
+                flow = namespace.flows.get(key)
+                if flow and (flow.source, flow.target) in crossing:
+                    rows.append([flow.source, flow.target, flow.ports, int.from_bytes(raw_count, "big")])
+        return rows
 
     def _release(self, names: frozenset[str]) -> None:
         """Remove the counters of the namespaces that contain any of these nodes."""
@@ -222,11 +232,13 @@ class UdpFlows:
         }
 
     def _attribute(self, key: bytes, receivers: list[WatchedNode]) -> _Flow | None:
-        """Identify the sender and receiver of a UDP flow. Return None unless it connects exactly two nodes.
+        """Work out which node sent a UDP flow and which received it. Return None if the flow does not count.
 
         ``key`` encodes the flow's addresses and ports. ``receivers`` are the nodes of the namespace in which
-        it was counted. Flows of Seatrial's own probes are ignored. The receiver is marked as ambiguous if
-        several nodes match one end, or if the flow may be only peer discovery.
+        it was counted. A flow counts if it goes from exactly one node to exactly one other node, and is not a
+        probe of Seatrial's.
+
+        As a side effect, a doubtful flow records in ``_ambiguous`` why the receiver's peers are uncertain.
         """
         source_address, address, source_port, port = decode(key)
         sources = self._owners_of(source_address, source_port)
@@ -242,7 +254,8 @@ class UdpFlows:
         if targets[0].shared and self._nodes.ports_of(target) and not self._uses_declared_port(ends):
             return None  # the flow belongs to another program on the host
         peering = self._is_peer_traffic(ends)
-        if len(sources) > 1 or len(targets) > 1:
+        address_is_shared = len(sources) > 1 or len(targets) > 1
+        if address_is_shared:
             if peering:
                 self._ambiguous[target] = (
                     f"UDP traffic at {target} involves an address that several nodes share"
@@ -268,10 +281,13 @@ class UdpFlows:
         return any(port in numbers(self._nodes.ports_of(node.name), port_filter) for node, port in ends)
 
     def _check_for_discovery(self, node: str, source_port: int, port: int) -> None:
-        """Mark a node's UDP traffic as ambiguous if this incoming flow may be only peer discovery.
+        """Check whether a UDP flow to ``port`` of ``node`` may be only peer discovery, and record a warning.
 
-        That is so if the node also listens on the flow's port with TCP, or if the flow shares no port with
-        the first flow that the node received, which suggests a second protocol.
+        Many nodes use UDP just to find each other, so a packet need not mean that they are peers. There are
+        two signs of this. Either one marks the node's UDP traffic as ambiguous:
+
+        - The node also listens on the same port with TCP, which probably carries its real traffic.
+        - The flow shares no port with the node's first flow, so the node seems to speak two UDP protocols.
         """
         first_ports = self._first_ports.setdefault(node, (source_port, port))
         if port in self._listening.get(node, ()):
@@ -286,14 +302,17 @@ class UdpFlows:
             self._ambiguous.setdefault(node, text)
 
     def _owners_of(self, address: bytes, port: int) -> list[WatchedNode]:
-        """Return the nodes with this address, preferring those that declare the port."""
-        if self._nodes_by_address is None:
+        """Return the nodes to which one end of a UDP flow may belong, given its packed IP address and port.
+
+        Several nodes can share an address. If some of them declare this port, return only those.
+        """
+        if self._nodes_by_address is None:  # build the lookup table on first use
             self._nodes_by_address = {}
             for node in (*self._nodes, *self._nodes.remote.values()):
                 for node_address in {node.address, *node.others}:
-                    packed = socket.inet_pton(
-                        socket.AF_INET6 if ":" in node_address else socket.AF_INET, node_address
-                    )
+                    family = socket.AF_INET6 if ":" in node_address else socket.AF_INET
+                    packed = socket.inet_pton(family, node_address)
                     self._nodes_by_address.setdefault(packed, []).append(node)
         owners = self._nodes_by_address.get(address, [])
-        return [node for node in owners if port in self._nodes.ports_of(node.name).values()] or owners
+        owners_with_port = [node for node in owners if port in self._nodes.ports_of(node.name).values()]
+        return owners_with_port or owners

@@ -107,12 +107,14 @@ class DeployedPods(KubernetesDriver):
             raise NetworkError("the run has ended")
 
     def _image_of(self, node: str) -> str:
-        """Return the image that a node must run: that of its last upgrade, or else that in the manifests.
+        """Return the image that a node must run, or "" if that is unknown.
 
-        The result is empty if neither exists. The ``HELD`` suffix, which keeps a pod from starting, is
-        removed.
+        After an upgrade, this is the upgrade's image. Otherwise it is the image in the manifest of the pod's
+        owner, such as its StatefulSet. The manifest may have a ``HELD`` suffix on the image, which keeps the
+        pod from starting. That suffix is removed.
         """
         group, pod = group_of(self.network, node), self._pod_of(node)
+        # The owner as "Kind/name". A pod without a controller has a manifest of its own.
         owner = "/".join(pod.workload) if pod.workload_kind else f"Pod/{pod.name}"
         owner_manifests = [manifest for manifest in self.installation.objects if title(manifest) == owner]
         initial_image = ""
@@ -121,12 +123,15 @@ class DeployedPods(KubernetesDriver):
         return self._images.get(node) or initial_image.removesuffix(pods.HELD)
 
     def _apply_image(self, node: str, pod: Json) -> None:
-        """Set a node's pod to the image that the node must run. This keeps the pod's address and volumes.
+        """Patch a node's pod so that it runs the right image. The pod keeps its address and volumes.
 
-        It also removes the ``HELD`` suffix, which keeps a pod from starting.
+        Seatrial keeps a pod from starting by adding the suffix ``HELD`` to its image names. The patch removes
+        that suffix too, so such a pod starts.
         """
-        current = workloads.node_container(group_of(self.network, node), pod)["image"].removesuffix(pods.HELD)
-        rollout.set_images(self.installation.namespace, pod, current, self._image_of(node) or current)
+        container = workloads.node_container(group_of(self.network, node), pod)
+        current_image = container["image"].removesuffix(pods.HELD)
+        wanted_image = self._image_of(node) or current_image
+        rollout.set_images(self.installation.namespace, pod, current_image, wanted_image)
 
     def _pending_start(self, node: str) -> str:
         """Return why the node has not started its image yet, or an empty string once it has."""
@@ -205,9 +210,11 @@ class DeployedPods(KubernetesDriver):
             )
 
     def _described(self, node: NodeInfo) -> dict[str, Any]:
-        """Describe a node for its agent, including whether it has started and which version it runs.
+        """Return the description of a node that is sent to the agent on its host.
 
-        An agent on a new host would not know either.
+        Add whether the node has started, and which version it runs after an upgrade. The node may have moved
+        from another host, and its new agent would know neither. ``find`` tells the agent how to locate the
+        node.
         """
         described = super()._described(node)
         # A node that awaits a ``start`` step already has a pod with a network namespace. Let the agent find
@@ -221,9 +228,12 @@ class DeployedPods(KubernetesDriver):
         return described
 
     def _handle_event(self, event: Event) -> None:
-        """Track signals, upgrades and wipes from an agent's event, then pass the event on.
+        """Update the driver's state from an agent's event, and pass the event on.
 
-        A node that is found running on another host also gets a ``started`` event.
+        - ``signalled``: the agent sent a signal to a container, which the container watch must know.
+        - ``replace``: the node is about to be upgraded or wiped. During a wipe, it must not change hosts.
+        - ``wiped``: the wipe has ended, so the node may change hosts again.
+        - ``moved``: the node is now on another host. If it runs there, also report that it started.
         """
         node = event.get("node", "")
         if event["event"] == "signalled" and self._container_watch:
@@ -254,10 +264,10 @@ class DeployedPods(KubernetesDriver):
         self._on_event(started)
 
     def _pod_changed(self, name: str, pod: pods.Pod | None) -> None:
-        """Handle a change of a node's pod (None: deleted), and notify the agents.
+        """React to a change of the pod of node ``name``, and notify the agents. None means it was deleted.
 
-        A replacement pod that is held, meaning that it has a placeholder image, first gets the node's current
-        image, unless the node is yet to start.
+        A new pod may be held: its image name is a placeholder, so that it cannot start with an outdated
+        image. Give such a pod the node's current image, unless the node still waits for its ``start`` step.
         """
         if pod and pod.is_held and not pod.leaving and name not in self._not_started:
             try:
