@@ -35,22 +35,24 @@ def closure(start: int, edges: Mapping[int, int]) -> int:
 
 
 def group_by_cuts(sizes: list[int], rows: list[int]) -> list[list[int]]:
-    """Group the blocks (sets of nodes) that have identical cuts; return each group's block indexes.
+    """Find the blocks (sets of nodes) that can be merged without changing which links are cut.
 
-    ``sizes[i]`` is the number of nodes in block i, and ``rows[i]`` the bitset of the blocks that it cannot
-    send to. Within a group, all links are cut or none is.
+    Return the block indexes of each group to merge. ``sizes[i]`` is the number of nodes in block i, and
+    ``rows[i]`` the bitset of the blocks that it cannot send to.
 
-    Two blocks are equivalent if their rows and columns match once the diagonal is set to the value of the
-    links within the group. This relation is transitive, so grouping by that key suffices.
+    Blocks can be merged if they have the same cuts to and from all other blocks, and the links among their
+    own nodes are either all cut or all intact. For example, if a and b are connected and both are cut off
+    from c, the groups are [a, b] and [c].
     """
-    columns = [0] * len(rows)
+    columns = [0] * len(rows)  # ``columns[j]`` is the bitset of the blocks that cannot send to block j
     for i, row in enumerate(rows):
         for j in bits(row):
             columns[j] |= 1 << i
     candidate_keys = []
     for i, size in enumerate(sizes):
         diagonal = 1 << i  # the bit for the links within block i
-        # A key is (whether the links within the group are cut, row, column).
+        # Blocks that can be merged get equal keys: (whether their mutual links are cut, row, column). For
+        # that, a block's own bit must look like the bits of the other blocks in its group.
         key_if_cut = (True, rows[i] | diagonal, columns[i] | diagonal)
         key_if_connected = (False, rows[i] & ~diagonal, columns[i] & ~diagonal)
         # A single node has no links within its block, so it can join either kind of group.
@@ -64,13 +66,14 @@ def group_by_cuts(sizes: list[int], rows: list[int]) -> list[list[int]]:
 
 
 def group_by_links(sizes: Sequence[int], table: Sequence[Sequence[Hashable]]) -> list[list[int]]:
-    """Group the blocks (sets of nodes) whose links have equal values; return each group's block indexes.
+    """Find the blocks (sets of nodes) that can be merged without changing the value of any link.
 
-    ``sizes[i]`` is the number of nodes in block i, and ``table[i][j]`` the value of the links from block i to
-    block j. ``table[i][i]`` applies between the members of block i, and is ignored for a single node.
+    Return the block indexes of each group to merge. ``sizes[i]`` is the number of nodes in block i, and
+    ``table[i][j]`` the value, such as a delay, of the links from block i to block j. ``table[i][i]`` applies
+    within block i, and is ignored for a single node.
 
-    Two blocks are equivalent if their rows and columns match once the diagonal is set to the value of the
-    links within the group, which must all be equal.
+    Blocks can be merged if they have the same values to and from all other blocks, and all links among their
+    own nodes have one value.
     """
     columns = list(zip(*table, strict=True))
     candidate_keys = [_link_keys(i, size, list(table[i]), list(columns[i])) for i, size in enumerate(sizes)]
@@ -78,10 +81,13 @@ def group_by_links(sizes: Sequence[int], table: Sequence[Sequence[Hashable]]) ->
 
 
 def _link_keys(i: int, size: int, row: list[Hashable], column: list[Hashable]) -> list[Hashable]:
-    """Return a key for each group that block ``i`` could join. Equivalent blocks have a key in common.
+    """Return a key for each group that block ``i`` could be merged into. Mergeable blocks share a key.
 
-    The block has ``size`` nodes, and ``row`` and ``column`` are the values of its outgoing and incoming
-    links. A key is (value within the group, row, column), with that value written over item ``i`` of both.
+    The block has ``size`` nodes. ``row`` and ``column`` have the values of its links to and from each block,
+    and are modified. A key is (value of the links within the group, row, column).
+
+    For example, nodes 0 and 1 have a delay of 5 to each other and 9 to node 2. Their rows are (-, 5, 9) and
+    (5, -, 9). With 5 filled in as each node's link to itself, both rows become (5, 5, 9).
     """
     outgoing_values = {value for j, value in enumerate(row) if j != i}
     incoming_values = {value for j, value in enumerate(column) if j != i}
@@ -95,7 +101,11 @@ def _link_keys(i: int, size: int, row: list[Hashable], column: list[Hashable]) -
 
 
 def _group_by_most_shared_key(candidate_keys: Sequence[Sequence[Hashable]]) -> list[list[int]]:
-    """Group block indexes, putting block i under the key in ``candidate_keys[i]`` that most blocks share."""
+    """Put each block into one group, preferring large groups; return the block indexes of each group.
+
+    ``candidate_keys[i]`` has a key for each group that block i could join. The block joins the group that has
+    the most candidates. For example, the keys [[A, B], [B], [C]] give the groups [0, 1] and [2].
+    """
     blocks_per_key: dict[Hashable, int] = {}
     for keys in candidate_keys:
         for key in keys:

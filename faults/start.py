@@ -14,11 +14,13 @@ class Start(Fault, Targets, kind="start", short="of", momentary=True):
     """Starts nodes of a group that has ``waits: true``. It takes no ``for``."""
 
     def choose(self, pool: Pool) -> Chosen:
-        """Select the targets, including waiting nodes that are not named individually.
+        """Select the targets. Unlike other faults, ``start`` can select nodes that have not started yet.
 
-        Selection skips the ``absent`` nodes, so only those that have left for good count as absent here.
+        Selection normally skips ``pool.absent``: the nodes that have not started, and those that have left
+        for good. Here it skips only the latter.
         """
-        return Chosen(select(self, replace(pool, absent=pool.left or frozenset())))
+        pool_with_waiting_nodes = replace(pool, absent=pool.left or frozenset())
+        return Chosen(select(self, pool_with_waiting_nodes))
 
     def event(self, chosen: Chosen) -> dict[str, Any]:
         """Build the event that starts the targets."""

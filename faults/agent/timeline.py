@@ -71,12 +71,14 @@ class Timeline:
         """The number of heals after an expired lease that are still in progress."""
         self._change_timer: Timer | None = None
         self._state: Mapping[str, Any] = {}
+        """The desired state that was applied last."""
         self._lapses = {
             part: Lapses(part, emit)
             for part in (_CUTS, PAUSED, DOWN, *(reconciler.part for reconciler in holders))
         }
+        """By kind of fault, the record of the periods in which it should have been in effect but was not."""
         self._next_scan = 0.0
-        nodes.started = self.follow
+        nodes.started = self.follow  # a callback, so that active faults also apply to a node's new process
         loop.after(_TICK_S, self._tick)
 
     @property
@@ -102,7 +104,11 @@ class Timeline:
     # --- requests
 
     def reconcile(self, generation: int, changes: Iterable[Mapping[str, Any]]) -> None:
-        """Replace the pending changes with these changes (STATEs and EVENTs of the protocol).
+        """Replace the schedule of pending fault changes with the runner's new one.
+
+        Each change has a time, the desired state from then on, and one-off events such as restarts.
+        ``generation`` numbers the runner's schedules, so that an outdated one is rejected. A lease is started
+        if there are changes but no lease yet, so that the faults end even if the runner disappears.
 
         Raises StaleGeneration, LookupError or ValueError, in which case nothing is replaced.
         """
@@ -119,10 +125,10 @@ class Timeline:
         return self._schedule.generation
 
     def renew(self, seconds: float) -> float:
-        """Extend the lease, after which all faults end, to ``seconds`` from now. Raises ValueError.
+        """Extend the lease to ``seconds`` from now, and return its monotonic expiry time. Raises ValueError.
 
-        Returns the monotonic expiry time. If the previous lease expired during a partition, the gap is
-        reported as a period in which the partition was not in effect.
+        All faults end when the lease expires. Partition rules expire by themselves, so a late renewal means
+        that an active partition was lifted for a while. That period is reported.
         """
         if not 0 < seconds <= 3600:
             raise ValueError("a lease must last more than 0 s and at most an hour")
@@ -159,7 +165,11 @@ class Timeline:
         )
 
     def exclude_nodes(self, names: Container[str], done: Callable[[list[str]], None]) -> None:
-        """Remove these nodes' active and scheduled process conditions. Keep cuts and link faults."""
+        """End the faults on these nodes' processes, and remove them from the scheduled changes too.
+
+        To end them, the current state is applied again without these nodes. Cuts and link faults stay.
+        ``done`` receives any error messages.
+        """
         self._schedule.exclude_nodes(names)
         current = Change(self._schedule.generation, at=now(), key="leave", state=self._state, events=())
         self._begin(without_nodes(current, names), done)
@@ -195,14 +205,17 @@ class Timeline:
             reconciler.follow_peers()
 
     def concerns(self, name: str, *, moved: bool) -> bool:
-        """Return whether an active condition affects a node's new process.
+        """Return whether an active fault must be applied to a new process of the node ``name``.
 
-        Link conditions count only if the node has ``moved`` to a new namespace or address.
+        Faults such as a pause or clock skew act on processes, so they always must. Cuts and link faults act
+        on the node's network, so they must be applied again only if it has ``moved`` to a new namespace or
+        address.
         """
-        # Link sections (``OF_LINKS``) list groups of nodes under ``blocks``. The others are keyed by node.
         for part, section in self._state.items():
-            if section and part not in (*OF_LINKS, "versions") and name in section:
+            is_process_fault = part not in (*OF_LINKS, "versions")  # such a section is keyed by node name
+            if section and is_process_fault and name in section:
                 return True
+        # A section of cuts or link faults lists its nodes in groups, under ``blocks``.
         link_sections = (self._state.get(part) or {} for part in OF_LINKS)
         node_groups = [group for section in link_sections for group in section.get("blocks") or ()]
         return moved and any(name in group for group in node_groups)
@@ -215,12 +228,16 @@ class Timeline:
     # --- validation and preparation
 
     def _parse_change(self, generation: int, raw: Mapping[str, Any]) -> Change:
-        """Validate a change, and precompute what applying it needs. Raises LookupError or ValueError."""
+        """Validate one change that the runner sent, and prepare it. Raises LookupError or ValueError.
+
+        Slow work, such as building the partition rules, is done now, so that the change can be applied on
+        time. The results are stored in the change's ``prepared``, by section of the desired state.
+        """
         state = raw.get("state") or {}
         status, cuts = state.get("status") or {}, desired_partitions.read(state)
         events = raw.get("events") or ()
         # The sections ``status`` and ``clocks`` are keyed by node name.
-        self.require_nodes(name for part in (status, state.get("clocks") or {}) for name in part)
+        self.require_nodes(name for section in (status, state.get("clocks") or {}) for name in section)
         self._require_nodes_or_peers(cuts.names())
         self._check_statuses(status)
         self._check_versions(state.get("versions") or {})
@@ -371,10 +388,10 @@ class Timeline:
         return [f"reset: {text}" for text in result.problems]
 
     def _apply_sections(self, change: Change, since: float, done: Callable[[list[str]], None]) -> None:
-        """Apply each changed state section, then call ``done`` once with all error messages.
+        """Have the reconcilers apply their parts of a change, then call ``done`` once with all errors.
 
-        Each reconciler applies (``hold``) one section, whose key is its ``part``. ``since`` is the time at
-        which the change was due.
+        Each reconciler owns one section of the desired state, such as ``links``, and runs only if that
+        section has changed. It may finish asynchronously. ``since`` is the time at which the change was due.
         """
         changed = [
             candidate
@@ -388,15 +405,17 @@ class Timeline:
             nonlocal pending
             problems.extend(section_problems)
             pending -= 1
-            # Periods in which the previous fault was not in effect end with that fault.
-            self._lapses[reconciler.part].end_all(now())
-            self._lapses[reconciler.part].mark_applied(now())
+            # A lapse is a period in which a fault was not in effect. Those of the replaced fault end now.
+            lapses = self._lapses[reconciler.part]
+            lapses.end_all(now())
+            lapses.mark_applied(now())
             if not pending:
                 done(problems)
 
         for reconciler in changed:
             desired = change.state.get(reconciler.part)
-            prepared = (change.prepared or {}).get(reconciler.part) or reconciler.prepare(desired)
+            prepared_in_advance = (change.prepared or {}).get(reconciler.part)
+            prepared = prepared_in_advance or reconciler.prepare(desired)
             reconciler.hold(desired, prepared, since, partial(section_done, reconciler))
         if not changed:
             done(problems)
@@ -486,10 +505,10 @@ class Timeline:
         self._lapses[_CUTS].record_check({None: damage} if damage else {}, instant)
 
     def _check_processes(self) -> None:
-        """Record a lapse for each node that should be down or paused but has a running process.
+        """Check that the nodes that should be down or paused have no running process.
 
-        A lapse is a period in which a fault was not in effect. It cannot start before the node reached its
-        desired state (``settled_at``).
+        A running process opens a lapse: a period in which the fault was not in effect. The lapse lasts until
+        a later check finds no such process.
         """
         checked_at = now()
         # Skip nodes that are in transition: those with a task in progress, and those that are starting.
@@ -509,6 +528,7 @@ class Timeline:
                 listing = ", ".join(f"{member.comm} ({member.pid})" for member in escaped)
                 lapses[node.desired.status][node.name] = f"running: {listing}"
         for status, reasons in lapses.items():
+            # A new lapse is dated from the previous check, but not before the node went down or was paused.
             settled_at: dict[str | None, float] = {
                 name: self._nodes[name].settled_at for name in reasons if name
             }

@@ -132,7 +132,10 @@ def _listed(label: str, names: list[str]) -> list[str]:
 
     Files that differ only in their trial's folder become ``trials/*/NAME``, and all logs become ``logs/``.
     """
-    patterns = (re.sub(r"logs/.+", "logs/", re.sub(r"^trials/[^/]+/", "trials/*/", name)) for name in names)
+    patterns: list[str] = []
+    for name in names:
+        in_any_trial = re.sub(r"^trials/[^/]+/", "trials/*/", name)
+        patterns.append(re.sub(r"logs/.+", "logs/", in_any_trial))
     return [f"{label}: {', '.join(dict.fromkeys(patterns))}"] if names else []
 
 

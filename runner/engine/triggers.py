@@ -116,17 +116,19 @@ class Triggers:
         return None if genesis is None else genesis - (self._clock.zero or 0.0)
 
     def _start_if_due(self, plan: Plan, step: Step, now: float) -> tuple[Plan, str]:
-        """Start an unscheduled step if it is due and its conditions are met.
+        """Add an unscheduled step to the plan once it has nothing left to wait for.
 
-        In this order, a step may wait for the genesis time, its own time, the network's recovery, and its
-        ``when`` condition. ``opens_s`` is the earliest time at which it may start, or None if still unknown.
+        A step may wait for four things, in this order: the chain's genesis time to be known, its own start
+        time, the network's recovery from earlier steps, and its ``when`` condition.
 
-        Return the resulting plan, and the reason if the step can never start (otherwise an empty string).
+        Return the plan, which is unchanged while the step waits, and the reason if the step can never start
+        (otherwise an empty string).
         """
+        # The earliest time at which the step may start, or None if that is still unknown.
         opens_s = planning.opens_at(plan, step.name, self.genesis_s())
-        # A repeating step may wait only to choose its next occurrence's targets, shortly before it starts.
+        # True if the step repeats, and only needs to select new targets for its next occurrence.
         redraws_targets = step.name in plan.next_draws
-        # These anchors name a protocol boundary, such as an epoch, which is counted from the genesis time.
+        # A start such as ``next epoch`` or ``epoch 3`` ("nth") is counted from the genesis time.
         if step.at is not None and step.at.anchor in ("next", "nth") and not redraws_targets:
             if self.genesis_s() is None:
                 return plan, self._await_genesis(step.name, now)
@@ -159,11 +161,13 @@ class Triggers:
         return boundary_s
 
     def _start_on_time(self, plan: Plan, step: Step, due_s: float, now: float) -> tuple[Plan, str]:
-        """Schedule a step at ``due_s`` or, if that is too soon for the agents, as early as possible.
+        """Schedule a step at ``due_s``, or later if the agents could not receive it by then.
 
-        Return the resulting plan, and the reason if scheduling failed (otherwise an empty string).
+        Return the resulting plan, and the reason if scheduling failed (otherwise an empty string). If the
+        step selects its targets from a peer graph that is not known yet, the plan is unchanged, and a later
+        call retries.
         """
-        if self._awaits_graph(step, now):  # the graph that selects its targets is not known yet
+        if self._awaits_graph(step, now):
             return plan, ""
         earliest_s = now + LEAD_S
         self._record_postponement(step, due_s, earliest_s)
@@ -353,9 +357,10 @@ def _abort_hold_s(abort: Abort, plan: Plan) -> float:
 
 
 def _last_batch(occurrence: PlannedOccurrence) -> tuple[float, tuple[str, ...]]:
-    """Return the completion time and the nodes of a rolling fault's latest batch.
+    """Return when the latest batch of a rolling fault was completed, and the nodes in that batch.
 
-    A batch completes when its fault ends, or at its start if the fault persists.
+    A batch is normally complete when its fault ends, as when killed nodes start again. If the fault stays in
+    effect, as an upgrade does, the batch is complete as soon as it starts.
     """
     last_span = max(occurrence.spans, key=lambda span: span.start_s)
     done_s = last_span.start_s if last_span.end_s is None or occurrence.fault.stays else last_span.end_s

@@ -12,9 +12,10 @@ from runner.records.verdict import NodeVerdict
 
 
 def wall_clock_hint(window: Window, index: JournalIndex, nodes: Mapping[str, NodeVerdict]) -> str:
-    """Return a hint that nodes stalled after clock skew may be waiting on a wall-clock timer.
+    """Return a hint to append to a failure's reason if clock skew may explain it, or an empty string.
 
-    Return an empty string if there are no such nodes.
+    For example, a node sets a wall-clock timer while its clock is 60 s ahead. Once the clock is restored,
+    that timer fires 60 s late, and the node seems to stall. ``nodes`` has the nodes' verdicts in ``window``.
     """
     # A stall can only fail an expectation that requires a fact, such as the height, to rise.
     needs_rise = any(predicate.required_rise() for predicate in predicates(window.expectation.that))

@@ -126,9 +126,11 @@ def _held_reason(
     index: JournalIndex, expectations: Sequence[ExpectationVerdict], faults: Sequence[FaultVerdict]
 ) -> str:
     """Summarize a run that held, and state if it was a control trial without any fault."""
+    # A step that changes nothing, such as a link fault without any impairment, claims "undisturbed".
     no_ops = {name for name, occurrence in index.occurrences.items() if "undisturbed" in occurrence.claims}
     injected = [fault for fault in faults if fault.name not in no_ops]
-    is_control = index.header.get("undisturbed") or (no_ops and not injected)
+    requested_as_control = index.header.get("undisturbed")
+    is_control = requested_as_control or (no_ops and not injected)
     control_note = ", without any fault" if is_control else ""
     return _held_summary(expectations, injected, control_note) + _always_duration_note(index, expectations)
 
@@ -168,16 +170,17 @@ def remedies(
     unverified: Sequence[str],
     containers: Sequence[ContainerFailure] = (),
 ) -> tuple[str, ...]:
-    """Return the instructions for closing the gaps of an inconclusive run, the most fundamental first.
+    """Return the instructions that tell the user how to make an inconclusive run conclusive.
 
-    ``unverified`` has, for each stop condition, the reason why it could not be evaluated, or an empty string.
+    The most fundamental one comes first. ``unverified`` has an entry for each ``abort`` or ``until``
+    condition: the reason why it could not be evaluated, or an empty string.
     """
     unhealed = index.left_behind or any(fault.healed is False for fault in faults)
     # ``index.zero`` is set once the timeline has begun, and ``index.closed`` is the end of observation.
     timeline_was_cut_short = abnormal_end(index) and index.zero
     host_was_lost = any(outage.since < index.closed for outage in index.outages)
     fault_lacks_remedy = any(_is_unverified(fault) and not fault.remedy for fault in faults)
-    # Each instruction maps to a value that is true if it applies.
+    # Map each possible instruction to whether it applies (any truthy value). This also removes duplicates.
     applies = {
         "run 'seatrial heal' on the run's folder": unhealed,
         **{REMEDIES[failure.cause]: True for failure in containers},
@@ -185,9 +188,8 @@ def remedies(
         "restore the lost host and repeat the run": host_was_lost,
         failed_commands.REMEDY: index.command_failures,
         UNVERIFIED: fault_lacks_remedy and not abnormal_end(index),  # the general advice
-        # A fault's or an expectation's own remedy applies unless it is empty.
-        **{fault.remedy: fault.remedy for fault in faults},
-        **{result.remedy: result.remedy for result in expectations},
+        **{fault.remedy: True for fault in faults if fault.remedy},
+        **{result.remedy: True for result in expectations if result.remedy},
         "make the nodes report the facts that 'abort' and 'until' use": any(unverified),
         "add an expectation under 'expect'": not expectations,
     }
@@ -202,22 +204,18 @@ def _always_duration_note(index: JournalIndex, expectations: Sequence[Expectatio
 
 
 def _unmentioned_crash(index: JournalIndex, reasons: Sequence[str]) -> list[str]:
-    """Quote the first panic of a run that did not hold, unless a reason already does.
+    """Return one more reason that quotes the run's first crash message, or [] if none is needed.
 
-    ``reasons`` is empty if the run held. Crashes without a message (``text``), and those after the end of
-    observation (``index.closed``), are ignored.
+    The crash may explain why the run did not hold. It is not needed if the run held (``reasons`` is empty),
+    or if a reason already quotes the message. Crashes after the end of observation are ignored.
     """
-    crash = next(
-        (
-            candidate
-            for candidate in index.processes.crashes
-            if candidate.text and candidate.t <= index.closed
-        ),
-        None,
-    )
-    if crash is None or not reasons or any(crash.text in reason for reason in reasons):
-        return []
-    return [f"{crash.node} crashed ({crash.how}){crash.quote}"]
+    for crash in index.processes.crashes:
+        if crash.text and crash.t <= index.closed:
+            is_quoted = any(crash.text in reason for reason in reasons)
+            if is_quoted or not reasons:
+                return []
+            return [f"{crash.node} crashed ({crash.how}){crash.quote}"]
+    return []
 
 
 def unproved_reason(fault: FaultVerdict) -> str:
@@ -249,14 +247,16 @@ def _held_summary(
 
 
 def fault_summary(faults: Sequence[FaultVerdict]) -> list[str]:
-    """Describe the faults, activities and requests of a held run."""
+    """Return the phrases that sum up a held run's steps, such as "2 faults verified and healed"."""
     parts = []
     activity_count = sum(fault.kind == "activity" for fault in faults)
     proved = [fault for fault in faults if fault.kind not in ("activity", "request")]
-    # ``healed`` is None if no heal was checked. A fault that lasted to the end of the plan is permanent.
-    heal_unchecked = [fault for fault in proved if fault.healed is None and fault.ended_by != "plan"]
-    permanent_count = sum(fault.healed is None and fault.ended_by == "plan" for fault in proved)
-    if healed_count := len(proved) - len(heal_unchecked) - permanent_count:
+    # A fault without a heal result either is permanent, as planned, or had its heal go unchecked.
+    without_heal_result = [fault for fault in proved if fault.healed is None]
+    permanent_count = sum(fault.ended_by == "plan" for fault in without_heal_result)
+    heal_unchecked = [fault for fault in without_heal_result if fault.ended_by != "plan"]
+    healed_count = len(proved) - len(without_heal_result)
+    if healed_count:
         parts.append(
             f"{healed_count} faults verified and healed"
             if healed_count > 1

@@ -124,14 +124,16 @@ def installed() -> Iterator[Capability]:
 
 
 def examine(name: str, place: Mapping[str, Any]) -> Iterator[Capability]:
-    """Check a driver's capabilities in the target environment as a run would, without changes.
+    """Check, without changing anything, that the driver ``name`` could run a trial in an environment.
 
-    ``place`` holds the driver settings; an empty mapping selects the defaults.
+    ``place`` has the driver settings that select the environment; an empty mapping selects the defaults. A
+    driver without an ``examine`` method is only checked for being installed on this machine.
     """
     driver = _class_of(name)
     if hook := getattr(driver, "examine", None):
         yield from hook(place)
     elif hook := getattr(driver, "installed", None):
+        # The trial uses this driver, so its prerequisite is required rather than optional.
         yield replace(hook(), needed=True)
 
 

@@ -32,16 +32,19 @@ class PlannedWindow:
 
 
 def occurrence_windows(plan: Plan, expectation: Expectation) -> list[PlannedWindow]:
-    """Return an expectation's evaluation windows, one per fault occurrence that is already scheduled.
+    """Return the windows in which an expectation will be checked, as far as the plan knows them yet.
 
-    ``always`` has a single window, and ``before`` none. ``after: faults`` has one, which opens after the last
-    fault. An ``after`` window is omitted while the end that it follows is unknown.
+    An expectation ``during`` or ``after`` a step gets one window per scheduled occurrence of that step.
+    ``after: faults`` gets a single window after the last fault, ``always`` a single one for the whole run,
+    and ``before`` none.
 
-    An end is unknown while a rolling fault has batches left (``pending``), an activity has yet to finish
-    (``awaited``), or a step has occurrences yet to be scheduled (``open_steps``).
+    An ``after`` window is left out until the fault's end is known. It is not known while a rolling fault has
+    batches left (``pending``) or an activity is still running (``awaited``). ``after: faults`` also needs
+    every step to be scheduled.
     """
 
     def window(occurrence: str, begins_s: float, ends_s: float | None) -> PlannedWindow:
+        """Return the window for a fault from ``begins_s`` to ``ends_s`` (None: the end of the run)."""
         times = window_times(expectation, plan.scenario.network.units, begins_s, ends_s)
         closes = None if times.closes is None else round_time(times.closes)
         return PlannedWindow(expectation.name, occurrence, round_time(times.opens), closes)

@@ -39,6 +39,7 @@ class LogIndex:
     """Indexes log events by node. For a journal on disk it is complete before the first sample is judged."""
 
     def __init__(self) -> None:
+        """Create an empty index, which ``record`` fills from the journal's events."""
         self.patterns: frozenset[str] | None = None
         """The patterns that were searched for; None for an old journal, which records no coverage."""
         self.unread: frozenset[str] = frozenset()
@@ -47,15 +48,16 @@ class LogIndex:
         """Node → the time up to which its log has been read."""
         self.bytes_read: dict[str, int] = {}
         self.losses: dict[str, list[Loss]] = {}
+        """Node → the intervals in which lines of its log may have been missed."""
         self.complete = False
         """Whether the run has ended, so that no more reports will come."""
         self.arrivals: dict[str, Arrivals] = defaultdict(Arrivals)
-        """The messages of each pattern that captures IDs."""
+        """Pattern that captures message IDs → when each message was logged at each node."""
         self._clocks = NodeClocks()
         self._lines: dict[tuple[str, str], list[Line]] = {}
-        """(Node, pattern) → the matching lines, sorted by the latest time at which each may be written."""
+        """(Node, pattern) → the matching lines. Each was written in an interval, and is sorted by its end."""
         self._widest_s = 0.0
-        """The greatest uncertainty of any line's time."""
+        """The length of the longest such interval."""
 
     def record(self, event: _Event) -> None:
         """Index one journal event about a node's log (see ``LOG_EVENTS``)."""
@@ -98,14 +100,14 @@ class LogIndex:
                 arrivals.discard_stamps(changed_nodes, since=began)
 
     def _add(self, event: LogEvent, end: float) -> None:
-        """Index a ``log`` event, which reports ``count`` matching lines written between ``from`` and ``end``.
+        """Index a ``log`` event, which reports lines that matched a pattern in a period up to ``end``.
 
-        If the pattern captures message IDs, record their arrivals, with the lines' own timestamps
-        (``stamps_s``) converted to the run's clock. Otherwise record the intervals in which the lines were
-        written.
+        If the pattern captures message IDs, record when each message arrived at the node. Otherwise record
+        when the lines may have been written.
         """
         start, count = float(event.get("from", end)), int(event.get("count", 1))
         if "ids" in event:
+            # Where a line has a timestamp of its own, convert it from the node's clock to the run's clock.
             stamps = {
                 message_id: self._clocks.time_of(event["node"], stamp_s, event["resolution_s"], start, end)
                 for message_id, stamp_s in zip(event["ids"], event.get("stamps_s", ()), strict=False)
@@ -133,7 +135,12 @@ class LogIndex:
 
 
 def _line_intervals(event: LogEvent, start: float, end: float, count: int) -> list[tuple[float, float]]:
-    """Return intervals that each contain one of the ``count`` lines written from ``start`` to ``end``."""
+    """Return the intervals in which the ``count`` matching lines of one ``log`` event were written.
+
+    The event covers ``start`` to ``end``. Its first line was written in the first ``first_s`` seconds of that
+    period, and its last line in the last ``last_s`` seconds. The lines in between may lie anywhere, so the
+    whole period stands for all of them.
+    """
     whole = (start, end)
     if count <= 1:
         return [whole]
@@ -141,5 +148,4 @@ def _line_intervals(event: LogEvent, start: float, end: float, count: int) -> li
     last_line = (end - float(event["last_s"]), end)
     if count == 2:
         return [first_line, last_line]
-    # The lines between the first and the last may lie anywhere.
     return [whole, first_line, last_line]

@@ -17,9 +17,10 @@ def service_start(spans: Iterable[tuple[Stream, float, float]], limit_ms: float)
 
 
 def failed_after_serving(spans: Iterable[tuple[Stream, float, float]], limit_ms: float) -> bool:
-    """Return whether a node served a request within ``limit_ms``, but failed a later one in its span.
+    """Return whether any node relapsed: it served a request, and then failed a later one.
 
-    Each span is one node's requests, with the start and end of the period to examine.
+    A request is served if it is acknowledged within ``limit_ms``. Each span is one node's requests, with the
+    start and end of the period to examine.
     """
     for stream, start, end in spans:
         outcomes = stream.outcomes[stream.from_(start) : stream.from_(end)]
@@ -30,12 +31,15 @@ def failed_after_serving(spans: Iterable[tuple[Stream, float, float]], limit_ms:
 
 
 def _node_service_start(stream: Stream, start: float, end: float, limit_ms: float) -> float:
-    """Return when the request after the node's last failure is due, or ``start`` if there was no failure.
+    """Return the time from which one node served all its requests, in the period ``start`` to ``end``.
 
-    Also return ``start`` if the node served no request in the period, as a read-only replica does. The
-    success rate and the latency decide whether that is acceptable.
+    ``stream`` has the node's requests. A request is served if it is acknowledged within ``limit_ms``. For
+    example, if requests are sent every second and the last failure was sent at 12 s, the result is 13 s.
+
+    Return ``start`` if no request failed. Also return ``start`` if none was served, as on a read-only
+    replica; the checks of success rate and latency judge that case.
     """
-    first = stream.from_(start)
+    first = stream.from_(start)  # requests are numbered in the order in which they are scheduled
     numbers = range(first, min(stream.from_(end), len(stream.outcomes)))
     if not any(_is_served(stream.outcomes[number], limit_ms) for number in numbers):
         return start

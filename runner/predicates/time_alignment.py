@@ -12,20 +12,26 @@ if TYPE_CHECKING:
 
 
 def _stale_poll_times(view: Instant, fact: str, nodes: Collection[str]) -> dict[str, float]:
-    """Return the poll time of each node whose value of a fact is from an earlier sample than the newest."""
+    """Find the nodes whose value of ``fact`` is out of date, and return when each was last polled.
+
+    A value is out of date if another of the ``nodes`` was polled more than half a sampling interval later.
+    """
     polls = view.memory.visibility.polls.get(fact)
     if not polls or not nodes:
         return {}
-    # A poll is (request time, arrival time). A node without polls reports the fact with every sample.
+    # ``polls[node]`` lists (request time, arrival time); take the last request time. A node that is not
+    # listed reports the fact with every sample, so its value is current.
     times = {node: polls[node][-1][0] if node in polls else view.now.t for node in nodes}
     newest = max(times.values())
     return {node: t for node, t in times.items() if t < newest - view.sample_s / 2}
 
 
 def earlier_tops(view: Instant, fact: str, nodes: Collection[str]) -> dict[str, float]:
-    """Return, for each node whose response is older than the others, the highest value of a fact back then.
+    """Return, for each node with an old response, the highest value of ``fact`` at the time of its poll.
 
-    A node's lag must be measured against that value, because the others have advanced since it was polled.
+    This keeps an old response from looking like lag. For example, n1 reported height 100 two seconds ago,
+    when the highest was 101. The others are now at 105. The result for n1 is 101, so its lag is 1 rather than
+    5.
     """
     # Round the poll times, so that few maxima need to be computed.
     older = {node: round(t, 1) for node, t in _stale_poll_times(view, fact, nodes).items()}
@@ -38,17 +44,20 @@ def earlier_tops(view: Instant, fact: str, nodes: Collection[str]) -> dict[str, 
 
 
 def superseded(view: Instant, fact: str, nodes: Collection[str]) -> dict[str, NodeEvidence]:
-    """Return the nodes whose response predates a change at another node, and so cannot contradict it."""
+    """Return a gap for each node whose value of ``fact`` is too old to compare with the other nodes'.
+
+    For example, n1 was last polled at 10 s and named itself the leader. At 12 s, n2 began to name another
+    leader. That is no disagreement, because n1 may have changed its answer too.
+    """
     older = _stale_poll_times(view, fact, nodes)
     if not older:
         return {}
     number_and_text_series = view.memory.series(fact), view.memory.texts.get(fact, {})
-    change_times = (
-        series_by_node[node].unchanged_since()
-        for series_by_node in number_and_text_series
-        for node in nodes
-        if node in series_by_node and node not in older
-    )
+    change_times: list[float] = []  # when each up-to-date node began to report its current value
+    for series_by_node in number_and_text_series:
+        for node in nodes:
+            if node in series_by_node and node not in older:
+                change_times.append(series_by_node[node].unchanged_since())
     # Times within half a sampling interval count as the same sample.
     last_change = max(change_times, default=0.0) - view.sample_s / 2
     text = f"has not reported {fact} since it changed at another node"

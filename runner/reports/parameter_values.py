@@ -40,7 +40,11 @@ class Factor:
 
     @property
     def is_exact(self) -> bool:
-        """Whether the numbers can stand for the values. ``1.10`` and ``007`` would lose their spelling."""
+        """Whether a table can show the parsed numbers instead of the values as written, without loss.
+
+        That is so for quantities with a unit, such as ``2m``. It is not so for ``1.10`` or ``007``, which may
+        be a version or an ID, and would become 1.1 and 7.
+        """
         if self.unit:
             return True
         # The usual spellings of a number: as an integer, in its shortest form, and without an exponent.
@@ -61,9 +65,10 @@ class Factor:
 
 
 def factor(name: str, texts: Iterable[str]) -> Factor:
-    """Describe a parameter by its distinct values, sorted as numbers if possible and otherwise as text.
+    """Describe a parameter by the distinct values in ``texts``, sorted as numbers if possible.
 
-    An empty string in ``texts`` means that the parameter is unset.
+    For example, ``2m`` and ``30s`` are numeric: 120 and 30 in the unit ``s``. Values with incompatible units,
+    or that are not all numbers, are sorted as text. An empty string means that the parameter is unset.
     """
     distinct = dict.fromkeys(texts)
     parsed = {text: _parse_number(text) for text in distinct if text}
@@ -72,7 +77,7 @@ def factor(name: str, texts: Iterable[str]) -> Factor:
     if parsed and all(parsed.values()) and len(units) == 1:
         numbers = {text: number[0] for text, number in parsed.items() if number}
         unit = units.pop()
-        # Without a unit, two spellings of one number, such as 1.1 and 1.10, are labels (versions).
+        # Values such as 1.1 and 1.10 are equal as numbers, so they must be labels, such as versions.
         has_unique_spellings = len(set(numbers.values())) == len(numbers)
         if unit or has_unique_spellings:
             # The unset value has no number, and sorts first.

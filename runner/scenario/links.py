@@ -92,12 +92,16 @@ def _check_region_set(name: str, loc: Loc, earlier_links: Sequence[Links], conte
 def check_links(
     links: Sequence[Links], raw: Any, nodes: Sequence[NodeInfo], loc: Loc, context: Context
 ) -> None:
-    """Check the baseline ``links`` against the nodes: report empty sets and zones that a region set lacks."""
-    # Skip this if an item was invalid, because an error's index must match the document.
+    """Check the parsed ``links`` against the nodes, and add the first problem to the context's report.
+
+    A problem is a selector that matches no node, or a node whose zone the chosen region set lacks. ``raw`` is
+    the value of ``links`` as written, at the document path ``loc``.
+    """
+    # Invalid items are missing from ``links``, so an error's index would then point at the wrong item.
     if len(links) != len(ensure_list(raw)) or context.report.found_within(loc):
         return
     try:
-        baseline_rules(links, nodes)
+        baseline_rules(links, nodes)  # called only to see whether it raises
     except LinksError as error:
         item_loc = item_path(raw, error.index, loc)
         problem_loc = (*item_loc, "use" if links[error.index].use else "between")

@@ -312,9 +312,14 @@ def _check_units(fields: ObserveFields, report: Callable[..., None]) -> None:
 def _check_height_placeholder(
     fields: ObserveFields, raw: Mapping[str, Any], kind: str, report: Callable[..., None]
 ) -> None:
-    """Report a query that requests a block by height, but has no point: a fact that is [height, hash]."""
+    """Report a query that requests a block by height, but does not extract that block from the response.
+
+    Such a query has the placeholder ``QUERIED_HEIGHT`` in its request. One of its facts must then be a point:
+    a pair [height, hash].
+    """
     request_parts = [fields.http, fields.post, fields.params, fields.command]
-    if QUERIED_HEIGHT in json.dumps(request_parts, default=str) and not points_of(facts_of(fields, raw)):
+    requests_by_height = QUERIED_HEIGHT in json.dumps(request_parts, default=str)
+    if requests_by_height and not points_of(facts_of(fields, raw)):
         report(
             f"'{QUERIED_HEIGHT}' queries a block, so one fact must be its "
             f"height and hash, such as head: [{QUERIED_HEIGHT}, "
@@ -380,7 +385,10 @@ def check_headers(fields: Credentials, bad: Callable[..., None]) -> None:
 
 
 def _check_pattern(pattern: str, report: Callable[..., None]) -> None:
-    """Report a ``log`` pattern that is invalid, or whose named groups give no valid facts."""
+    """Report a ``log`` pattern that is not a valid regular expression, or that defines no valid facts.
+
+    Each named group of the pattern defines a fact. In a scenario, ``$$`` stands for a literal ``$``.
+    """
     try:
         group_names = groups(pattern.replace("$$", "$"))
     except re.error as error:

@@ -38,16 +38,19 @@ class ParsedStep:
 
 
 def read_step(raw: Any, loc: Loc, name: str, index: int, context: Context, line: int) -> ParsedStep | None:
-    """Parse the step ``name`` at ``loc``, and add problems to the context's report.
+    """Parse one step of the timeline, and add its problems to the context's report.
 
-    ``index`` is the step's position in the timeline, and ``line`` its line in the file. Return None if the
-    step is not a mapping. If its fields or its fault cannot be parsed, the result's ``step`` is None.
+    A step has its own fields, such as ``at`` and ``for``, and one fault, such as ``partition``. The two are
+    parsed separately, so that the problems of both are reported. If either fails, the result's ``step`` is
+    None. If ``raw`` is not even a mapping, the result itself is None.
+
+    ``loc`` is the step's path in the document, ``index`` its position in the timeline, and ``line`` its line.
     """
     if not isinstance(raw, dict):
         context.report.add(loc, "a step must be a mapping, such as {at: 10s, for: 20s, partition: halves}")
         return None
     kind = _read_fault_kind(raw, loc, context)
-    context.step = index  # references are attributed to this step until it is reset to -1
+    context.step = index  # the references that are collected from here on belong to this step
     fields = validate_model(StepFields, _parse_conditions(raw, loc, context), loc, context.report)
     fault_class = context.faults.get(kind)
     parsed = ParsedStep(
@@ -61,10 +64,11 @@ def read_step(raw: Any, loc: Loc, name: str, index: int, context: Context, line:
     collect(fields, raw, loc, context)  # records the references to nodes, facts and times, for later checks
     has_one_fault = len(faults_in(raw, context)) == 1
     _check_step(fields, raw, loc, kind, fault_class if has_one_fault else None, context)
-    context.step = -1
+    context.step = -1  # no current step
     if fault is None:
         return parsed
     step_fields = {**dict(fields), "name": name, "kind": kind, "fault": fault}
+    # Both parts are already validated, so build the step without validating them again.
     step = Step.model_construct(**step_fields, named=fields.name is not None, line=line)
     return ParsedStep(index, loc, name, kind, raw, step, parsed.momentary)
 
@@ -111,7 +115,8 @@ def _read_fault(
 def faults_in(raw: Mapping[str, Any], context: Context) -> list[str]:
     """Return the keys of a step that name faults.
 
-    Step fields are filtered out first, because a miss makes the catalogue search for all faults.
+    ``STEP_KEYS`` is tested first for speed: looking up a name that is not a fault makes the catalogue search
+    for all faults.
     """
     return [key for key in raw if key not in STEP_KEYS and key in context.faults]
 
@@ -227,11 +232,15 @@ def _check_keys_for_fault(
     is_set: Callable[[str], bool],
     report_key: Callable[[str, str], None],
 ) -> None:
-    """Report the keys of the step ``raw`` that its fault does not take, and a missing duration.
+    """Report the timing keys of the step ``raw`` that make no sense for its fault, and a missing ``for``.
 
+    For example, a ``restart`` is instantaneous, so it takes no ``for``. ``kind`` is the fault's key.
     ``is_set`` returns whether the step has a key, even misspelt. ``report_key`` takes a key and a message.
     """
-    if fault_class.beside:  # it runs outside the agents, as an activity or a request does
+    runs_to_completion = fault_class.beside  # an activity or a request
+    permanent_by_default = fault_class.stays
+    schedules_own_targets = fault_class.timed
+    if runs_to_completion:
         subject = "it" if issubclass(fault_class, Targets) else "it has no targets, and"
         for key in ("for", "until", "flap", "onset", "heal", "roll"):
             if key in raw and (kind, key) != ("request", "for"):  # 'read_request' checks a request's 'for'
@@ -243,7 +252,7 @@ def _check_keys_for_fault(
         for key in ("for", "until", "flap", "onset", "heal"):
             if key in raw:
                 report_key(key, f"'{kind}' is instantaneous: it takes no '{key}'")
-    elif fault_class.stays and not is_set("for"):  # such a fault is permanent by default
+    elif permanent_by_default and not is_set("for"):
         for key in ("until", "flap", "heal"):
             if key in raw:
                 report_key(key, f"'{key}' requires 'for': without 'for', the '{kind}' is permanent")
@@ -253,7 +262,7 @@ def _check_keys_for_fault(
             kind,
             f"'{kind}' needs a duration: add 'for'{until_note} ('for: rest' lasts until the end of the run)",
         )
-    if fault_class.timed:
+    if schedules_own_targets:
         for key in ("roll", "onset", "heal", "flap"):
             if key in raw:
                 report_key(key, f"'{kind}' schedules its own targets: it takes no '{key}'")

@@ -77,18 +77,18 @@ class _Tree:
         return parent == ancestor.pid
 
     def describe(self, ended: _Process, code: int | None) -> Exit:
-        """Collect the facts that decide whether a process's exit was a crash.
+        """Collect the facts from which ``classify`` decides whether the exit of ``ended`` was a crash.
 
-        ``ended`` is the process, and ``code`` its exit code, if known. A program is any process other than a
-        shell or a utility of a wrapper script.
+        ``code`` is the exit code, if known. Most facts compare the process with the programs that still run.
+        A program is any process other than a shell or a utility of a wrapper script.
         """
         running_programs = [other for other in self.processes.values() if other.is_program]
-        # ``commands`` has the command lines known to be the node's program. If a running program has the same
-        # one, the process may have been only a forked worker.
-        was_node_program = ended.command in self.commands and all(
+        # If a running program has the same command line, the process may have been only its forked worker.
+        node_program_commands = self.commands
+        was_node_program = ended.command in node_program_commands and all(
             other.command != ended.command for other in running_programs
         )
-        started_with_first = all(
+        no_much_older_program = all(
             ended.started_at - other.started_at < _TOGETHER_S for other in running_programs
         )
         only_relatives_run = all(
@@ -100,7 +100,7 @@ class _Tree:
             listened=ended.listens,
             known=was_node_program,
             node_listens=self.listens,
-            early=started_with_first,
+            early=no_much_older_program,
             alone=only_relatives_run,
             utility=not ended.is_program,
             repeated=ended.command == self.last_failure,
@@ -131,18 +131,17 @@ class CrashWatch:
         loop.after(_SCAN_S, self._tick)
 
     def coverage(self) -> dict[str, Any]:
-        """Return the watched nodes, and those whose wrapper script is running without the node's program.
+        """Report which nodes are watched for crashes, and which may have lost their program unnoticed.
 
-        ``missing`` gives the seconds without the program, if that is longer than a start-up may take. Only
-        nodes whose program is known (``commands``) or expected (``needs_program``) can be missing it.
+        A wrapper script can keep running after the node's program has gone. ``missing`` maps each such node
+        to the seconds without its program, once that is longer than a start-up may take.
         """
-        # ``program_seen`` is the last time at which the node's program was running, or not expected to.
-        absent_s = {
-            name: self._scanned_at - tree.program_seen
-            for name, tree in self._trees.items()
-            if tree.commands or tree.needs_program
-        }
-        missing = {name: round(seconds, 3) for name, seconds in absent_s.items() if seconds > _START_UP_S}
+        missing: dict[str, float] = {}
+        for name, tree in self._trees.items():
+            should_have_program = bool(tree.commands) or tree.needs_program
+            absent_s = self._scanned_at - tree.program_seen
+            if should_have_program and absent_s > _START_UP_S:
+                missing[name] = round(absent_s, 3)
         return {"nodes": list(self._nodes), "missing": missing}
 
     def _tick(self) -> None:
@@ -163,10 +162,11 @@ class CrashWatch:
         self._loop.after_about(min(interval_s, _SLOWEST_SCAN_S), self._tick)
 
     def _scan(self) -> None:
-        """Watch new processes, update pause times, and inspect those that are due, within a CPU budget."""
-        # A node gets a process tree only once it has a process besides its main one (``node.pid``).
+        """Start watching the nodes' new processes, and refresh what is known about the watched ones."""
         for node, pid in self._candidates():
-            if pid != node.pid or node.name in self._trees:
+            # A node that has only ever had its main process needs no watching: ``Nodes`` reports that exit.
+            is_main = pid == node.pid
+            if not is_main or node.name in self._trees:
                 self._watch(node, pid)
         scanned_at = now()
         self._update_trees(scanned_at)
@@ -174,10 +174,11 @@ class CrashWatch:
         self._inspect_due(scanned_at)
 
     def _update_trees(self, scanned_at: float) -> None:
-        """Watch the main process of each node that has a process tree, and update the tree's times.
+        """Bring each node's process tree up to date after the scan at ``scanned_at``.
 
-        The time since the last scan is added to the pause time of a paused node's processes. ``program_seen``
-        advances to ``scanned_at`` unless the node's program is unexpectedly missing.
+        The node's main process is watched too. While the node is paused, its processes collect pause time,
+        which does not count as lifetime. ``program_seen`` is kept current while all is well, so that its age
+        shows how long a wrapper script has been running without the node's program.
         """
         for tree in self._trees.values():
             node = tree.node
@@ -208,16 +209,19 @@ class CrashWatch:
                 break
 
     def _candidates(self) -> Iterator[tuple[Node, int]]:
-        """Yield the known processes of attached nodes, and the new processes of local nodes."""
+        """Yield (node, pid) for each process that may need to be watched.
+
+        The processes of an existing network's node have already been discovered, and all but a pod's sidecars
+        are yielded. For the local driver's nodes, the processes that started since the last call are
+        searched.
+        """
         node_by_inode = {}
         for node in self._nodes.values():
             location = node.location
-            if isinstance(location, NodeLocation):
-                yield from (
-                    (node, known_pid)
-                    for known_pid in node.known
-                    if not location.is_sidecar(known_pid, node.spec.container)
-                )
+            if isinstance(location, NodeLocation):  # the node belongs to an existing network
+                for known_pid in node.known:
+                    if not location.is_sidecar(known_pid, node.spec.container):
+                        yield node, known_pid
             else:
                 node_by_inode[location.inode] = node
         if not node_by_inode:  # there are no local nodes
@@ -225,7 +229,8 @@ class CrashWatch:
         # A new process belongs to the node in whose network namespace it runs.
         for pid in self._new_processes.since_last_call():
             with contextlib.suppress(OSError, KeyError):
-                yield node_by_inode[os.stat(f"/proc/{pid}/ns/net").st_ino], pid
+                namespace_inode = os.stat(f"/proc/{pid}/ns/net").st_ino
+                yield node_by_inode[namespace_inode], pid
 
     def _watch(self, node: Node, pid: int) -> None:
         """Start watching a node's process through a pidfd, unless it is watched or the node is stopping."""
@@ -239,19 +244,21 @@ class CrashWatch:
             pidfd = syscalls.pidfd_open(pid)
         except OSError:
             return
-        # ``program_seen`` starts now, so that the node's program does not count as missing until this time.
+        # In a new tree, the time for which the node's program has been missing counts from now.
         tree = self._trees.setdefault(node.name, _Tree(node, program_seen=now()))
         tree.node = node  # a node that returns from another host is a new object
-        process = tree.processes[pid] = _Process(
-            pid, pidfd, parent=member.parent, started_at=start_time(member), main=pid == node.pid
-        )
+        is_main = pid == node.pid
+        process = _Process(pid, pidfd, parent=member.parent, started_at=start_time(member), main=is_main)
+        tree.processes[pid] = process
         process.executable, process.command = process_info.executable(pid), command_line(pid)
         self._loop.when_readable(pidfd, partial(self._on_exit, tree, process))
 
     def _inspect(self, tree: _Tree, process: _Process) -> None:
-        """Update a process's executable, command line and whether it listens, and set its next inspection.
+        """Read what a process runs and whether it listens, to find out if it is the node's program.
 
-        Inspections are repeated, because a process may call exec or listen at any time.
+        A process may call exec or listen at any time, so it is inspected again, less often as it ages.
+        Inspections end once a program (not a shell or a utility) listens on a socket, because that identifies
+        it.
         """
         # The next inspection follows after a quarter of the process's age, up to a maximum.
         process.inspect_at = now() + min((now() - process.started_at) / 4, _SLOWEST_INSPECTION_S)
@@ -259,12 +266,11 @@ class CrashWatch:
             process.main = True
         process.executable = process_info.executable(process.pid) or process.executable
         process.command = command_line(process.pid) or process.command
-        # A listening process needs no more inspection. Its command line identifies the node's program.
         if process.is_program and process_info.listens(process.pid, process.parent):
             process.listens = tree.listens = True
             process.inspect_at = float("inf")
             if not process.main:
-                tree.commands.add(process.command)
+                tree.commands.add(process.command)  # now known to be the node's program
 
     def _on_exit(self, tree: _Tree, process: _Process) -> None:
         """Stop watching a process that has exited, and judge its exit unless it was expected."""
@@ -275,27 +281,29 @@ class CrashWatch:
         os.close(process.pidfd)
         del tree.processes[process.pid]
         node = tree.node
-        # Ignore exits that the agent caused (``released_at`` is when it last killed or released the node's
-        # processes), and that of the main process, which is reported elsewhere.
-        caused_by_agent = node.must_stop or node.is_exit_expected or process.seen <= node.released_at
+        # When the agent kills or releases a node's processes, all that exist by then may exit.
+        existed_at_last_kill = process.seen <= node.released_at
+        caused_by_agent = node.must_stop or node.is_exit_expected or existed_at_last_kill
+        # The exit of the main process is reported by ``Nodes``.
         if caused_by_agent or process.main or process.pid == node.pid:
             return
         self._judge_exit(tree, process, code)
 
     def _judge_exit(self, tree: _Tree, process: _Process, code: int | None) -> None:
-        """Classify an unexpected exit, and emit ``crashed`` unless the process was only a helper.
+        """Decide whether an unexpected exit was a crash, and emit ``crashed`` if it was or may have been.
 
-        ``code`` is the exit code, if known. The event says whether the crash is ``certain``.
+        The exit of a helper, such as a set-up step of a wrapper script, is harmless. ``code`` is the exit
+        code, if known. The tree also remembers what the exit reveals, to judge later exits and to notice a
+        missing program.
         """
         exit_facts = tree.describe(process, code)
         kind = classify(exit_facts)
-        # Remember what this exit shows about the node's program, for later exits and for ``coverage``. A
-        # long-lived process counts as a set-up step only if another program follows it (``needs_successor``).
+        # A process that ran for long was only a set-up step if the real program follows, so expect one.
         tree.needs_program |= exit_facts.needs_successor
         if code != 0 and process.is_program:
-            tree.last_failure = process.command
+            tree.last_failure = process.command  # to recognize a command that fails repeatedly
         if kind == CRASH and process.is_program:
-            tree.commands.add(process.command)
+            tree.commands.add(process.command)  # now known to be the node's program
         if kind != HELPER:
             fields = {"pid": process.pid, "code": code, "program": process.executable}
             self._emit("crashed", node=tree.node.name, **fields, certain=kind == CRASH)

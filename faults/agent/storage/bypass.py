@@ -14,11 +14,15 @@ class BypassWatch:
     """The synchronously opened files of one node that match the pattern of an active fault."""
 
     def __init__(self, data: str, pattern: str, pids: Iterable[int]) -> None:
+        """Watch the files that the processes ``pids`` already have open with O_SYNC or O_DSYNC.
+
+        Only files in the node's data folder ``data`` that match the fault's ``pattern`` are watched.
+        """
         self._data, self._pattern = data, pattern
         self._versions: dict[str, tuple[str, tuple[int, int] | None]] = {}
-        """Path → its name in the data folder, and its version when it was first seen."""
+        """Path → its name in the data folder, and its (mtime, size) when it was first seen."""
         self.affected: set[str] = set()
-        """The files for which a sync call was affected. LMDB, for example, uses both mechanisms on a file."""
+        """The files on which the fault has affected a sync call. LMDB, for one, also syncs such files."""
         for pid in pids:
             self.add(_synchronous_files(pid))
 
@@ -29,11 +33,16 @@ class BypassWatch:
                 self._versions[path] = name, _version(path)
 
     def files(self) -> list[str]:
-        """Return the watched O_SYNC and O_DSYNC files that were written without any effect of the fault.
+        """Return the names of the files whose writes have bypassed the fsync fault.
 
-        ``affected`` names the files for which the fault has affected a sync call.
+        A file that is open with O_SYNC or O_DSYNC is durable without a sync call, so the fault misses its
+        writes. Such a file is reported if it has changed, unless the fault has also affected a sync call on
+        it.
         """
-        written = {name for path, (name, before) in self._versions.items() if _version(path) != before}
+        written: set[str] = set()
+        for path, (name, first_mtime_and_size) in self._versions.items():
+            if _version(path) != first_mtime_and_size:
+                written.add(name)
         return sorted(written - self.affected)
 
 

@@ -40,18 +40,20 @@ def unsupported_reason() -> str:
 def cut_power(volume: Volume) -> dict[str, Any]:
     """Discard the volume's unsynced changes and return the fields of a ``storage`` event. Raises OSError.
 
-    Two canary files verify the power loss: one that was synced earlier must survive, and one that is written
-    now without a sync must be lost. On a full disk, the second is an empty file, which needs no block.
+    The file system is shut down without a flush, and mounted again. Two test files (canaries) verify the
+    effect. One was synced earlier and must survive. The other is written now without a sync and must be lost.
+    If the disk is too full for that, an empty file is created instead, because it needs no data block.
 
-    The canaries are in the volume's root. The node's data folder is mounted over that root, at the same path.
+    ``volume.folder`` has two mounts, one on top of the other: the volume's root with the canaries, and over
+    it the node's data. That is why it is unmounted twice.
     """
     unsynced = os.path.join(volume.folder, f"unsynced-{time.monotonic_ns()}")
     require_own_device(os.stat(volume.folder), volume.device)
-    # Unmounting the data uncovers the volume's root. It fails harmlessly if the data is still in use.
+    # Unmount the data to reach the volume's root. If the data is still in use, this raises before any damage.
     _unmount(volume.folder)
     try:
-        # A failed write may commit the journal, so the empty canary is a new file.
         is_full = not _write_canary(unsynced, CANARY_TEXT)
+        # The failed write may have committed the first file to disk, so the empty canary needs a new name.
         has_empty_canary = is_full and _write_canary(f"{unsynced}-empty", b"")
         _shut_down(volume)
     except OSError:
@@ -106,7 +108,10 @@ def _remove_ballast(folder: str) -> None:
 
 
 def require_own_device(file: os.stat_result, device: int | None) -> None:
-    """Raise OSError unless a file is on the loop device that the agent holds open as ``device``."""
+    """Raise OSError unless a file is on this run's loop device, so that no other disk is ever shut down.
+
+    ``file`` is the result of ``stat``. ``device`` is the agent's open descriptor of the loop device, if any.
+    """
     if device is not None:
         status = os.fstat(device)
         if (

@@ -51,13 +51,15 @@ class Rule:
 
 
 def held(gate: Gate, tallies: Sequence[Tally], results: Sequence[Result]) -> Rule:
-    """Check that enough trials of each series held.
+    """Check that enough trials of each series (the repeated trials of one scenario) held.
 
-    ``tallies`` has the trial counts of each series. A result ``counts`` if it is conclusive.
+    ``tallies`` has the trial counts of each series. A series that has not failed is still a gap if more
+    trials are needed, or if nodes crashed at start-up too often.
     """
     rule = Rule("held", caveats=without_faults(gate.series))
     # A trial ends as "decided" if the option ``brief`` stopped it once its verdict was known.
-    if brief_count := sum(result.held and result.ended == "decided" for result in results):
+    brief_count = sum(result.held and result.ended == "decided" for result in results)
+    if brief_count:
         rule.caveats.append(f"'brief' ended {count(brief_count, 'trial')} early: {BRIEF}")
     for tally in tallies:
         name = tally.series.name
@@ -66,8 +68,9 @@ def held(gate: Gate, tallies: Sequence[Tally], results: Sequence[Result]) -> Rul
         crashed = _start_up_crashes(results, series_name=name)
         has_failed = tally.passes is False
         if crashed and not has_failed and tally.violated + len(crashed) > allowed:
-            # The series would fail if these crashes were violations. Replacing them like other inconclusive
-            # trials would hide a release that starts only most of the time.
+            # A trial that crashes at start-up is inconclusive, and is normally just replaced by another. That
+            # would hide a release that often fails to start. So the series cannot pass if it would fail with
+            # these crashes counted as violations.
             first_crash = f"{crashed[0].trial}: {'; '.join(crashed[0].reasons[:1])}"
             rule.gaps.append(
                 f"{name}: a node crashed at start-up in {count(len(crashed), 'trial')}; {first_crash}"
@@ -113,19 +116,23 @@ def undisturbed(gate: Gate, tallies: Sequence[Tally]) -> Rule:
 
 
 def never(name: str, tallies: Sequence[Tally], results: Sequence[Result]) -> Rule:
-    """Check that no trial violated a predicate, and that every conclusive trial checked it to its end.
+    """Check that no trial violated the predicate ``name``, which the gate says must never be violated.
 
-    A result ``counts`` if it is conclusive, and ``broken`` lists the predicates that it violated.
+    A single violation fails the rule. To pass, every series must be complete, and every conclusive trial must
+    have checked the predicate to its end. A series whose scenario does not check it only adds a caveat.
     """
     rule = Rule(f"never {name}", caveats=partly_checked(name, (tally.series for tally in tallies)))
-    if violating_trials := [str(result.trial) for result in results if name in result.broken]:
+    violating_trials = [str(result.trial) for result in results if name in result.broken]
+    if violating_trials:
         rule.failures.append(f"'{name}' must never be violated, and was in {short_list(violating_trials)}")
-    # A series ``ignores`` the predicates that its scenario does not check.
     unchecked_series = [tally.series.name for tally in tallies if name in tally.series.ignores]
-    counted = [result for result in results if result.counts and result.trial.series not in unchecked_series]
-    if unchecked := [str(result.trial) for result in counted if name in result.unchecked]:
+    conclusive = [result for result in results if result.counts]
+    counted = [result for result in conclusive if result.trial.series not in unchecked_series]
+    partly_checked_trials = [str(result.trial) for result in counted if name in result.unchecked]
+    if partly_checked_trials:
         rule.gaps.append(
-            f"{short_list(unchecked)} did not fully check '{name}': ended early or had observation gaps"
+            f"{short_list(partly_checked_trials)} did not fully check '{name}': "
+            "ended early or had observation gaps"
         )
     if name == "no_crash":  # the allowance for inconclusive trials must not excuse a possible crash
         rule.gaps += _possible_crashes(results, unchecked_series)
@@ -153,10 +160,10 @@ def _possible_crashes(results: Sequence[Result], unchecked_series: Sequence[str]
 
 
 def inconclusive(gate: Gate, results: Sequence[Result]) -> Rule:
-    """Check that few trials were inconclusive. More are a lack of evidence, not a defect of the release.
+    """Check that no more trials were inconclusive than the gate allows.
 
-    A result ``counts`` if it is conclusive. Trials that never reached the steady state (``unhealthy``) are
-    left out.
+    Too many are a gap rather than a failure, because they show no defect of the release. Trials whose network
+    was ``unhealthy`` before the first fault are left out. A result ``counts`` if it is conclusive.
     """
     inconclusive_results = [result for result in results if not result.counts and not result.unhealthy]
     allowed = gate.rules.allowed_inconclusive(gate.trials())
@@ -169,23 +176,24 @@ def inconclusive(gate: Gate, results: Sequence[Result]) -> Rule:
 
 
 def containers(results: Sequence[Result], interrupted: Sequence[Result]) -> Rule:
-    """Report the failed containers of all trials, which neither ``held`` nor ``inconclusive`` may excuse.
+    """Report each failure of a deployment's auxiliary container, such as a set-up task, as a gap.
 
-    ``interrupted`` are the trials that the gate itself stopped. A failure has ``may_retry`` if its trial
-    ended before the task had succeeded or was given up.
+    This is a rule of its own, so that the gate's allowances for violated or inconclusive trials cannot excuse
+    such a failure. ``interrupted`` are the trials that the gate itself stopped.
     """
-    # A task that an aborted trial could not wait for has not failed.
-    failures = [
-        (result, failure)
-        for result in results
-        for failure in result.containers
-        if not (failure.may_retry and failure.cause == "unfinished")
-    ]
-    # Neither has a task whose trial the gate stopped between two attempts.
-    failures += [
-        (result, failure) for result in interrupted for failure in result.containers if not failure.may_retry
-    ]
-    return Rule("containers", gaps=[f"{result.trial}: {failure.text}" for result, failure in failures])
+    gaps: list[str] = []
+    # ``may_retry`` means that the trial ended while the task could still have succeeded.
+    for result in results:
+        for failure in result.containers:
+            was_only_cut_short = failure.may_retry and failure.cause == "unfinished"
+            if not was_only_cut_short:
+                gaps.append(f"{result.trial}: {failure.text}")
+    for result in interrupted:
+        for failure in result.containers:
+            # Here even a failed attempt is ignored if it was the gate that prevented the next one.
+            if not failure.may_retry:
+                gaps.append(f"{result.trial}: {failure.text}")
+    return Rule("containers", gaps=gaps)
 
 
 def journals(results: Sequence[Result]) -> Rule:
@@ -271,10 +279,10 @@ def _describe_change(comparison: Comparison) -> str:
 
 
 def inputs(tallies: Sequence[Tally], results: Sequence[Result]) -> Rule:
-    """Check that all conclusive trials ran one release, and those of a series one scenario.
+    """Check that the conclusive trials all tested the same thing, so that their results can be combined.
 
-    A trial's ``identity`` is the record of its inputs: the scenario's settings, its files and the node
-    programs. A result ``counts`` if it is conclusive.
+    All must have run the same release, and the trials of one series the same scenario. An ``identity`` is the
+    record of these inputs: the scenario's settings, its files and the node programs.
     """
     rule = Rule(INPUTS)
     reference = {tally.series.name: tally.identity for tally in tallies}
@@ -285,9 +293,10 @@ def inputs(tallies: Sequence[Tally], results: Sequence[Result]) -> Rule:
     rule.gaps.extend(_series_input_gaps(tallies))
     if missing := _without_programs(counted):
         rule.gaps.append(f"the node programs of {short_list(missing)} could not be identified")
-    # An interpreter's hash does not identify the code that it runs, so the rule cannot pass. It is then
-    # "not applicable", unless it has found a gap.
-    if interpreter_only := [name for name, identity in reference.items() if identity.is_interpreter_only()]:
+    interpreter_only = [name for name, identity in reference.items() if identity.is_interpreter_only()]
+    if interpreter_only:
+        # The hash of an interpreter, such as python3, does not identify the code that it runs. So the rule
+        # cannot pass: it reports the gaps that it found, or else is "not applicable".
         rule.applies = bool(rule.gaps)
         rule.caveats.append(
             f"only an interpreter was identified in {short_list(interpreter_only)}: "
@@ -314,11 +323,13 @@ def _trial_input_gaps(result: Result, expected: Identity) -> Iterator[str]:
     """Describe how a trial's inputs differ from ``expected``, and those that changed while it ran."""
     actual = result.identity
     if result.failed_start and set(actual.programs) <= set(expected.programs):
-        actual = replace(actual, programs=())  # some nodes never ran
+        # Some nodes never ran, so their programs are missing from the record. That is not a difference.
+        actual = replace(actual, programs=())
     if changes := differences(expected, actual):
         yield f"{result.trial} ran with other inputs than the scenario's other trials: {short_list(changes)}"
-    if changes := [name for name, file in (result.identity.files or {}).items() if file.replaced]:
-        yield f"{short_list(changes)} changed while {result.trial} ran"
+    replaced_files = [name for name, file in (result.identity.files or {}).items() if file.replaced]
+    if replaced_files:
+        yield f"{short_list(replaced_files)} changed while {result.trial} ran"
 
 
 def _series_input_gaps(tallies: Sequence[Tally]) -> Iterator[str]:

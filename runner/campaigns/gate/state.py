@@ -38,7 +38,11 @@ class GateState:
     cache: StoredGate | None
 
     def to_json(self) -> dict[str, Any]:
-        """Return the content that ``gate.json`` should have."""
+        """Return an up-to-date ``gate.json``, with the decision that was recomputed from the trials.
+
+        Whether and why the gate has ended is taken from the stored ``gate.json`` (``cache``). If that is
+        unreadable, the gate counts as over once its decision is settled.
+        """
         cache, decision = self.cache, self.decision
         is_over = decision.is_settled if cache is None else cache.is_over
         ended_by = cache.ended_by if cache else ""

@@ -29,11 +29,14 @@ def run_all(
     heard: EventCallback | None = None,
     template: TrialRequest | None = None,
 ) -> tuple[list[TrialResult], bool]:
-    """Run every file, including repeats; return the results and whether a signal stopped them.
+    """Run one trial for each entry of ``files``, up to ``jobs`` at a time, each in a subprocess.
 
-    ``shared`` names each file's existing network, if any; trials on the same network run serially. ``heard``
-    receives all events. Results keep the input order and omit trials that never started.
-    ``template`` has the overrides of every trial, and ``extra`` further flags.
+    Return the results in the order of ``files``, and whether a signal stopped the trials. A trial that never
+    started has no result.
+
+    ``shared[i]`` names the existing network that ``files[i]`` uses, if any; trials on the same network run
+    one after another. ``template`` has the settings common to all trials, and ``extra`` further command-line
+    flags. ``heard`` is called with the events of every trial.
     """
     results: dict[int, TrialResult] = {}
     template = template or TrialRequest(scenario="", out=str(options.out), options=options.engine)

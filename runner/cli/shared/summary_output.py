@@ -20,7 +20,11 @@ def write_summary_files(
     markdown: Path | None,
     quantities: Sequence[str] = (),
 ) -> None:
-    """Write the requested reports of a summary (``found``). Raises QuantityError before it writes any."""
+    """Write the summary of many runs (``found``) to each of the given files. Markdown is appended.
+
+    ``quantities`` names the measurements to report. With any, the CSV has one row per trial and measurement
+    instead of the default table. An invalid name raises QuantityError before any file is written.
+    """
     from runner.reports import csv_table, quantity_table, trials_table
     from runner.reports import plot as plots
     from runner.reports.quantities import select

@@ -33,6 +33,7 @@ class Measurements:
     def __init__(
         self, fleet: Fleet, clock: RunClock, names: tuple[str, ...], seed: int, write: Write
     ) -> None:
+        """Create empty job queues, and one measurer for each kind of measurement that verifies a claim."""
         self.fleet, self.names, self.seed, self.write = fleet, names, seed, write
         self._clock = clock
         self._background = BackgroundRequests(fleet, lambda error: self.missed(str(error)))
@@ -44,21 +45,21 @@ class Measurements:
         """Jobs that run regardless of phase changes."""
         self._baseline_scheduled: set[str] = set()
         self._ending = False
-        # A claim's ``measure`` is the class that measures it. Claims that share a class share one instance.
-        kinds = dict.fromkeys(claim.measure for claim in claims().values() if claim.measure)
-        self._kinds = [kind(self) for kind in (*kinds, TrafficMeasurement)]
+        # Several claims may name the same measurer class, and then share one instance.
+        measurer_classes = dict.fromkeys(claim.measure for claim in claims().values() if claim.measure)
+        self._kinds = [measurer_class(self) for measurer_class in (*measurer_classes, TrafficMeasurement)]
         self._baseline_claims = {
             kind: {name for name, claim in claims().items() if type(kind) is claim.measure}
             for kind in self._kinds
             if kind.compares
         }
-        """Measurement kinds that need a pre-fault baseline → their claims."""
+        """Each measurer that ``compares`` with a pre-fault baseline → the names of the claims it verifies."""
 
     @property
     def busy(self) -> bool:
-        """Whether a measurement is running or scheduled.
+        """Whether there is a measurement to wait for: one that is running, or scheduled for this phase.
 
-        Quick jobs never count, and jobs that survive phase changes count only once the run is ending.
+        A job that is not tied to a phase (a period between fault changes) counts only once the run is ending.
         """
         return (
             bool(self._phase_jobs) or self._background.busy or (self._ending and bool(self._persistent_jobs))
@@ -91,10 +92,10 @@ class Measurements:
             kind.forget(occurrences)
 
     def schedule_baselines(self, plan: Plan) -> None:
-        """Schedule baseline measurements for newly planned faults.
+        """Schedule the measurements that must precede the planned faults. Call this when the plan changes.
 
-        Only faults whose verification compares with a pre-fault measurement need one. It is taken once per
-        occurrence, as soon as the timeline has begun.
+        Some faults are verified by comparison with a baseline: the same measurement without the fault. Each
+        occurrence of such a fault gets one baseline, as soon as the timeline has begun.
         """
         claims_with_baseline = frozenset().union(*self._baseline_claims.values())
         new_occurrences = [
@@ -104,12 +105,13 @@ class Measurements:
             and occurrence.name not in self._baseline_scheduled
         ]
         self._baseline_scheduled |= {occurrence.name for occurrence in new_occurrences}
+        # A kind of measurement may need other preparation, such as listing connections just before a reset.
         for occurrence in plan.occurrences:
             for kind in self._kinds:
-                kind.foresee(occurrence)  # a kind may schedule its own jobs, as for connection resets
+                kind.foresee(occurrence)
         if new_occurrences:
-            # A job scheduled with ``ahead`` survives phase changes.
-            self.ahead(max(0.0, self.timeline()), lambda: self._measure_baselines(plan, new_occurrences))
+            due_s = max(0.0, self.timeline())
+            self.ahead(due_s, lambda: self._measure_baselines(plan, new_occurrences))
 
     def probes(self, plan: Plan, models: Sequence[NetworkModel]) -> list[Probe]:
         """Return the ports that need their own heartbeats under any of these models."""
@@ -129,19 +131,20 @@ class Measurements:
                 kind.before(plan, matching, available_s)
 
     def on_change(self, change: PlannedChange, plan: Plan, next_s: float | None) -> None:
-        """Schedule the measurements of the phase between this change of the active faults and the next.
+        """Schedule the measurements that verify the faults that are active after ``change``.
 
-        ``next_s`` is the time of the next change, if any. The previous phase's pending jobs are dropped.
+        A phase is the period between two changes of the active faults. ``next_s`` is the time of the next
+        change, if any. The previous phase's pending jobs are dropped, because they would measure the wrong
+        faults.
         """
         now = self.timeline()
         # No change follows the run's last phase, so a fixed time limit ends its measurements.
         until = now + SETTLE_S + FINAL_TIMEOUT_S if self._ending else next_s
-        # The final heal is the change whose model has no conditions left.
-        healed = self._ending and not change.model.describe()
+        is_final_heal = self._ending and not change.model.describe()  # no fault is left in the model
         self._phase_jobs = []
-        # Of the previous phase's jobs, keep only the quick ones that are almost due.
+        # Quick jobs may still run just after their phase has ended, so keep those that are almost due.
         self._quick_jobs = [(due_s, job) for due_s, job in self._quick_jobs if due_s <= now + BEFORE_END_S]
-        phase = Phase(plan, change, now_s=now, next_s=next_s, until_s=until, healed=healed)
+        phase = Phase(plan, change, now_s=now, next_s=next_s, until_s=until, healed=is_final_heal)
         # Each kind of measurement schedules its own jobs for the phase.
         for kind in self._kinds:
             kind.begun(phase)

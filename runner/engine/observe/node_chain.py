@@ -18,10 +18,14 @@ class NodeChain:
     """Tracks a node's chain from the responses to its block queries."""
 
     def __init__(self, fact: str, queries: Sequence[QueryState], watched: WatchedFacts) -> None:
-        """Track ``fact``, whose value is a block, through the node's ``queries``.
+        """Track the node's chain for one block-valued ``fact``, such as ``head`` or ``finalized``.
 
-        ``watched`` names the facts that predicates check for an intact prefix or for reorgs. A lookup is a
-        query for the block at a given height. An anchor is a block saved before a fault, to be read again.
+        Of the node's ``queries``, some return the latest block (the tip). The others, called lookups, return
+        the block at a requested height. Lookups read old blocks again, to detect that the node has replaced
+        them.
+
+        ``watched`` says what the scenario checks. For the facts in ``prefixes``, blocks saved before a fault
+        (anchors) must stay in the chain. For the facts in ``reorgs``, the depth of reorgs is measured.
         """
         self.fact = fact
         self._block_queries = [query for query in queries if fact in query.definition.observer.points]
@@ -32,10 +36,10 @@ class NodeChain:
         self.reread_lookup = next((query for query in self._lookups if query.definition.on_demand), None)
         """A query by height that is not used for comparing nodes."""
         self._has_tip_query = any(not query.definition.is_by_height for query in self._block_queries)
-        # The head may be reorganised, so its earlier blocks matter only if a predicate compares them.
+        # A replaced head block is normal, so save such blocks only if the scenario checks for that.
         self._keeps_anchors = fact in watched.prefixes or fact != "head"
         self.anchors = Anchors(watched=fact in watched.prefixes)
-        # Without a query by height, overlapping lists of recent blocks link the tip to the anchors.
+        # Without a lookup, an anchor cannot be requested. The tracer then follows the lists of recent blocks.
         needs_tracer = fact in watched.reorgs or (fact in watched.prefixes and self.lookup is None)
         self._tracer = ReorgTracer() if needs_tracer else None
         """Reads former tips again, to find out whether a reorg has replaced them."""
@@ -72,7 +76,10 @@ class NodeChain:
         self._correct_lookups()
 
     def _update_tip(self, facts: Mapping[str, Any], t: float) -> None:
-        """Take the node's latest block and height from its facts at ``t``, and pass on a changed tip."""
+        """Update the node's tip (its latest height) from the ``facts`` of the sample at ``t``.
+
+        The helpers that detect reorgs and skipped heights are notified of the new tip.
+        """
         point = facts.get(self.fact)  # [height, hash]
         block_height = None
         if isinstance(point, list):
@@ -80,7 +87,7 @@ class NodeChain:
             block_height = point[0]
             if self._tracer is not None:
                 self._tracer.saw_tip((block_height, point[1]), t)
-        # Without a query for the tip block, the fact has only a block read by height, which may be older.
+        # If the node is only ever queried by height, that block may be an old one. Use its ``height`` fact.
         tip = block_height if self._has_tip_query else facts.get("height")
         self.tip = tip if isinstance(tip, int) else None
         if self.tip is not None and self.tip != self.last_height:
@@ -92,11 +99,14 @@ class NodeChain:
                 self._batches.saw_tip(self.tip)
 
     def _correct_lookups(self) -> None:
-        """Correct the new blocks of each lookup (query by height): add empty slots, drop those above the tip.
+        """Correct the blocks that the queries by height (lookups) have just returned.
 
-        An empty slot is a height that the chain skipped; it is added with the hash ``EMPTY``. A batch of
-        lookups proves one at once, by the blocks around it. A single lookup needs several control queries, so
-        its result may complete the proof for another height.
+        Some chains skip heights. Once a height is proved to be such an empty slot, it is added as a block
+        with the hash ``EMPTY``. Blocks above the node's tip are dropped.
+
+        A missing block alone is no proof. In a batch of lookups, the proof is that a lower and a higher block
+        were found. A single lookup needs follow-up queries at other heights, so its result may complete the
+        proof for a height that was requested earlier.
         """
         batch = {
             query.requested_height: query.result(self.fact)
@@ -124,13 +134,14 @@ class NodeChain:
         return self.anchors.due <= t or self._tracer is not None
 
     def confirmed(self, t: float) -> list[Point]:
-        """Return the blocks that the sample at ``t`` read again and found unchanged.
+        """Return the known blocks that the latest sample read again and found unchanged.
 
-        The reorg tracer compares the responses with the node's former tips, and the anchors compare them with
-        its pre-fault blocks. Responses that were requested as one batch go only to the tracer, together.
+        Old blocks are read again to detect that the node has replaced them. Two checkers get the responses:
+        ``anchors`` knows the blocks saved before faults, and the tracer knows the node's former chain tips.
         """
         confirmed: set[Point] = set()
         if self._tracer:
+            # Blocks that were requested together, to measure the depth of a reorg, are checked together.
             batch = [query for query in self._batch_lookups if query.requested_height is not None]
             if batch:
                 points = [point for query in batch for point in query.points(self.fact)]
@@ -146,10 +157,11 @@ class NodeChain:
         return sorted(confirmed)
 
     def reread_height(self, t: float) -> int | None:
-        """Choose a known block to read again, alternating between former tips and pre-fault blocks.
+        """Choose the height of an old block to read again, to check that the node has not replaced it.
 
-        Return its height, or None. The tracer chooses among former tips, and the anchors among pre-fault
-        blocks. An anchor that is unconfirmed since a fault or restart is urgent, and comes out of turn.
+        There are two sources: the blocks saved before faults (``anchors``), and the node's former tips (the
+        tracer). They take turns, except that a saved block comes first just after its fault has ended or the
+        node has restarted. Return None if there is nothing to read.
         """
         if self.tip is None:
             return None

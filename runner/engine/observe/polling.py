@@ -47,6 +47,7 @@ class Observation:
     """Polls the nodes through the monitor processes and keeps their last known state."""
 
     def __init__(self, scenario: Scenario, names: tuple[str, ...]) -> None:
+        """Prepare the queries for the nodes ``names``. Nothing is polled until ``begin`` is called."""
         self._scenario, self._names = scenario, names
         self._helpers = [name for group in scenario.network.groups if group.helper for name in group.members]
         self._folder = Path(scenario.folder)
@@ -57,17 +58,19 @@ class Observation:
         self._last_sample_at = 0.0
         self._watched = _watched(scenario)
         self._planned_starts: dict[str, float] = {}
-        """Fault → its start."""
+        """Fault → its planned start time."""
         self._pending_starts: dict[str, float] = {}
+        """Fault → its start time, until the first sample after that time."""
         self._pending_ends: dict[str, float] = {}
-        """The starts and ends that no sample has passed yet."""
+        """Fault → its end time, until the first sample after that time."""
         self._started = False
         all_queries = [query for node_queries in self._queries.values() for query in node_queries]
         self._sent_entries: list[dict[str, Any]] = []
+        """The query definitions that were last sent to the monitor processes."""
         self._parameterized_entries: list[dict[str, Any]] = []
         """The entries of ``_sent_entries`` that take facts as parameters."""
         self._sent_fact_fields: dict[str, dict[str, Any]] = {}
-        """Query key → the fields with those facts, as the monitor process has them."""
+        """Query key → its request fields with the facts filled in, as last sent to the monitor processes."""
         self._credential_errors: dict[str, str] = {}
         """Query key → why its credentials are unavailable."""
         self._has_auth_failure = False
@@ -87,13 +90,15 @@ class Observation:
         )
 
     def begin(self, driver: Driver, *, swept: bool) -> None:
-        """Start observing, or restart after nodes have moved. Raises LinkError, NetworkError.
+        """Tell the monitor processes what to poll, and how often. Raises LinkError, NetworkError.
 
-        With ``swept``, every sample includes a reachability scan.
+        Call this again to resend all queries, for example after nodes have moved. With ``swept``, every
+        sample includes a reachability scan.
         """
         if not self._started:
             self._substitute_variables(driver)
         self._sent_entries = self._entries(driver)
+        # Remember the queries that take a node's facts as parameters, which ``update_queries`` keeps current.
         parameterized_keys = {
             query.key for node_queries in self._queries.values() for query in node_queries if query.parameters
         }
@@ -127,7 +132,11 @@ class Observation:
         }
 
     def _udp_request(self) -> dict[str, Any] | None:
-        """Return the monitor's UDP settings: automatic by default, or None if the scenario disables UDP."""
+        """Return the settings with which the monitor processes find peer connections over UDP.
+
+        By default, they detect by themselves whether the nodes use UDP. A scenario can list the ports
+        instead, and an empty list turns UDP monitoring off, which returns None.
+        """
         udp = self._scenario.network.udp
         if udp is None:
             return {"automatic": True, "helpers": self._helpers}
@@ -193,7 +202,8 @@ class Observation:
         self._last_sample_at = t
         self._update_anchors(t)  # the pre-fault blocks, which are read again after a fault
         answers = sample.get("answers", {})
-        # Where a node rejected a request whose credentials could not be read, add that cause to the reason.
+        # A query whose credentials could not be read was sent without them. If the node refused it, add that
+        # cause to the failure's reason.
         refused = {key: reason for key, reason in answers.items() if str(reason).startswith(AUTH_FAILURES)}
         self._has_auth_failure = bool(refused)
         explained = {
@@ -201,25 +211,26 @@ class Observation:
             for key, reason in refused.items()
             if key in self._credential_errors
         }
-        return self._sampler.convert(
-            {**sample, "answers": {**answers, **explained}}, t, link.wall, reach, runs
-        )
+        explained_sample = {**sample, "answers": {**answers, **explained}}
+        return self._sampler.convert(explained_sample, t, link.wall, reach, runs)
 
     def follow(self, record: Mapping[str, Any]) -> None:
-        """Process a journal event, to learn when faults start and end and when nodes restart.
+        """Learn from a journal event when faults start and end, and when nodes restart.
 
-        The starts and ends decide when pre-fault blocks are saved and re-read. The steady state counts as a
-        start, so that the blocks from that time are saved too.
+        Each node's latest block is saved when a fault starts, and read again when the fault ends. The steady
+        state is treated as a start too, so that its blocks are also saved.
         """
         event: RunEvent | SteadyEvent | AnewEvent | StepEvent | StartedEvent = typed(record)
         if event["event"] == "run" and event.get("led"):
-            # ``led`` marks an experiment. It states its expectations later, so watch what they may need.
+            # A Chaos Toolkit experiment leads this run. Its expectations are not known yet, so watch both the
+            # finalized blocks and reorgs of the head.
             prefixes = self._watched.prefixes | _with_equivalents(self._scenario, ["finalized"])
             self._watched = WatchedFacts(prefixes, frozenset({"head"}))
         elif event["event"] in ("steady", "anew"):  # ``anew``: a new experiment on the same network
             self._pending_starts["(steady state)"] = event["t"]
         elif event["event"] == "step":
-            name = event["trial"]
+            name = event["trial"]  # the name of the fault occurrence
+            # If only the fault's end has changed, its pre-fault blocks must not be saved again.
             if self._planned_starts.get(name) != event["start"]:
                 self._planned_starts[name] = self._pending_starts[name] = event["start"]
             self._pending_ends[name] = math.inf if event["end"] is None else event["end"]
@@ -227,8 +238,13 @@ class Observation:
             self._sampler.restarted(event["node"], event["t"])
 
     def _update_anchors(self, t: float) -> None:
-        """Save pre-fault blocks for faults that started before ``t``; schedule re-reads for ended faults."""
-        started, ended = _pop_before(self._pending_starts, t), _pop_before(self._pending_ends, t)
+        """Handle the faults that have started or ended since the previous sample, given a new one at ``t``.
+
+        When a fault starts, each node's latest block is saved as an anchor. When the fault ends, that block
+        is scheduled to be read again, to check that the node still has it.
+        """
+        started = _pop_before(self._pending_starts, t)
+        ended = _pop_before(self._pending_ends, t)
         if not (started or ended):
             return
         for record in self._sampler.records.values():
@@ -267,21 +283,24 @@ class Observation:
         return True
 
     def update_queries(self, driver: Driver, *, swept: bool) -> None:
-        """Bring the monitor processes' queries up to date. Raises LinkError, NetworkError.
+        """Send the monitor processes what has changed in their queries. Raises LinkError, NetworkError.
 
-        After an authentication failure, all queries are resent if their credentials have changed; ``swept``
-        then says whether every sample includes a reachability scan. Next, the query parameters whose facts
-        have changed are sent, and finally the block heights whose hashes the monitors should fetch.
+        ``swept`` is passed on to ``begin``: it says whether every sample includes a reachability scan.
         """
+        # After an authentication failure, read the credentials again. If they have changed, resend it all.
         if self._has_auth_failure and self._entries(driver) != self._sent_entries:
             self.begin(driver, swept=swept)
+        # Some queries take a node's fact as a parameter. Amend those whose fact has a new value.
         fact_fields = self._bind_facts()
-        if changed := {
+        changed = {
             key: fields for key, fields in fact_fields.items() if fields != self._sent_fact_fields[key]
-        }:
+        }
+        if changed:
             _send(driver, "amend", changed)
             self._sent_fact_fields = fact_fields
-        if heights := self._schedule.choose(self._last_sample_at):
+        # Tell the queries by height which blocks to fetch next.
+        heights = self._schedule.choose(self._last_sample_at)
+        if heights:
             _send(driver, "heights", heights)
 
 
@@ -301,12 +320,14 @@ def _pop_before(times: dict[str, float], t: float) -> dict[str, float]:
 
 
 def _watched(scenario: Scenario) -> WatchedFacts:
-    """Return the block-valued facts whose past blocks must be re-read to check the scenario's conditions.
+    """Find out which old blocks the scenario's conditions need the runner to keep reading again.
 
-    ``prefixes`` are the facts whose history a predicate compares with pre-fault blocks. ``reorgs`` contains
-    ``head`` if a condition bounds a reorg or fork depth.
+    ``prefixes`` gets the facts, such as ``finalized``, whose pre-fault blocks a predicate such as
+    ``prefix_intact`` checks. ``reorgs`` gets ``head`` if a condition limits ``fork_depth`` or
+    ``reorg_depth``.
     """
     conditions = [leaf for expression in expressions(scenario) for leaf in leaves(expression)]
+    # A condition is either a ``Named`` predicate or a bound on a fact.
     anchored = [
         fact for leaf in conditions if isinstance(leaf, Named) for fact in leaf.predicate.anchored_facts()
     ]
@@ -324,7 +345,11 @@ def _with_equivalents(scenario: Scenario, facts: list[str]) -> frozenset[str]:
 
 
 def node_substitutions(driver: Driver, kept: Iterable[str] = ("height", "fact")) -> dict[str, Substitute]:
-    """Return each node's variable substitution function; variables in ``kept`` are left intact."""
+    """Return, for each node, a function that replaces the ``$variables`` in a text with the node's values.
+
+    The variables named in ``kept`` are left as they are. By default these are ``$height`` and ``$fact``,
+    whose values are known only later, when a request is made.
+    """
     # Only some drivers know a node's data folder, or have variables that its set-up steps saved.
     data_of: Any = getattr(driver, "data_of", lambda name: None)
     saved_of: Any = getattr(driver, "saved", lambda name: {})

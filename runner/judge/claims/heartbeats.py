@@ -67,9 +67,9 @@ class Heartbeats:
                 yield since, until
 
     def passed(self, occurrence: str, start: float, end: float) -> Iterator[Evidence]:
-        """Yield evidence of heartbeats that passed while the fault ``occurrence`` should drop them.
+        """Yield evidence of each leak: a period in which heartbeats passed although they should be dropped.
 
-        The fault lasts from ``start`` to ``end``.
+        ``occurrence`` names the fault that should drop them, which lasts from ``start`` to ``end``.
         """
         index = self.index
         for cut_from, cut_to in _merge_spans(self._cut_spans(start, end)):
@@ -78,7 +78,7 @@ class Heartbeats:
                 until = self.transitions[i + 1][0] if i + 1 < len(self.transitions) else index.last_t
                 leak_from, leak_to = max(since, cut_from), min(until, cut_to)
                 if passing and leak_to > leak_from:
-                    # Report the whole time in which they passed during the fault, without the tolerances.
+                    # The cut periods are trimmed for timing errors. Report the leak's full length instead.
                     yield self._leak_evidence(occurrence, start=max(since, start), end=min(until, end))
 
     def _leak_evidence(self, occurrence: str, start: float, end: float) -> Evidence:
@@ -105,18 +105,19 @@ class Heartbeats:
         return next((t for t in later_change_times if not self.is_cut(t)), None)
 
     def _cut_spans(self, start: float, end: float) -> Iterator[tuple[float, float]]:
-        """Yield the periods between ``start`` and ``end`` in which the faults must drop these heartbeats.
+        """Yield the periods between ``start`` and ``end`` in which none of these heartbeats may arrive.
 
-        There is one period per commanded network state, shortened by a tolerance at both ends.
+        Each change of the active faults begins a new network state. A state that cuts the heartbeats gives
+        one period. The period is trimmed at both ends, so that timing errors are not mistaken for leaks.
         """
         changes = self.index.model_timeline.between(start, end)
         for i, change in enumerate(changes):
-            # A state surely applies from the end of its change (``done``) to the start of the next (``at``).
-            cut_from = max(start, change.done) + TOLERANCE_S
-            cut_to = min(end, changes[i + 1].at if i + 1 < len(changes) else end) - TOLERANCE_S
-            # A packet that was sent just before the cut ends may arrive after that, so allow for its transit
-            # time.
-            cut_to -= slack(change.state, *self.pair)
+            fully_applied_at = change.done
+            next_change_at = changes[i + 1].at if i + 1 < len(changes) else end
+            # A packet that is sent just before the cut ends may still be in transit when it does, and arrive.
+            transit_s = slack(change.state, *self.pair)
+            cut_from = max(start, fully_applied_at) + TOLERANCE_S
+            cut_to = min(end, next_change_at) - TOLERANCE_S - transit_s
             if cut_to > cut_from and self.is_cut(max(start, change.at)):
                 yield cut_from, cut_to
 
@@ -137,10 +138,11 @@ def _merge_spans(spans: Iterator[tuple[float, float]]) -> list[tuple[float, floa
 
 
 def cut_by(cut: Sequence[Kind], start: float, end: float) -> list[Kind]:
-    """Select from the heartbeats in ``cut`` those that only the fault from ``start`` to ``end`` drops.
+    """Select the heartbeats that can show the effect of the fault from ``start`` to ``end``.
 
-    A node pair is excluded if other faults also cut it before and after this fault. If that excludes every
-    pair, all are returned.
+    ``cut`` has the heartbeats that are dropped during the fault. Those that are also dropped just before and
+    just after it are left out, because another fault explains their silence. If none would remain, all are
+    returned.
     """
     just_before = start - 0.01
     after_heal = end + 2 * TOLERANCE_S  # the heal takes time to apply
@@ -159,16 +161,18 @@ def verify_heal(
 
     Return the result (None if unknown), the time at which the last of them resumed, and the problem, if any.
     """
-    # Pair each node pair's heartbeats with the time from which no fault cuts them.
-    uncut = [
-        (heartbeats, since) for heartbeats in watched if (since := heartbeats.free_from(end)) is not None
-    ]
+    uncut: list[tuple[Heartbeats, float]] = []  # with the time from which no fault cuts them
+    for heartbeats in watched:
+        uncut_since = heartbeats.free_from(end)
+        if uncut_since is not None:
+            uncut.append((heartbeats, uncut_since))
     if not watched:
         return None, None, "no node pair was monitored with heartbeats"
     if not uncut:
         return None, None, "other partitions still separate the node pairs"
-    # Prefer the pairs that this heal freed. Pairs that other faults still cut can only be checked later.
-    checked = [(heartbeats, free_at) for heartbeats, free_at in uncut if free_at == end] or uncut
+    # If overlapping faults keep every pair cut, check the pairs once those faults have ended too.
+    freed_by_this_heal = [(heartbeats, free_at) for heartbeats, free_at in uncut if free_at == end]
+    checked = freed_by_this_heal or uncut
     known_resume_times: list[float] = []
     still_blocked: list[tuple[Heartbeats, float]] = []
     for heartbeats, free_at in checked:
@@ -188,15 +192,15 @@ def verify_heal(
 def _judge_still_blocked(
     index: JournalIndex, still_blocked: Sequence[tuple[Heartbeats, float]], end: float
 ) -> tuple[bool | None, str]:
-    """Judge a heal at ``end`` after which some heartbeats never resumed; return the result and the problem.
+    """Decide whether heartbeats that never resumed prove that the heal at ``end`` failed.
 
-    ``still_blocked`` pairs those heartbeats with the time from which no fault cut them. The result is False
-    for a failed heal, or None if the run ended too soon to verify the heal.
+    Return (False, problem) if they do, or (None, problem) if the run ended too soon to tell.
+    ``still_blocked`` pairs each such heartbeat with the time from which no fault should have dropped it.
     """
     text = f"heartbeats {names([heartbeats.name for heartbeats, _ in still_blocked], 5)} still blocked"
-    # Silence shows a failed heal only if it was observed for long enough.
     watched_s = index.observed_until - max(free_at for _, free_at in still_blocked)
-    if watched_s < SEEN_AFTER_S + TOLERANCE_S + longest_transit_s(index):
+    required_silence_s = SEEN_AFTER_S + TOLERANCE_S + longest_transit_s(index)
+    if watched_s < required_silence_s:
         return None, f"the run ended {watched_s:.1f} s after the heal, too soon to verify it"
     return False, f"{text} {index.observed_until - end:.1f} s after the heal"
 
@@ -214,10 +218,10 @@ def monitoring_gap(index: JournalIndex, start: float, end: float) -> str:
 
 
 def longest_transit_s(index: JournalIndex) -> float:
-    """Return the longest modeled packet transit time of the run, in seconds."""
-    conditions = [
-        parameters
-        for change in index.model_timeline.changes
-        for _, _, parameters in (change.state.get("links") or {}).get("shaped", ())
-    ]
-    return max((max_transit_s(parameters) for parameters in conditions), default=0.0)
+    """Return the longest time, in seconds, for which any link condition of the run may delay a packet."""
+    transit_times: list[float] = []
+    for change in index.model_timeline.changes:
+        links = change.state.get("links") or {}
+        for _, _, link_condition in links.get("shaped", ()):
+            transit_times.append(max_transit_s(link_condition))
+    return max(transit_times, default=0.0)

@@ -10,22 +10,26 @@ _NAME_LABELS = ("app", "app.kubernetes.io/name")
 
 
 def identify(group: Group, pod: Pod) -> str | None:
-    """Return the name of the node's container, or None if the pod is ambiguous.
+    """Return the name of the pod's container that runs the node, or None if that is ambiguous.
 
-    The first criterion that exactly one container meets decides. The order of the containers is no evidence.
+    Unless the scenario names the container, several clues are tried in turn. The first clue that matches
+    exactly one container decides.
     """
     if "container" in group.find:
         return str(group.find["container"])
     names, workload = list(pod.declared_images), pod.workload_name
     repositories = {_repository(image) for image in group.images.values()}
-    criteria = (
-        names,  # the pod's only container
-        [name for name in names if name == pod.annotations.get(DEFAULT_CONTAINER)],
-        [name for name, image in pod.declared_images.items() if _repository(image) in repositories],
-        [name for name in names if workload == name or workload.endswith(f"-{name}")],
-        [name for name in names if name in map(pod.labels.get, _NAME_LABELS)],
-    )
-    return next((matches[0] for matches in criteria if len(matches) == 1), None)
+    kubectl_default = [name for name in names if name == pod.annotations.get(DEFAULT_CONTAINER)]
+    with_node_image = [
+        name for name, image in pod.declared_images.items() if _repository(image) in repositories
+    ]
+    named_like_workload = [name for name in names if workload == name or workload.endswith(f"-{name}")]
+    named_like_app_label = [name for name in names if name in map(pod.labels.get, _NAME_LABELS)]
+    # ``names`` comes first, and decides if the pod has only one container.
+    for matches in (names, kubectl_default, with_node_image, named_like_workload, named_like_app_label):
+        if len(matches) == 1:
+            return matches[0]
+    return None
 
 
 def _repository(image: str) -> str:

@@ -69,8 +69,13 @@ class LogClock:
         return self.growth[index].size if index < len(self.growth) else None
 
     def _crash_time(self, offset: int, line: str) -> float | None:
-        """Date a panic, which has no timestamp, by the exit that follows it. Return None for other lines."""
-        # ``crashes`` and ``starts`` have the (log size, time) of each unexpected exit and each start.
+        """Return the time of the crash that a fatal log line, such as a panic, announces; otherwise None.
+
+        Such a line has no timestamp, so it gets the time of the node's next unexpected exit. ``offset`` is
+        the line's byte position in the log.
+        """
+        # ``crashes`` and ``starts`` have (log size, time). An event follows the line if the log was larger
+        # than ``offset`` by then.
         crashed_at = next((t for size, t in self.crashes if offset < size), None)
         if crashed_at is None:
             return None
@@ -80,11 +85,15 @@ class LogClock:
         return crashed_at if FATAL.search(line) else None
 
     def _time_from_timestamp(self, line: str, earliest: float) -> float | None:
-        """Return the first time from ``earliest`` at which the node's clock showed the line's timestamp."""
+        """Convert the timestamp in a log line to the run's clock. Return None if it has none that fits.
+
+        The node's time zone is unknown, but zones differ by multiples of 15 minutes (``ZONE_STEP_S``). So
+        only the timestamp's position within a quarter of an hour is used: 09:17:30 and 14:02:30 both mean
+        2:30 into one. The result is the first time from about ``earliest`` at which the node's clock, with
+        any skew, was at that position.
+        """
         if not (match := TIME_OF_DAY.search(line, 0, _PREFIX_CHARS)):
             return None
-        # The node's time zone is unknown, but zones differ by multiples of ``ZONE_STEP_S`` (15 minutes). So
-        # times are compared modulo that step, for which minutes and seconds suffice.
         minutes, seconds, decimals = match.groups()
         # Subtracting ``epoch``, the Unix time of the run's start, converts to the run's clock.
         stamp_s = 60 * int(minutes) + float(f"{seconds}.{decimals or 0}") - self.epoch
@@ -94,8 +103,8 @@ class LogClock:
         for index in range(first_period, len(self.skews)):
             period_start, skew_s = self.skews[index]
             lower_bound = max(earliest, period_start) - SLACK_S
-            # The time until the skewed clock next shows the timestamp. Half a zone step or more suggests
-            # that the timestamp lies in the past.
+            # The time until the skewed clock next reaches the timestamp's position. A delay of 14 minutes
+            # more likely means one minute ago, so only the first half of a zone step is accepted.
             delay_s = (stamp_s - skew_s - lower_bound) % ZONE_STEP_S
             period_end = self.skews[index + 1][0] if index + 1 < len(self.skews) else inf
             if lower_bound + delay_s <= period_end and delay_s < ZONE_STEP_S / 2:

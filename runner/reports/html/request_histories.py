@@ -33,9 +33,11 @@ class Anomalies:
     kind: str
 
     def by_node(self) -> dict[str, list[float]]:
-        """Return, for each affected node, the sorted times of its affected requests on the run's clock.
+        """Return, for each node that showed the anomaly, the times of the affected requests.
 
-        Depending on ``self.kind``, these are either stale reads, or lost or duplicated writes.
+        A stale read counts for the node that answered it. A lost or duplicated write counts for each node
+        whose final read-back revealed it, at the write's scheduled time. Times are sorted, and on the run's
+        clock.
         """
         times: dict[str, list[float]] = defaultdict(list)
         if self.kind == "stale":
@@ -81,9 +83,11 @@ class Anomalies:
         return merge(*(scheduled(self._stream(number)) for number in writes))
 
     def _outcomes(self) -> Iterator[tuple[Stream, int, float, str]]:
-        """Yield each affected request's stream and number, and the time and description of its anomaly.
+        """Yield (stream, request number, time, text) for each request that has this kind of anomaly.
 
-        Depending on ``self.kind``, these are either stale reads, or lost or duplicated writes.
+        The time and the text say when and how the anomaly was seen. A stale read is seen when it is made. A
+        lost or duplicated write is seen in the final read-back, with a text such as ``missing at n1; present
+        at n2``.
         """
         if self.kind == "stale":
             for read in self.load.reads.stale:
@@ -93,7 +97,8 @@ class Anomalies:
                 yield self._stream(read.stream), read.number, read.t, text
         # Reader → stream → the numbers of the affected writes. Empty for stale reads.
         affected_by_reader = self._writes()
-        for _, stream, number in self._in_order(union(affected_by_reader)):
+        affected_at_any_reader = union(affected_by_reader)
+        for _, stream, number in self._in_order(affected_at_any_reader):
             readers_by_result = self._readers_by_result(stream, number, affected_by_reader)
             text = "; ".join(
                 f"{outcome} at {format_names(nodes)}" for outcome, nodes in sorted(readers_by_result.items())
@@ -111,12 +116,14 @@ class Anomalies:
         readers_by_result: dict[str, list[str]] = defaultdict(list)
         for reader, read_back in sorted(self.load.node_read_backs.items()):
             is_found = number in read_back.found.get(stream, ())
-            if is_found and number not in affected_by_reader.get(reader, {}).get(stream, ()):
+            affected_numbers = affected_by_reader.get(reader, {}).get(stream, ())
+            if is_found and number not in affected_numbers:
                 readers_by_result["present"].append(reader)
         for reader, by_stream in affected_by_reader.items():
             if number not in by_stream.get(stream, ()):
                 continue
-            if number in missing(self.load).wrong.get(reader, {}).get(stream, ()):
+            numbers_with_wrong_value = missing(self.load).wrong.get(reader, {}).get(stream, ())
+            if number in numbers_with_wrong_value:
                 readers_by_result["another value"].append(reader)
             else:
                 readers_by_result["missing" if self.kind == "lost" else "duplicated"].append(reader)
@@ -124,7 +131,11 @@ class Anomalies:
 
 
 def _fault_steps(faults: Sequence[Mapping[str, Any]], start: float, end: float) -> list[tuple[float, str]]:
-    """Return the first starts and ends of the faults that overlap an interval."""
+    """Return the fault entries for the history of a request that spans ``start`` to ``end``.
+
+    Each entry is (time, text). A fault that was active in that period gives one entry for its start, and
+    another if it ended in the period. Only the earliest ``MAX_FAULT_STEPS`` entries are returned.
+    """
     steps = []
     for fault in faults:
         for span in fault["intervals"]:
@@ -150,7 +161,8 @@ def count_track(key: str, label: str, events: Mapping[str, Sequence[float]], tim
 def success_track(key: str, load: WorkloadHistory, times: Sequence[float]) -> Track:
     """Build a chart's time series: for each node, the percentage of recent requests that it acknowledged.
 
-    ``key`` identifies the series, and ``times`` are the times of its points.
+    ``key`` identifies the series, and ``times`` are the times of its points. A point has no value if no
+    request was scheduled shortly before it.
     """
     track = Track(key, f"Acknowledged requests ({load.name})", "number", unit="%")
     # Each point covers the last second, or the interval between requests (``every``) if that is longer.
@@ -158,11 +170,12 @@ def success_track(key: str, load: WorkloadHistory, times: Sequence[float]) -> Tr
     # Skip times in a large run, to stay near ``MAX_RATE_POINTS`` for all nodes together.
     stride = 1 + len(load.streams) * len(times) // MAX_RATE_POINTS
     for node, stream in load.streams.items():
-        for index, t in islice(enumerate(times), 0, None, stride):
+        for index in range(0, len(times), stride):
+            t = times[index]
             sending_end = stream.due(stream.sent)  # the scheduled time of the first unsent request
             window_start, window_end = t - window_s, min(t, sending_end)
             counts = tally([(stream, window_start, window_end)])
-            # ``counts.due`` is the number of requests that were scheduled in the window.
-            percentage = round(100 * counts.acknowledged / counts.due) if counts.due else None
+            scheduled_count = counts.due
+            percentage = round(100 * counts.acknowledged / scheduled_count) if scheduled_count else None
             track.record(index, node, percentage)
     return track

@@ -112,10 +112,11 @@ def _violation_data(violation: Violation) -> dict[str, Any]:
 
 
 def _reasons(verdict: Mapping[str, Any], violations: Sequence[Violation]) -> dict[str, list[str]]:
-    """Split a verdict's reasons between the header (``reasons``) and a list below the violations.
+    """Decide where the report shows each of a verdict's reasons, so that none appears twice.
 
-    If there are violations, the header omits all reasons that are results of expectations. Those that no
-    violation's section already shows become ``other_results``.
+    Without violations, all go into the header (``reasons``). With violations, the header keeps only the
+    reasons that are not the result of an expectation. A violation's result is shown in its own section, and
+    the remaining results, such as unknown ones, are listed below those sections (``other_results``).
     """
     explained = {f"{violation.name}: {violation.reason}" for violation in violations}
     results = (
@@ -192,9 +193,10 @@ def _metadata(
     scenario: Scenario, journal: Iterable[Event], verdict: Mapping[str, Any], times: Sequence[float]
 ) -> list[tuple[str, str]]:
     """Return the (label, value) pairs that describe a run in the report's header, without empty ones."""
-    header, state = next(iter(journal), {"event": "run"}), RunState()
-    state.feed(header)
-    # Search the journal for the ``programs`` event only up to the steady state.
+    header = next(iter(journal), {"event": "run"})  # the journal's first event
+    state = RunState()
+    state.feed(header)  # only to describe the network's size (``census``)
+    # The ``programs`` event precedes ``steady``, if there is one. So stop at either, rather than read on.
     programs_event: Event = next((event for event in journal if event["event"] in ("programs", "steady")), {})
     program_entries = programs_event.get("programs", ())
     programs = sorted(
@@ -250,7 +252,11 @@ def _expectation_row(expectation: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def _recoveries(verdict: Mapping[str, Any]) -> dict[str, dict[tuple[float, str], list[str]]]:
-    """Group nodes by recovery time for each ``after`` expectation, marking the faulted nodes."""
+    """Collect the dots for the plots of the nodes' recovery times, one plot per ``after`` expectation.
+
+    The result maps an expectation's name to its dots. A dot is (recovery time rounded to 0.1 s, style), and
+    maps to its nodes. The style is "hit" for the fault's targets, and "" for bystanders.
+    """
     targets_by_fault = {fault["name"]: set(fault.get("targets", ())) for fault in verdict.get("faults", ())}
     all_targets = set().union(*targets_by_fault.values())
     by_name: dict[str, dict[tuple[float, str], list[str]]] = {}
@@ -261,9 +267,10 @@ def _recoveries(verdict: Mapping[str, Any]) -> dict[str, dict[tuple[float, str],
         faulted_nodes = targets_by_fault.get(expectation.get("of", ""), all_targets)
         for name, node_result in (expectation.get("nodes") or {}).items():
             if node_result.get("recovery_s") is not None:
-                kind = "hit" if name in faulted_nodes else ""  # the dot's style
-                key = round(node_result["recovery_s"], 1), kind
-                by_name.setdefault(expectation["name"], {}).setdefault(key, []).append(name)
+                style = "hit" if name in faulted_nodes else ""
+                dot = round(node_result["recovery_s"], 1), style
+                nodes_by_dot = by_name.setdefault(expectation["name"], {})
+                nodes_by_dot.setdefault(dot, []).append(name)
     return by_name
 
 

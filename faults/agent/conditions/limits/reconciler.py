@@ -179,8 +179,10 @@ class LimitsReconciler:
         nodes = [self._nodes[name] for name in self._desired]
         members_by_node = self._nodes.members(nodes)
         for node in nodes:
-            members = [member.pid for member in members_by_node[node.name]]
-            self._report_problems(self._node_limits[node.name].maintain(partial(self._pids, node), members))
+            current_pids = [member.pid for member in members_by_node[node.name]]
+            rescan_pids = partial(self._pids, node)
+            problems = self._node_limits[node.name].maintain(rescan_pids, current_pids)
+            self._report_problems(problems)
             if self._desired[node.name].get("disk_full"):
                 self._fill(node.name, lambda error: self._report_problems([error] if error else []))
 
@@ -251,7 +253,10 @@ class LimitsReconciler:
         """Do nothing: limits have no kernel-side lease."""
 
     def capabilities(self) -> Mapping[str, Any]:
-        """Report which cgroup controllers work and whether disks can be filled."""
+        """Report which cgroup controllers work and whether disks can be filled.
+
+        Each value is True if the capability is available, and otherwise the reason why it is not.
+        """
         controllers = {"cgroup_cpu": CPU, "cgroup_memory": MEMORY, "cgroup_io": IO}
         return {
             **{

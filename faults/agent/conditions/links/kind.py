@@ -10,9 +10,14 @@ from faults.agent.conditions.links.undo import undo_shape
 
 
 def _make(host: Host) -> LinksReconciler:
-    """Create the reconciler. On an existing network, it shapes traffic in each node's own namespace."""
-    # ``host.run`` is the run ID for an existing network, and None with the local driver.
-    interfaces, comment = (AttachedInterfaces(), owner_comment(host.run)) if host.run else (None, "")
+    """Create the reconciler for link faults, for either an existing network or the local driver.
+
+    On an existing network, traffic is shaped in each node's own namespace. The nftables table there gets a
+    comment that names this run as its owner.
+    """
+    run_id = host.run  # None with the local driver
+    interfaces = AttachedInterfaces() if run_id else None
+    comment = owner_comment(run_id) if run_id else ""
     return LinksReconciler(host.loop, host.nodes, interfaces, undo=host.undo, note=comment)
 
 

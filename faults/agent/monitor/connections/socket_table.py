@@ -97,11 +97,13 @@ class Table:
         )
 
     def _local_edges(self) -> tuple[dict[tuple[int, int], tuple[int, int]], set[tuple[int, int]]]:
-        """Return (idle ms, bytes) by pair of node indices, and the pairs with a half-open connection.
+        """Combine the TCP connections between this table's nodes into one edge per pair of node indices.
 
-        An edge's idle time is the minimum over its connections. A connection's idle time is the maximum of
-        its two endpoints, because in a one-way partition one endpoint still receives retransmissions. Bytes
-        are summed over connections and directions.
+        Return the (idle ms, bytes) of each edge, and the pairs with a half-open connection: one that exists
+        at only one end. An edge's bytes are the sum over its connections and both directions.
+
+        A connection is as idle as its more idle end, because in a one-way partition the other end still
+        receives retransmissions. An edge is as idle as its least idle connection.
         """
         edges: dict[tuple[int, int], tuple[int, int]] = {}
         half_open: set[tuple[int, int]] = set()
@@ -113,7 +115,8 @@ class Table:
             # The high bits of an address ID are the node's index.
             node_a, node_b = local_id >> SHIFT, remote_id >> SHIFT
             # Behind NAT, the peer's endpoint is missing from ``ends``, so it is matched by its port.
-            if peer_stats is None and (nat_endpoint := nat_endpoints.get((node_b, peer_port))):
+            nat_endpoint = nat_endpoints.get((node_b, peer_port)) if peer_stats is None else None
+            if nat_endpoint:
                 peer_stats = nat_endpoint.last_ms, nat_endpoint.acked
                 node_a, node_b = min(node_a, node_b), max(node_a, node_b)
             if peer_stats is None:
@@ -162,10 +165,11 @@ class Table:
         return {(endpoint.node, endpoint.port): endpoint for endpoint in self.unmatched_endpoints}
 
     def relayed(self, crossing: set[tuple[str, str]]) -> list[list[Any]]:
-        """Return ``[client, server, ports, bytes]`` for each connection between nodes through a proxy.
+        """Return ``[client, server, ports, bytes]`` for each connection between two nodes through a proxy.
 
-        Only the node pairs in ``crossing`` count, in either order. The candidates are
-        ``unmatched_endpoints``, the endpoints whose peer address matches no node.
+        Each end of such a connection sees only the proxy's address, so it is among ``unmatched_endpoints``.
+        ``relayed_pairs`` pairs up the two ends by their byte counts. Only the node pairs in ``crossing`` are
+        returned, in either direction. ``ports`` is a label such as ``41234>7000 passed on``.
         """
         listening = {node_index: self.listening.get(node.name, ()) for node_index, node in self.nodes.items()}
         relayed = []
@@ -179,11 +183,13 @@ class Table:
         return sorted(relayed)
 
     def _streams(self) -> Iterator[tuple[str, str, str, tuple[int, int]]]:
-        """Yield (node, peer, port key, (ms since the last ACK, bytes acknowledged)) for each TCP endpoint.
+        """Yield (node, peer, port key, statistics) for each direction of each TCP connection between nodes.
 
-        The peer must be an inspected node or a node on another host. The key is ``PORT>PORT``.
+        The port key is ``LOCAL PORT>PEER PORT``, such as ``41234>7000``. The statistics are (ms since the
+        last ACK, bytes acknowledged). A peer that is neither in this table nor on another host is skipped.
         """
         nat_endpoints = self._nat_endpoints()
+        # An address ID identifies a node and one of its addresses.
         for (local_id, port, remote_id, peer_port), stats in self.ends.items():
             peer_index = node_of(remote_id)
             peer = (
@@ -209,10 +215,11 @@ def _format_port(address_id: int, port: bytes) -> str:
 
 
 def shape(graph: Mapping[str, Any]) -> tuple[Any, ...]:
-    """Return the parts of ``Table.graph`` that count as a change.
+    """Reduce a result of ``Table.graph`` to a value that is equal as long as the topology is unchanged.
 
-    These are the edges, the half-open connections (``half``), the connections to other hosts (``far``) and
-    the listening ports. Idle times are reduced to whether a connection is alive, and byte counts are dropped.
+    The sampler compares these values to report a graph only when it has changed. So the ever-changing byte
+    counts are dropped, and an idle time is reduced to whether the connection is alive. ``half`` has the
+    half-open connections, and ``far`` those to other hosts.
     """
     return (
         [(a, b, idle_ms < FRESH_MS) for a, b, idle_ms, _ in graph["edges"]],
@@ -254,15 +261,17 @@ def ports_between(blocks: list[list[str]], cut: Iterable[Sequence[Any]]) -> dict
 def at_ports(
     streams: list[list[Any]], cut: Mapping[tuple[str, str], set[Port]], declared: Mapping[str, Ports]
 ) -> list[list[Any]]:
-    """Filter the rows of ``Table.streams`` to connections with a blocked port at either end.
+    """Select the connections that a cut on specific ports should block.
 
-    ``cut`` has the blocked ports by node pair, and ``declared`` each node's declared ports.
+    ``streams`` has the ``[node, peer, key, bytes]`` rows of ``Table.streams``. ``cut`` has the blocked ports
+    by node pair, as numbers or as names that each node resolves through its ``declared`` ports. A connection
+    is selected if the port at either end is blocked.
     """
     matching = []
     for stream in streams:
         a, b, key, _ = stream
         blocked = cut.get((a, b), set()) | cut.get((b, a), set())
-        # A key is "PORT>PORT". A port may have a suffix after a dot or a space.
+        # Take the two port numbers from a key such as "41234>7000", "41234.1>7000" or "41234>7000 passed on".
         port_a, port_b = (int(end.partition(" ")[0].partition(".")[0]) for end in key.split(">"))
         declared_by_a, declared_by_b = declared.get(a, {}), declared.get(b, {})
         if port_a in numbers_of(declared_by_a, blocked) or port_b in numbers_of(declared_by_b, blocked):
@@ -303,9 +312,10 @@ class Sockets:
         self._forget_nodes(frozenset(self._diag_sockets))
 
     def table(self, names: Iterable[str] | None, *, listened_s: float = 0.0) -> Task[Table]:
-        """Read the TCP socket tables of these nodes (None: all) in time slices. Raises Refused.
+        """Take a snapshot of the TCP sockets of these nodes (None: all). Raises Refused.
 
-        ``listened_s`` is the maximum age of cached listening ports.
+        The task yields whenever it has used up a time slice, so that the event loop stays responsive.
+        Listening ports are taken from a cache if they were read within the last ``listened_s`` seconds.
         """
         selected = self._nodes.select(names)
         all_nodes = [*self._nodes.remote.values(), *self._nodes]
@@ -316,8 +326,8 @@ class Sockets:
         unmatched: list[UnmatchedEndpoint] = []  # endpoints whose peer address matches no node
         slice_end = at + SLICE_S
 
-        # Read the namespaces that several nodes share first. An address there does not identify its node, so
-        # reading the other namespaces needs the owners of those ``ambiguous`` endpoints.
+        # Nodes that share a namespace have the same address. Read those namespaces first, to learn which node
+        # owns each ``ambiguous`` endpoint. A connection from another node to that address needs the answer.
         shared = self._group_by_namespace()
         ambiguous, shared_ends = self._read_shared(shared, ids_by_address, unmatched)
         selected_indices = {watched.index for watched in selected}
@@ -345,9 +355,10 @@ class Sockets:
         return Table(at, nodes, ends, listening, remote_nodes=remote, unmatched_endpoints=unmatched)
 
     def unfiltered_pairs(self, pairs: set[tuple[str, str]]) -> Task[dict[str, list[list[str]]]]:
-        """Find the pairs that could bypass a packet filter. Raises Refused.
+        """Find the node pairs among ``pairs`` whose traffic could bypass a partition. Raises Refused.
 
-        They are connected by a Unix socket (``unix``) or share a network namespace (``together``).
+        The result lists the pairs that are connected by a Unix socket under ``unix``, and those that share a
+        network namespace under ``together``. Each pair appears once, with its names sorted.
         """
         chosen = [
             watched
@@ -355,9 +366,8 @@ class Sockets:
             if any(watched.name in pair for pair in pairs) and not watched.lacks_namespace
         ]
         unix_pairs = yield from self._unix_socket_pairs(chosen)
-        identities = {watched.name: watched.identity for watched in chosen}
-        # A node's ``identity`` is that of its network namespace.
-        shared = {(a, b) for a, b in pairs if a in identities and identities[a] == identities.get(b)}
+        namespaces = {watched.name: watched.identity for watched in chosen}
+        shared = {(a, b) for a, b in pairs if a in namespaces and namespaces[a] == namespaces.get(b)}
         sorted_pairs = {tuple(sorted(pair)) for pair in pairs}
         return {
             "unix": sorted([a, b] for a, b in sorted_pairs if (a, b) in unix_pairs or (b, a) in unix_pairs),
@@ -390,10 +400,12 @@ class Sockets:
         }
 
     def closed_connections(self, names: Iterable[str]) -> Task[list[list[Any]]]:
-        """Return ``[node, peer or None, port]`` for the TIME_WAIT sockets at the nodes' declared ports.
+        """List the nodes' recently closed TCP connections, as ``[node, peer or None, port]``. Raises Refused.
 
-        Such sockets have no owner, so other ports could be those of other programs. The result is empty
-        unless some nodes run on other hosts. The task yields after each node. Raises Refused.
+        A closed connection leaves a TIME_WAIT socket, which belongs to no process. It could be another
+        program's, so it counts only if the port at either end is one that a node declares.
+
+        The result is empty unless some nodes run on other hosts. The task yields after each node.
         """
         nodes_by_index = {watched.index: watched for watched in (*self._nodes.remote.values(), *self._nodes)}
         ids_by_address = address_ids(nodes_by_index.values())
@@ -436,11 +448,15 @@ class Sockets:
         ids_by_address: Mapping[bytes, int],
         unmatched: list[UnmatchedEndpoint],
     ) -> tuple[AmbiguousEndpoints, dict[End, tuple[int, int]]]:
-        """Read the TCP sockets of namespaces that nodes share, attributing each to the node that owns it.
+        """Read the TCP sockets of the network namespaces that several nodes share.
 
-        Return the endpoints whose address does not identify their node, and the statistics of all endpoints
-        that connect two nodes. Add the endpoints with an unknown peer to ``unmatched``, and each namespace's
-        listening ports to its ``ports``.
+        The nodes in such a namespace have the same address, so a socket is attributed to the node whose
+        process has it open. The first pass finds these owners in all namespaces. The second pass needs them
+        to identify the node at the other end of each connection.
+
+        Return the owners of these ambiguous endpoints, and the statistics of every endpoint that connects two
+        nodes. Endpoints with an unknown peer are added to ``unmatched``, and each namespace's listening ports
+        to its ``ports``.
         """
         ambiguous: AmbiguousEndpoints = {}
         rows_and_owners = []
@@ -472,11 +488,12 @@ class Sockets:
         identifies the peers that ``ids_by_address`` alone cannot. The listening ports come from a cache if it
         was filled at the monotonic time ``since`` or later.
         """
-        # A node without a cache entry gets one that is too old.
-        read_at, ports = self._listening.get(node.name, (since - 1, set[int]()))
+        expired_entry = (since - 1, set[int]())
+        read_at, ports = self._listening.get(node.name, expired_entry)
         is_cached = read_at >= since
         if not is_cached:
             read_at, ports = monotonic(), set()
+        # ``dump`` fills ``ends`` and ``unmatched`` in place, and also ``ports`` unless they are cached.
         self._query(
             node,
             lambda sock: dump(

@@ -43,10 +43,10 @@ class LogExcerpt:
             self._latest_size -= len(dropped_lines) + _ENTRY_BYTES
 
     def entries(self, now: float) -> list[dict[str, Any]]:
-        """Return the kept blocks of lines, each with its greatest and least possible age in seconds.
+        """Return the kept lines for a reply, in batches that each have a ``text`` and two ``ages``.
 
-        The ages count from the start and from the end of the interval in which a block was ``written``, up to
-        ``now``. All are monotonic times, and a negative one is treated as 0.
+        Only the interval in which a batch was written is known. For example, a batch written between the
+        monotonic times 10 and 12 has the ages [5, 3] if ``now`` is 15. A negative time is treated as 0.
         """
         return [
             {

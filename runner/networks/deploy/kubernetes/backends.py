@@ -94,7 +94,8 @@ class NamespaceBackend(Backend):
             self._namespace, self.network.groups, report, meanwhile, may_fail=self.deploy.allows_failure
         )
         installed = self._install(checked_objects, resources, rollout, run / "logs", meanwhile)
-        # Await readiness only if no probe can depend on set-up steps or on nodes that a later step starts.
+        # A readiness probe may depend on set-up steps, or on nodes that the timeline starts. Those come
+        # later, so if there are any, waiting for readiness here might never end.
         has_later_steps = bool(self.network.setup) or any(group.waits for group in self.network.groups)
         rollout.wait_for_nodes(ready=not has_later_steps)
         image_digests = self._pull(installed, rollout)
@@ -170,13 +171,18 @@ class NamespaceBackend(Backend):
         logs: Path,
         meanwhile: Meanwhile,
     ) -> list[Json]:
-        """Create the checked objects in the namespace, and return the objects that were created."""
+        """Create the objects with ``kubectl create``, and return them.
+
+        They are created in stages, in Helm's order: each pre-install hook, all ordinary objects, and each
+        post-install hook. ``resources`` is needed only by the Helm back end.
+        """
         self._errors.hide_secrets(checked_objects)
         for stage in filter(None, objects.stages(checked_objects)):
             kind = stage[0]["kind"]
             # A Helm hook that runs a pod is a stage of its own, and must complete before the next stage.
             is_awaited = objects.hooks_of(stage[0]) and kind in ("Job", "Pod")
             resource = JOBS if kind == "Job" else PODS
+            # Note the version first, to find the hook's outcome even if it is deleted as soon as it ends.
             resource_version = self._namespace.resource_version(resource) if is_awaited else ""
             list_json = json.dumps({"apiVersion": "v1", "kind": "List", "items": stage}, default=str)
             argv = self._kubectl("create", "--filename=-", "--output=name")
@@ -218,17 +224,25 @@ class NamespaceBackend(Backend):
         """List the cluster's resource types, and whether each is namespaced."""
         argv = self._kubectl("api-resources", "--no-headers")
         result = run_tool(argv, within_s=self.deploy.within.seconds(), meanwhile=meanwhile)
-        # kubectl fails if one API group is broken, but still lists the others. So raise only without output.
+        # kubectl exits with an error if one API group is broken, but still lists the others. So the exit code
+        # is checked only if there is no output.
         table = result.out or result.checked("kubectl api-resources")
-        # The last three columns are APIVERSION, NAMESPACED and KIND.
-        rows = [columns for line in table.splitlines() if len(columns := line.split()) >= 3]
-        return {(api_version, kind): namespaced == "true" for *_, api_version, namespaced, kind in rows}
+        is_namespaced: dict[tuple[str, str], bool] = {}
+        for line in table.splitlines():
+            columns = line.split()
+            if len(columns) >= 3:
+                api_version, namespaced, kind = columns[-3:]
+                is_namespaced[api_version, kind] = namespaced == "true"
+        return is_namespaced
 
     def _confined(self, rendered: Iterable[Json], *, delete_hooks: bool = False) -> list[Json]:
-        """Return copies of the rendered objects, labelled and confined to the trial's namespace.
+        """Return copies of the rendered objects, adapted so that they affect only the trial's namespace.
 
-        Only the objects that an installation creates are included, or with ``delete_hooks`` only Helm's
-        delete hooks. Those in ``deploy.skip`` are left out. Raises Missing if an object cannot be confined.
+        Each copy gets the trial's label, and a Service loses its fixed node ports, on which trials would
+        collide. Raises Missing for an object that is cluster-scoped or names another namespace.
+
+        Objects that ``deploy.skip`` lists are left out. Of the rest, those that an installation creates are
+        returned or, with ``delete_hooks``, only Helm's delete hooks.
         """
         skipped = set(self.deploy.skip or ())
         hard_coded_namespace = self.deploy.replace_namespace
@@ -249,28 +263,30 @@ class NamespaceBackend(Backend):
     def _checked(
         self, rendered: Sequence[Json], resources: ApiResources, *, delete_hooks: bool = False
     ) -> list[Json]:
-        """Return the rendered objects that are to be created in the trial's namespace.
+        """Turn the rendered manifests into the objects to create in the trial's namespace.
 
-        Pods of late or upgradable nodes are held: they cannot start until Seatrial sets their image. Raises
-        Missing for a kind that is cluster-scoped or unknown to the cluster.
+        ``resources`` lists the cluster's resource types. Raises Missing for a type that is cluster-scoped or
+        unknown. With ``delete_hooks``, return Helm's delete hooks instead of the objects of the installation.
         """
         checked_objects = [
             manifest
             for manifest in self._confined(rendered, delete_hooks=delete_hooks)
             if manifest["kind"] != "Namespace"
         ]
-        objects.require_namespaced(
-            checked_objects,
-            {objects.group_and_kind(*key): is_namespaced for key, is_namespaced in resources.items()},
-        )
+        is_namespaced_by_type = {
+            objects.group_and_kind(api_version, kind): is_namespaced
+            for (api_version, kind), is_namespaced in resources.items()
+        }
+        objects.require_namespaced(checked_objects, is_namespaced_by_type)
         if not delete_hooks:
+            # Nodes that start late or get upgraded must not run until Seatrial sets their pods' image.
             workloads.hold(self.network.groups, workloads.workloads_of(checked_objects))
         return checked_objects
 
     def _pull(self, checked_objects: Sequence[Json], rollout: Rollout) -> dict[str, str]:
-        """Pull the images that nodes start later, so that a missing one fails before the first fault.
+        """Pull now the images that are needed only later in the run, so that a missing one fails early.
 
-        Those are the images of upgrades, and of late nodes, which wait for a step. Return image → digest.
+        These are the images of nodes that a timeline step starts or upgrades. Return each image's digest.
         """
         digests: dict[str, str] = {}
         for group in self.network.groups:
@@ -278,7 +294,7 @@ class NamespaceBackend(Backend):
                 continue
             for workload in workloads.of_group(group, workloads.workloads_of(checked_objects)):
                 container = workloads.node_container(group, workload.template)
-                # The suffix ``HELD`` on an image keeps its pod from starting.
+                # Seatrial has appended ``HELD`` to the image's name, to keep the pod from starting early.
                 initial_image = container["image"].removesuffix(HELD)
                 for image in (initial_image, *map(self.expand, group.images.values())):
                     if not digests.get(image):
@@ -365,7 +381,11 @@ class HelmBackend(NamespaceBackend):
             super().create(run, report, meanwhile)
 
     def uninstall(self, logs: Path) -> None:
-        """Run ``helm uninstall``, with the chart's delete hooks, and record a failure."""
+        """Run ``helm uninstall``, which runs the chart's delete hooks.
+
+        If that fails, record it as the failure of the hook's container, and save the error and the pods'
+        output in the folder ``logs``.
+        """
         super().uninstall(logs)
         deadline = time.monotonic() + helm.UNINSTALL_WITHIN_S
 
@@ -374,9 +394,10 @@ class HelmBackend(NamespaceBackend):
             if time.monotonic() > deadline and self.is_abandoned():
                 raise NetworkError("helm uninstall was stopped, because the run was aborted")
 
-        # Leaving the pods to the namespace's deletion (``orphan``) is faster, but a post-delete hook may wait
-        # until they are gone.
-        orphan = not any("post-delete" in objects.hooks_of(manifest) for manifest in self._rendered)
+        # It is faster to orphan the pods, which are then deleted with the namespace. But a post-delete hook
+        # may wait until they are gone, so with such a hook Helm must delete them itself.
+        has_post_delete_hook = any("post-delete" in objects.hooks_of(manifest) for manifest in self._rendered)
+        orphan = not has_post_delete_hook
         release, within_s = self.deploy.release, self.deploy.within.seconds()
         failure = helm.uninstall(
             self._namespace, release, within_s, self._errors, orphan=orphan, meanwhile=give_up
@@ -407,17 +428,18 @@ class HelmBackend(NamespaceBackend):
     ) -> list[Json]:
         """Install the release with Helm, and return its objects without the delete hooks.
 
-        ``checked_objects`` is not used, because Helm may render the chart again: the callback checks the
-        objects that it will install. ``tick`` takes the place of ``meanwhile`` while Helm runs.
+        Helm may render the chart again, with a different result. So ``checked_objects`` is ignored, and a
+        callback checks the objects that Helm is about to install.
         """
-        with rollout.installing(logs) as tick:
+        # The rollout's callback monitors the pods while Helm runs, so it is passed instead of ``meanwhile``.
+        with rollout.installing(logs) as monitor_pods:
             release = self._chart.install(
                 self.name,
                 self._rendered,
                 lambda rendered: self._release_objects(rendered, resources),
                 folder=helm.workspace_of(self.name),
                 log=logs / "deploy.log",
-                meanwhile=tick,
+                meanwhile=monitor_pods,
             )
         return list(filter(objects.is_installed, release))
 

@@ -43,12 +43,14 @@ def remove(name: str, record: Mapping[str, Any]) -> None:
 
 
 def remove_job(cluster: Cluster, agents: str, name: str, within_s: float) -> None:
-    """Delete an in-cluster Job, and the namespaces that its lost pods left. Raises NetworkError.
+    """Delete a Job that runs trials in the cluster, and the trial namespaces that it left behind.
 
-    ``agents`` is the agents' namespace, in which the Job runs.
+    The Job is called ``name`` and runs in the namespace ``agents``. The trial namespaces are removed even if
+    its pods do not end within ``within_s``. Raises NetworkError.
     """
 
     def pending() -> str:
+        """Return what is still being waited for, or an empty string once the Job's pods are gone."""
         pods, _ = cluster.list(PODS, agents, f"{job.LABEL}={name}")
         return f"Job {name} still has pods" if pods else ""
 
