@@ -195,7 +195,7 @@ class _NodeReorgs:
     def _reorgs_since(self, block: _Block) -> list[_Reorg]:
         """Return the reorgs noticed since a block was last seen, oldest first."""
         first = len(self.reorgs)
-        while first and self.reorgs[first - 1].noticed >= block.last_seen:
+        while first and self.reorgs[first - 1].noticed_at >= block.last_seen:
             first -= 1
         return self.reorgs[first:]
 
