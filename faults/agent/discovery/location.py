@@ -190,9 +190,9 @@ class NodeLocation:
         """Find the node's processes. Raises NotFound.
 
         A full discovery (``find``) can be slow, because it may query systemd or the container engine. So for
-        a container, pod or systemd unit whose cgroup is known, look in that cgroup first. If it is empty, the
-        node may have restarted in a new cgroup. A full discovery then follows, but at most every
-        ``_QUERY_INTERVAL_S``.
+        a container, pod or systemd unit whose cgroup is known, look in that cgroup first. If it is empty, a
+        named container or a unit may have restarted in a new cgroup. For those, a full discovery follows, but
+        at most every ``_QUERY_INTERVAL_S``.
 
         ``foreign`` has the processes that never belong to a node.
         """

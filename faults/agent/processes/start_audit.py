@@ -86,8 +86,8 @@ class StartAudit:
         """Begin to watch for failed starts of a node that a fault is about to stop.
 
         Call this before the node's processes are signalled, while their ancestors can still be read. Do
-        nothing if the agent launched the node itself, if the runner checks its exits, or if it is already
-        watched.
+        nothing if the node is not part of an existing network, if the runner checks its exits, or if it is
+        already watched.
         """
         is_attached = node.location.is_discovered
         # ``spec.state`` is the host command that prints the supervisor's view of the node.
