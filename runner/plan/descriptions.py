@@ -151,7 +151,7 @@ def describe_targets(occurrence: PlannedOccurrence, plan: Plan) -> list[str]:
 def _describe_sides(chosen: Chosen, plan: Plan) -> list[str]:
     """Return the lines that list a fault's nodes: its targets, the sides of its partition, or both.
 
-    They look like ``targets 2 of 9: n1 n2`` and ``left (2): n1 n2``. If the network declares participants,
+    They look like ``targets 2 of 9: n1, n4`` and ``left (2): n1, n4``. If the network declares participants,
     each of which may have several nodes, the numbers count participants.
     """
     count = plan.participants.count

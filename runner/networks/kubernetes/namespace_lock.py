@@ -112,7 +112,8 @@ class NamespaceLock:
         The server rejects the update if ``lease`` is an outdated copy. In that case, fetch the Lease and try
         again, provided that this run still holds it.
 
-        The lock is lost only after a long time without renewals, in which the agents' own leases expire too.
+        The lock is lost if the Lease was deleted, or if it expired and another run took it. If it expired,
+        the agents' own leases expired too.
         """
         current: Json | None = lease
         while current is not None:
