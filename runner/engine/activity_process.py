@@ -137,9 +137,8 @@ class ActivityProcess:
         self._pending[request_id] = _PendingRequest(callback, deadline)
         if self._unavailable_reason:
             reply = {"id": request_id, **self._failure(self._unavailable_reason)}
-            self._queue_event(
-                {"event": "beside", "answer": reply}
-            )  # the engine passes it to ``handle_event``
+            # The engine passes this event to ``handle_event``.
+            self._queue_event({"event": "beside", "answer": reply})
         else:
             request = {"do": action, "id": request_id, **fields}
             self._requests.put(json.dumps(request).encode() + b"\n")

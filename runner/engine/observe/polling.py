@@ -222,8 +222,8 @@ class Observation:
         """
         event: RunEvent | SteadyEvent | AnewEvent | StepEvent | StartedEvent = typed(record)
         if event["event"] == "run" and event.get("led"):
-            # A Chaos Toolkit experiment leads this run. Its expectations are not known yet, so watch both the
-            # finalized blocks and reorgs of the head.
+            # A client (Chaos Toolkit or the Python API) leads this run. Its expectations are not known yet,
+            # so watch both the finalized blocks and reorgs of the head.
             prefixes = self._watched.prefixes | _with_equivalents(self._scenario, ["finalized"])
             self._watched = WatchedFacts(prefixes, frozenset({"head"}))
         elif event["event"] in ("steady", "anew"):  # ``anew``: a new experiment on the same network
