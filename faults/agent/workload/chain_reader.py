@@ -364,6 +364,8 @@ class ChainReader:
         A request that ``FAILED`` is always retried. An ``ERROR`` response is ambiguous. Above the tip it may
         just mean "no block yet", so it is returned. At or below the tip it is retried. ``below_tip`` says
         that the caller has already seen a block at this height or above.
+
+        The error by which this node is known to say "no such block" is returned as ``ABSENT``, at any height.
         """
         for _ in range(_RETRIES):
             reply: Reply = yield height

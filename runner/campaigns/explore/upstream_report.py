@@ -79,7 +79,7 @@ def _lines(log: Path) -> Iterator[str]:
 def _nodes_and_programs(run: Path) -> tuple[list[str], list[str]]:
     """Read a run's node names and one description per program from its journal.
 
-    Both lists are empty if the journal cannot be read.
+    A list is empty if the journal cannot be read as far as the event that has it.
     """
     nodes: list[str] = []
     with suppress(JournalError, OSError):

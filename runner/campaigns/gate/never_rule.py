@@ -76,8 +76,8 @@ def examine(
     """Check a trial against the gate's ``never`` predicates; return the violated and the unconfirmed ones.
 
     A predicate is unconfirmed if the trial neither violated it nor proved that it held. That is so if its
-    result is unknown, or if the trial stopped before the end of its plan (``complete`` is false). If the
-    run's files cannot be read, all the predicates are unconfirmed.
+    result is unknown, if the run's files cannot be read, or if a trial that did not hold stopped before the
+    end of its plan (``complete`` is false). A held trial of an earlier version has no unconfirmed predicates.
     """
     if not never:
         return (), ()
