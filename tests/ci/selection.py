@@ -139,7 +139,7 @@ FULL_ONLY = (
     ),
     *(
         f"cluster/test_helm.py::test_{name}_"
-        for name in ("a_failed_delete", "a_resumed", "a_deleted", "nothing", "in_cluster")
+        for name in ("a_failed_delete", "a_resumed", "job_from_a_manifest", "nothing", "in_cluster")
     ),
     "cluster/test_helm.py::*[post-install]",
     *variants(
@@ -184,12 +184,12 @@ FULL_ONLY = (
     "system/test_network_setup.py",
     *starting(
         "system/test_attach.py",
-        "next_run_heals heal_reports concurrent_run agent_disconnect killed_node up_exec",
+        "next_run_heals heal_reports concurrent_run agent_disconnect killed_node commands_up_exec",
     ),
     *starting(
         "system/test_chaostoolkit.py",
-        "dry_run known_bug_fails signal_ abort_fails sigterm_ network_started control_schedules "
-        "step_that_matches handwritten",
+        "dry_run violated_expectation_fails signal_ abort_fails sigterm_ chaos_toolkit_control_starts "
+        "steps_with_the_same_start step_that_matches handwritten",
     ),
     *starting(
         "system/test_chaostoolkit_activities.py",
@@ -200,9 +200,7 @@ FULL_ONLY = (
         "rolling_upgrade_advances node_ successive partial departed joining churn_rate",
     ),
     *starting("system/test_cloud_hosts.py", "pause_and_kill heal_uses doctor"),
-    *starting(
-        "system/test_deploy.py", "ctrl_c a_restart_policy_does_not_disturb a_failed_pull the_down_command"
-    ),
+    *starting("system/test_deploy.py", "ctrl_c restart_fault_stops a_failed_pull the_down_command"),
     *starting("system/test_docker.py", "faults_heal containerised_agent killed_container"),
     *starting("system/test_interruption.py", "sigterm_ sigint_before second_sigint sigkill_of_both"),
     *starting(
@@ -211,7 +209,8 @@ FULL_ONLY = (
     ),
     *starting(
         "system/test_scenario_language.py",
-        "roll_ fault_ends onset_ a_flap standby supervisor kill_with_wipe saved_setup leader_filter",
+        "rolling_ fault_ends gradual_onset a_flap standby supervisor kill_with_wipe nodes_can_use_list "
+        "leader_filter",
     ),
     "system/test_ssh_host_failures.py::test_heal_restores",
     *starting("system/test_unprivileged_user.py", "custom_node activities checkout"),
