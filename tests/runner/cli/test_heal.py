@@ -17,8 +17,8 @@ from runner.networks.agents import state_directories
 @pytest.fixture
 def agent(folder, monkeypatch):
     """Start programs, private to this test, whose command lines resemble an agent's."""
-    mark = folder / "faults" / "agent" / "__main__.py"
-    mark.parent.mkdir(parents=True)
+    # With the path of a real agent, a concurrent test's ``seatrial heal`` would stop these programs.
+    mark = folder / "fake_agent.py"
     mark.write_text("import signal, sys\nprint('ready', flush=True)\nsignal.pause()\n")
     monkeypatch.setattr(orphans, "MARK", str(mark).encode())
     monkeypatch.setenv("SEATRIAL_STATE", str(folder / "state"))
@@ -87,7 +87,7 @@ def test_heal_ends_an_agent_whose_runner_is_gone(call, agent):
 
 def test_heal_does_not_treat_an_agent_with_a_state_folder_as_an_orphan(call, agent, folder):
     child = subprocess.Popen(
-        [sys.executable, str(folder / "faults/agent/__main__.py"), "attach", "--state", "x", "--run", "y"],
+        [sys.executable, str(folder / "fake_agent.py"), "attach", "--state", "x", "--run", "y"],
         stdout=subprocess.PIPE,
         text=True,
     )
