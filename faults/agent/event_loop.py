@@ -139,7 +139,7 @@ class Loop:
     def _timeout_s(self, max_s: float) -> float:
         """Return how long epoll may block without making the next timer late, at most ``max_s`` seconds.
 
-        epoll counts whole milliseconds, which is too coarse for an exact timer. So epoll is told to wake up
+        epoll counts whole milliseconds, which is too coarse for an exact timer. So epoll is set to wake up
         slightly early. Once the timer is due within ``_FINAL_S``, this method sleeps for that last moment
         itself, and returns 0.
         """

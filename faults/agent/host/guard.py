@@ -42,7 +42,7 @@ def guard(folder: str, patience_s: float, first_s: float) -> None:
     The first daemon has ``first_s`` seconds to start. After that, the container exits once no daemon has run
     for ``patience_s`` seconds. A daemon is recognized by its lock in the state ``folder``.
 
-    On SIGTERM or SIGINT, the daemon is told to stop, and gets time to heal its faults first.
+    On SIGTERM or SIGINT, the daemon is signalled to stop, and gets time to heal its faults first.
     """
     stop_signals = {signal.SIGTERM, signal.SIGINT}
     signal.pthread_sigmask(signal.SIG_BLOCK, stop_signals)

@@ -121,7 +121,7 @@ class WatchedNodes:
         """The declared ports of all nodes, including nodes on other hosts."""
 
     def on_change(self, call: Callable[[frozenset[str]], None]) -> None:
-        """Register a callback that is told when nodes change their network namespace or address.
+        """Register a callback that runs when nodes change their network namespace or address.
 
         ``call`` receives the names of those nodes, whose sockets become invalid. For nodes on this host, it
         runs before the change, while their old namespaces are still open.

@@ -700,7 +700,7 @@ class Nodes:
     def _finish_task(self, node: Node, task: Task, finished_at: float) -> None:
         """Complete a node's termination, pause or resume task, and run the task's ``done`` callback.
 
-        If the node was told to go down while the task was running, begin that termination now.
+        If the desired status became ``down`` while the task was running, begin that termination now.
         """
         node.task = None
         node.settled_at = finished_at  # when the node reached its desired state

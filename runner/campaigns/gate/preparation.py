@@ -70,7 +70,7 @@ def _load_baseline(
 
     Return the gate with the baseline's path filled in, and the baseline, or None if there is none.
 
-    ``choice`` is a path, ``last``, ``none`` or empty. Earlier gates are sought in ``out`` or, if this gate is
+    ``choice`` is a path, ``last``, ``none`` or empty. Look for earlier gates in ``out`` or, if this gate is
     resumed, beside its ``resumed_folder``. Warnings about the baseline go to ``note``.
     """
     try:

@@ -31,7 +31,7 @@ def _equivalent_nodes(node_count: int, missing: Collection[tuple[int, int]]) -> 
     - Nodes that all reach each other, such as one side of a partition.
     - Nodes that all cannot reach each other, such as several isolated nodes.
 
-    No node can be in a group of both kinds, so the second kind is sought only among the remaining nodes.
+    No node can be in a group of both kinds, so the search for the second kind skips the grouped nodes.
     """
     # Bit sets: the nodes that each node cannot reach, and those that cannot reach it.
     rows, columns = [0] * node_count, [0] * node_count
