@@ -21,9 +21,9 @@ class TopLevel(BuildHookInterface):  # type: ignore[type-arg]
         self._folder = tempfile.TemporaryDirectory()
         names = Path(self._folder.name) / "top_level.txt"
         names.write_text("".join(f"{name}\n" for name in PACKAGES))
-        place = f"{self.build_config.builder.artifact_project_id}.dist-info/{names.name}"
+        archive_path = f"{self.build_config.builder.artifact_project_id}.dist-info/{names.name}"
         for kind in ("force_include", "force_include_editable"):
-            build_data[kind][str(names)] = place
+            build_data[kind][str(names)] = archive_path
         build_data["force_include"].update(self._examples())
 
     def _examples(self) -> dict[str, str]:

@@ -235,7 +235,7 @@ def describe_activity(activity: Mapping[str, Any], most: int = 100) -> str:
         text = f"{provider.get('module')}{call_text}"
     elif kind == "process":
         if isinstance(arguments, Mapping):
-            arguments = [word for pair in arguments.items() for word in pair]
+            arguments = [argument for pair in arguments.items() for argument in pair]
         argv = arguments if isinstance(arguments, list) else [arguments or ""]
         text = " ".join([str(provider.get("path")), *map(str, argv)]).strip()
     else:

@@ -36,7 +36,7 @@ def difference(value: Any, reference: Any) -> str:
         "without": _json_texts(expected) - _json_texts(actual),
         "with": _json_texts(actual) - _json_texts(expected),
     }
-    return " and ".join(f"{word} {_abbreviate(sorted(texts))}" for word, texts in parts.items() if texts)
+    return " and ".join(f"{label} {_abbreviate(sorted(texts))}" for label, texts in parts.items() if texts)
 
 
 def _json_texts(items: Iterable[Any]) -> set[str]:

@@ -118,11 +118,11 @@ def _unit_hint(value: Any) -> str:
     match = re.fullmatch(rf"({NUMBER}) ?([A-Za-z%]+(?:/s)?)", value)
     if match is None:
         return ""
-    number, word = match[1], match[2].lower()
+    number, unit_name = match[1], match[2].lower()
     for unit, spellings in _SPELLINGS.items():
-        if word in spellings:
+        if unit_name in spellings:
             return f" (did you mean {number}{unit}?)"
-        if word.endswith("/s") and word.removesuffix("/s") in spellings:
+        if unit_name.endswith("/s") and unit_name.removesuffix("/s") in spellings:
             return f" (did you mean {number}{unit}/s?)"
     return ""
 

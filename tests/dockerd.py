@@ -41,13 +41,13 @@ class Engine:
         self.folder = folder
         self.host = f"unix://{folder}/socket"
 
-    def docker(self, *words: str, check: bool = True, stdin: IO[bytes] | None = None) -> str:
+    def docker(self, *arguments: str, check: bool = True, stdin: IO[bytes] | None = None) -> str:
         """Run a Docker command and return its output."""
-        argv = ["docker", "-H", self.host, *words]
+        argv = ["docker", "-H", self.host, *arguments]
         done = subprocess.run(
             argv, capture_output=True, text=True, timeout=90, stdin=stdin or subprocess.DEVNULL
         )
-        assert not check or done.returncode == 0, f"docker {' '.join(words)}: {done.stderr}"
+        assert not check or done.returncode == 0, f"docker {' '.join(arguments)}: {done.stderr}"
         return done.stdout.strip()
 
     def spots(self, containers: Mapping[str, str]) -> dict[str, Spot]:
@@ -129,9 +129,21 @@ def _start(found: Engine, lock: Path) -> None:
 def keep(folder: Path, lock: Path) -> None:
     """Run the engine until no process holds the lock, then remove all its state."""
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
-    places = ["--data-root", f"{folder}/data", "--exec-root", f"{folder}/exec", "--pidfile", f"{folder}/pid"]
+    path_options = [
+        "--data-root",
+        f"{folder}/data",
+        "--exec-root",
+        f"{folder}/exec",
+        "--pidfile",
+        f"{folder}/pid",
+    ]
     group = f"/{GROUP}-{os.getpid()}"
-    options = [*places, "--cgroup-parent", group, *(_remap(folder) if folder.name.endswith(REMAPPED) else ())]
+    options = [
+        *path_options,
+        "--cgroup-parent",
+        group,
+        *(_remap(folder) if folder.name.endswith(REMAPPED) else ()),
+    ]
     engine = subprocess.Popen(["dockerd", *options, "-H", f"unix://{folder}/socket"])
     with open(lock, "rb") as file:
         fcntl.flock(file, fcntl.LOCK_EX)

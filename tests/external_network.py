@@ -427,7 +427,7 @@ def _node(name: str, port: int, host: str) -> None:
                     with contextlib.suppress(OSError):
                         packets.sendto(data, sender)
                 else:
-                    _answer(stream.accept()[0], name)
+                    _respond(stream.accept()[0], name)
 
 
 def _listener(family: int, kind: int, host: str, port: int) -> socket.socket:
@@ -439,7 +439,7 @@ def _listener(family: int, kind: int, host: str, port: int) -> socket.socket:
     return sock
 
 
-def _answer(stream: socket.socket, name: str) -> None:
+def _respond(stream: socket.socket, name: str) -> None:
     body = json.dumps({"node": name, "pid": os.getpid(), "clock_ns": time.time_ns()}).encode()
     head = f"HTTP/1.0 200 OK\r\nContent-Type: application/json\r\nContent-Length: {len(body)}\r\n\r\n"
     with contextlib.suppress(OSError), stream:

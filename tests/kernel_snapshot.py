@@ -140,9 +140,9 @@ def _is_own_cgroup(path: str) -> bool:
 def _mounts(marked: str) -> dict[str, str]:
     found = {}
     for line in Path("/proc/self/mountinfo").read_text().splitlines():
-        words = line.split()
+        fields = line.split()
         if _is_marked(line, marked):
-            found[words[4]] = " ".join(words[words.index("-") + 1 :])
+            found[fields[4]] = " ".join(fields[fields.index("-") + 1 :])
     return found
 
 

@@ -23,10 +23,10 @@ class Project:
         (folder / "seatrial").chmod(0o755)
         self.git("init", "-q", "-b", "main", "origin")
 
-    def git(self, *words):
+    def git(self, *arguments):
         identity = ["-c", "user.name=test", "-c", "user.email=test@localhost"]
         subprocess.run(
-            ["git", *identity, *words], cwd=self.folder, env=self.env, check=True, capture_output=True
+            ["git", *identity, *arguments], cwd=self.folder, env=self.env, check=True, capture_output=True
         )
 
     def push(self, subject="", tag=""):

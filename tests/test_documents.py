@@ -113,9 +113,9 @@ def documented_commands(page):
     text = page.read_text()
     if page.suffix == ".yml":
         text = f"```yaml\n{text}```"
-    places = re.findall(r"```(?:sh|console|yaml)\n(.+?)```", text, re.S)
-    places += re.findall(r"`([^`\n]+)`", re.sub(r"```.*?```", "", text, flags=re.S))
-    for line in "\n".join(places).splitlines():
+    snippets = re.findall(r"```(?:sh|console|yaml)\n(.+?)```", text, re.S)
+    snippets += re.findall(r"`([^`\n]+)`", re.sub(r"```.*?```", "", text, flags=re.S))
+    for line in "\n".join(snippets).splitlines():
         for found in re.finditer(r"(?<![\w/.-])(?<!-n )(?:\S*/bin/)?seatrial ([a-z][^#;|>&]*)", line):
             yield found[1].split()
 
@@ -126,15 +126,15 @@ RECIPES = sorted(ROOT.glob("scenarios/gates/*.yml"))
 @pytest.mark.parametrize("page", [p for p in PAGES + RECIPES if "reference" not in p.parts], ids=named)
 def test_documented_commands_exist(page):
     """Their options and the scenario files that they name must also exist."""
-    for words in documented_commands(page):
-        command, rest = typer.main.get_command(app), list(words)
+    for arguments in documented_commands(page):
+        command, rest = typer.main.get_command(app), list(arguments)
         while hasattr(command, "commands") and rest:
-            assert rest[0] in command.commands, words
+            assert rest[0] in command.commands, arguments
             command = command.commands[rest.pop(0)]
         options = {option for parameter in command.params for option in parameter.opts}
-        for word in rest[: rest.index("--") if "--" in rest else None]:
-            assert not word.startswith("-") or word in options, words
-            assert not word.startswith("scenarios/") or list(ROOT.glob(word)), words
+        for argument in rest[: rest.index("--") if "--" in rest else None]:
+            assert not argument.startswith("-") or argument in options, arguments
+            assert not argument.startswith("scenarios/") or list(ROOT.glob(argument)), arguments
 
 
 def test_troubleshooting_messages_exist_in_the_source():

@@ -185,9 +185,9 @@ class Spawner:
             name = self._names_by_pid.pop(pid, None)
             self._respond({"name": name, "pid": pid, "exit": os.waitstatus_to_exitcode(status)})
 
-    def _respond(self, answer: dict[str, Any]) -> None:
+    def _respond(self, response: dict[str, Any]) -> None:
         with contextlib.suppress(OSError):
-            self._sock.sendall(json.dumps(answer).encode() + b"\n")
+            self._sock.sendall(json.dumps(response).encode() + b"\n")
 
 
 def main() -> int:

@@ -109,10 +109,10 @@ def fault_started_reply(occurrence: Hit, change: AppliedState, clock: RunClock) 
 def lease_expired_message(lease_s: float) -> str:
     """Return the message for an expired lease, with the load average and a remedy."""
     load, _, _ = os.getloadavg()  # over the last minute
-    processors = len(os.sched_getaffinity(0))
+    cpu_count = len(os.sched_getaffinity(0))
     return (
         f"the runner did not renew its lease for {lease_s:g} s, so the agents healed all faults (load"
-        f" average {load:.0f} on {processors} CPUs; use '--lease {4 * lease_s:.0f}s' to tolerate longer"
+        f" average {load:.0f} on {cpu_count} CPUs; use '--lease {4 * lease_s:.0f}s' to tolerate longer"
         " stalls)"
     )
 

@@ -102,7 +102,7 @@ def substitute_all(
     words: Sequence[str], values: Mapping[str, str], others: Mapping[str, Mapping[str, str]]
 ) -> list[str]:
     """Expand the variables in each argument. Raises UnknownVariable."""
-    return [substitute(word, values, others) for word in words]
+    return [substitute(argument, values, others) for argument in words]
 
 
 def expand_lists(
@@ -123,7 +123,7 @@ def expand_lists(
 
 def differs_by_node(one: NodeList) -> bool:
     """Return whether the selector of the list ``one`` uses variables of the node that receives the list."""
-    return any("$" in word for key in _SELECTOR_FIELDS for word in getattr(one, key) or ())
+    return any("$" in argument for key in _SELECTOR_FIELDS for argument in getattr(one, key) or ())
 
 
 def listed_nodes(

@@ -22,20 +22,24 @@ class Server:
         if self.lines is None:
             sock = socket.create_connection(SERVER, timeout=1)
             self.lines = sock.makefile("rwb")
-        request = [f"*{len(words)}", *(part for word in words for part in (f"${len(word)}", word)), ""]
+        request = [
+            f"*{len(words)}",
+            *(part for argument in words for part in (f"${len(argument)}", argument)),
+            "",
+        ]
         try:
             self.lines.write("\r\n".join(request).encode())
             self.lines.flush()
-            answer = self.lines.readline().decode().strip()
-            if answer.startswith("$") and answer != "$-1":
-                answer = "=" + self.lines.read(int(answer[1:]) + 2).decode().strip()
+            response = self.lines.readline().decode().strip()
+            if response.startswith("$") and response != "$-1":
+                response = "=" + self.lines.read(int(response[1:]) + 2).decode().strip()
         except OSError:
             self.lines = None
             raise
-        if not answer:
+        if not response:
             self.lines = None
             raise ConnectionResetError("the server closed the connection")
-        return answer
+        return response
 
 
 server = Server()

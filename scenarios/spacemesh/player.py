@@ -71,7 +71,7 @@ class Node(BaseHTTPRequestHandler):
 
     def do_POST(self) -> None:
         """Serve the two recorded endpoints, and 404 for any other path."""
-        asked = json.loads(self.rfile.read(int(self.headers["Content-Length"])) or "{}")
+        request = json.loads(self.rfile.read(int(self.headers["Content-Length"])) or "{}")
         now = self.samples[0]["t"] + played_s(self.playing)
         sample = self.samples[max(0, bisect_right(self.samples, now, key=lambda s: s["t"]) - 1)]
         if "error" in sample["v2"]:  # the node was down
@@ -79,7 +79,7 @@ class Node(BaseHTTPRequestHandler):
         elif self.path == STATUS:
             self.answer(200, sample["v2"])
         elif self.path == LAYERS:
-            self.answer(200, {"layers": self.layers(asked, sample["layers"], now)})
+            self.answer(200, {"layers": self.layers(request, sample["layers"], now)})
         else:
             self.answer(404, {"code": 5, "message": "Not Found", "details": []})
 

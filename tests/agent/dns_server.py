@@ -19,11 +19,11 @@ def question(host: str, kind: int = 1) -> bytes:
     return struct.pack(">6H", 7, 0x100, 1, 0, 0, 0) + labels + b"\0" + struct.pack(">HH", kind, 1)
 
 
-def answer(asked: bytes, also: bytes = b"") -> bytes:
+def answer(query: bytes, also: bytes = b"") -> bytes:
     """Build the response to a query, optionally preceded by an alias record."""
     count = 2 if also else 1
     alias = b"\xc0\x0c\0\5\0\1\0\0\0\x3c" + struct.pack(">H", len(also)) + also if also else b""
-    return asked[:2] + struct.pack(">5H", 0x8180, 1, count, 0, 0) + asked[12:] + alias + _ANSWER
+    return query[:2] + struct.pack(">5H", 0x8180, 1, count, 0, 0) + query[12:] + alias + _ANSWER
 
 
 class NameServer:
@@ -96,7 +96,7 @@ def resolves(
     """Return whether a host name resolves in a namespace. Raises OSError if the query cannot be sent."""
     family = socket.AF_INET6 if ":" in server else socket.AF_INET
 
-    def ask() -> bool:
+    def send_query() -> bool:
         with socket.socket(family, socket.SOCK_STREAM if tcp else socket.SOCK_DGRAM) as one:
             one.settimeout(within)
             one.connect((server, PORT))
@@ -107,4 +107,4 @@ def resolves(
             except TimeoutError:
                 return False
 
-    return bool(inside(ask))
+    return bool(inside(send_query))

@@ -126,7 +126,7 @@ def _processes(stage: Stage, model: NetworkModel) -> Iterator[str]:
 def _reported_time(stage: Stage, name: str) -> tuple[float, float, float] | None:
     """Return a node's reported time and the true times just before and after; None without a response."""
 
-    def ask() -> bytes:
+    def query() -> bytes:
         with socket.create_connection((stage.addresses[name], PORT), 1) as stream:
             stream.settimeout(1)
             stream.sendall(b"GET / HTTP/1.0\r\n\r\n")
@@ -134,7 +134,7 @@ def _reported_time(stage: Stage, name: str) -> tuple[float, float, float] | None
 
     before = time.time_ns() * 1e-9
     try:
-        response: bytes = stage.inside(name, ask)
+        response: bytes = stage.inside(name, query)
     except OSError:
         return None
     if b"\r\n\r\n" not in response:
@@ -332,11 +332,11 @@ def _mismatches(seen: Arrivals, expected: LinkCondition | None, count: int) -> I
         yield f"delays of {proper[0]:.4f} to {proper[-1]:.4f} s have no jitter of {expected.jitter_s}"
 
 
-def _unlike(what: str, number: int, chance: float, of: int, loose: float = 0.0) -> Iterator[str]:
+def _unlike(what: str, number: int, probability: float, of: int, loose: float = 0.0) -> Iterator[str]:
     """Five standard deviations are granted, and none where nothing is left to chance."""
-    slack = 5 * sqrt(of * chance * (1 - chance)) + loose * of + (1 if 0 < chance < 1 else 0)
-    if not of * chance - slack <= number <= of * chance + slack:
-        yield f"{number} of {of} are {what}, not {chance:.0%}"
+    slack = 5 * sqrt(of * probability * (1 - probability)) + loose * of + (1 if 0 < probability < 1 else 0)
+    if not of * probability - slack <= number <= of * probability + slack:
+        yield f"{number} of {of} are {what}, not {probability:.0%}"
 
 
 def exchanged(
@@ -363,9 +363,9 @@ def exchanged(
                     _take(one, lambda sender, b=b: seen.get((owner.get(sender, ""), b)), mark)
             return bool(ready)
 
-        begun = time.monotonic()
+        started = time.monotonic()
         for number in range(count):
-            while (until := begun + number * every_s) > time.monotonic():
+            while (until := started + number * every_s) > time.monotonic():
                 receive(until)
             for i, j in pairs:
                 head = _HEAD.pack(mark, i, j, number, time.monotonic())
@@ -440,9 +440,9 @@ def _train(stage: Stage, a: str, b: str, rate: float, size: int = 1000, lasts_s:
                     receiver.recv(2048)
                     times.append(time.monotonic())
 
-        begun = time.monotonic()
+        started = time.monotonic()
         for number in range(int(lasts_s / every)):
-            receive(begun + number * every)
+            receive(started + number * every)
             sender.sendto(bytes(size), (stage.addresses[b], _TRAIN))
         receive(time.monotonic() + 0.6)
     if len(times) < 2:

@@ -274,9 +274,9 @@ class FoundStage(Stage):
         self._mounted.append(folder)
 
     def _node(self, name: str) -> dict[str, Any]:
-        by_place = name in self.waiting or name in NAMES[2:]
+        by_netns = name in self.waiting or name in NAMES[2:]
         find = (
-            {"netns": self.network.netns[name]} if by_place else {"pidfile": str(self.network.pidfiles[name])}
+            {"netns": self.network.netns[name]} if by_netns else {"pidfile": str(self.network.pidfiles[name])}
         )
         argv = [
             unprivileged_python(),

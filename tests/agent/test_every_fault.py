@@ -57,9 +57,9 @@ def some(rng: random.Random, most: int = 3) -> list[str]:
 
 def apart(rng: random.Random) -> tuple[list[str], list[str]]:
     """Return two disjoint sets of nodes."""
-    drawn = rng.sample(NAMES, rng.randint(2, 4))
-    middle = rng.randint(1, len(drawn) - 1)
-    return drawn[:middle], drawn[middle:]
+    sampled = rng.sample(NAMES, rng.randint(2, 4))
+    middle = rng.randint(1, len(sampled) - 1)
+    return sampled[:middle], sampled[middle:]
 
 
 def from_to(rng: random.Random, **more: Any) -> Fields:
@@ -285,12 +285,12 @@ def instants(fault: Fault, chosen: Chosen) -> Sequence[tuple[frozenset[Unit] | N
     """The units that are in from each instant on (None: all), and the nodes that join at it."""
     if not fault.timed:
         return [(None, ())]
-    moments = fault.moments(chosen)
-    times = sorted({t for _, start, end in moments for t in (start, end) if t is not None})
+    intervals = fault.moments(chosen)
+    times = sorted({t for _, start, end in intervals for t in (start, end) if t is not None})
     return [
         (
-            frozenset(u for u, start, end in moments if start <= t and (end is None or t < end)),
-            tuple(str(u) for u, start, end in moments if start == end == t),
+            frozenset(u for u, start, end in intervals if start <= t and (end is None or t < end)),
+            tuple(str(u) for u, start, end in intervals if start == end == t),
         )
         for t in times
     ]

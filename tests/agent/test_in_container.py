@@ -53,9 +53,9 @@ class Network:
     def begin_agent(self) -> None:
         """Start a container for the agent and copy the agent's code into it."""
         mounts = [f"{self.state.parent}:{self.state.parent}", "/sys/fs/cgroup:/sys/fs/cgroup"]
-        words = [*deployment.DOCKER_PRIVILEGES, *(w for m in mounts for w in ("--volume", m))]
+        arguments = [*deployment.DOCKER_PRIVILEGES, *(w for m in mounts for w in ("--volume", m))]
         guard = deployment.guard(str(self.state), patience_s=1.0)
-        self.docker("run", "--detach", "--name", self.called("agent"), *words, IMAGE, *guard)
+        self.docker("run", "--detach", "--name", self.called("agent"), *arguments, IMAGE, *guard)
         with subprocess.Popen(self.inside(deployment.unpack()), stdin=subprocess.PIPE) as process:
             assert process.stdin
             process.stdin.write(deployment.archive())
@@ -114,8 +114,8 @@ class Network:
             return None
 
     def ahead_s(self, name: str) -> float:
-        answer = self.ask(name, name)
-        return (int(answer["clock_ns"]) - time.time_ns()) / 1e9 if answer else 0.0
+        response = self.ask(name, name)
+        return (int(response["clock_ns"]) - time.time_ns()) / 1e9 if response else 0.0
 
     def snapshot(self, *names: str) -> kernel_snapshot.Snapshot:
         spaces: dict[str, kernel_snapshot.Namespace] = {

@@ -17,12 +17,12 @@ def test_trailing_newline_counts_towards_the_write_buffer_limit(
 ) -> None:
     monkeypatch.setattr(json_lines, "_MAX_BUFFERED_BYTES", 100)
     breaks: list[bool] = []
-    ours, stalled_reader = socket.socketpair()
-    with ours, stalled_reader:
-        writer = json_lines.LineWriter(Loop(), ours.fileno(), lambda: breaks.append(True))
+    sender, stalled_reader = socket.socketpair()
+    with sender, stalled_reader:
+        writer = json_lines.LineWriter(Loop(), sender.fileno(), lambda: breaks.append(True))
         with contextlib.suppress(BlockingIOError):
             while True:
-                ours.send(bytes(4096))
+                sender.send(bytes(4096))
         for _ in range(10):
             writer.write(line)
         assert breaks == []

@@ -45,8 +45,8 @@ class GeneratedFault:
     ends: int
     since_s: float | None = None
 
-    def holds(self, moment: int) -> bool:
-        return self.begins <= moment < self.ends
+    def holds(self, tick: int) -> bool:
+        return self.begins <= tick < self.ends
 
 
 def draw(stage: Stage, rng: random.Random) -> list[GeneratedFault]:
@@ -73,10 +73,10 @@ def draw(stage: Stage, rng: random.Random) -> list[GeneratedFault]:
     return found
 
 
-def model_at(drawn: list[GeneratedFault], moment: int) -> NetworkModel:
+def model_at(schedule: list[GeneratedFault], tick: int) -> NetworkModel:
     model = NetworkModel(NAMES)
-    for one in drawn:
-        if one.holds(moment):
+    for one in schedule:
+        if one.holds(tick):
             one.since_s = one.since_s or time.monotonic()
             model = one.fault.effect(model, Hit(one.chosen, one.since_s))
     return model
@@ -141,14 +141,14 @@ def test_kernel_state_matches_the_model_under_random_overlapping_faults(
     healthy = NetworkModel(NAMES)
     assert agrees(stage, healthy) == []
     before, records = stage.snapshot(), stage.open_records()
-    drawn, happened = draw(stage, rng), []
-    for moment in range(MOMENTS):
+    schedule, happened = draw(stage, rng), []
+    for tick in range(MOMENTS):
         stage.agent.ask("renew", lease=60)
-        model = model_at(drawn, moment)
+        model = model_at(schedule, tick)
         assert stage.change(model) == [], model
-        assert agrees(stage, model, 6) == [], (moment, happened, model)
+        assert agrees(stage, model, 6) == [], (tick, happened, model)
         happened.append(disturb(stage, rng, model))
-        assert agrees(stage, model, 6) == [], (moment, happened, model)
+        assert agrees(stage, model, 6) == [], (tick, happened, model)
     assert stage.change(healthy) == []
     assert agrees(stage, healthy, 6) == [], happened
     replaced = any(what.startswith("replace") for what in happened)

@@ -33,29 +33,29 @@ def main() -> None:
 names: dict[int, str] = {}
 
 
-def fork(agent: socket.socket, asked: dict, descriptors: list[int]) -> None:
+def fork(agent: socket.socket, request: dict, descriptors: list[int]) -> None:
     """Start one node."""
     namespace, gate = descriptors.pop(0), descriptors.pop(0)
-    if asked["config"].get("die"):
+    if request["config"].get("die"):
         sys.exit(3)
-    if asked["config"].get("refuse"):
-        agent.sendall(json.dumps({"name": asked["name"], "error": "not this one"}).encode() + b"\n")
+    if request["config"].get("refuse"):
+        agent.sendall(json.dumps({"name": request["name"], "error": "not this one"}).encode() + b"\n")
         return
     pid = os.fork()
     if pid == 0:
         _libc.setns(namespace, 0)
         os.setsid()
-        if asked["log"]:
-            os.dup2(os.open(asked["log"], os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o644), 1)
+        if request["log"]:
+            os.dup2(os.open(request["log"], os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o644), 1)
         if not os.read(gate, 1):
             os._exit(9)
-        os.write(1, f"{asked['name']} {asked['address']}\n".encode())
-        time.sleep(asked["config"].get("sleep", 1000))
+        os.write(1, f"{request['name']} {request['address']}\n".encode())
+        time.sleep(request["config"].get("sleep", 1000))
         os._exit(5)
-    names[pid] = asked["name"]
+    names[pid] = request["name"]
     os.close(namespace)
     os.close(gate)
-    agent.sendall(json.dumps({"name": asked["name"], "pid": pid}).encode() + b"\n")
+    agent.sendall(json.dumps({"name": request["name"], "pid": pid}).encode() + b"\n")
 
 
 def reap(agent: socket.socket) -> None:

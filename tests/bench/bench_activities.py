@@ -53,9 +53,9 @@ def deviations(folder: Path, name: str, more: str) -> list[tuple[float, float]]:
     """Milliseconds from each planned change to the first and the last of what the kernel did for it."""
     (folder / f"{name}.yaml").write_text(NETWORK.replace("NAME", name) + more)
     out = folder / "runs"
-    words = ["run", str(folder / f"{name}.yaml"), "--out", str(out), "--quiet", "--allow-exec"]
+    arguments = ["run", str(folder / f"{name}.yaml"), "--out", str(out), "--quiet", "--allow-exec"]
     done = subprocess.run(
-        [sys.executable, "-m", "runner.cli.main", *words], cwd=ROOT, text=True, capture_output=True
+        [sys.executable, "-m", "runner.cli.main", *arguments], cwd=ROOT, text=True, capture_output=True
     )
     journal = max(out.glob(f"*-{name}*/journal.jsonl"), default=None, key=os.path.getmtime)
     assert journal is not None, done.stderr

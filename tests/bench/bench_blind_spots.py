@@ -41,8 +41,8 @@ def measure(run: Path) -> None:
         sys.exit(f"{run} is {verdict.verdict}, and was not analysed")
     once = cpu_s(lambda: judge(scenario, journal))
     analysis = cpu_s(lambda: with_blind_spots(verdict, scenario, journal))
-    word = "ok" if analysis <= TARGET_S else "SLOW"
-    print(f"analysis {analysis:.2f} s  judging once {once:.3f} s  {analysis / once:.0f} x  {word}")
+    status = "ok" if analysis <= TARGET_S else "SLOW"
+    print(f"analysis {analysis:.2f} s  judging once {once:.3f} s  {analysis / once:.0f} x  {status}")
 
 
 def main() -> None:

@@ -42,10 +42,10 @@ def main() -> None:
     print(f"{'python -c pass':<16} {base * 1000:7.0f} ms")
     for name, limit in LIMITS_S.items():
         value = statistics.median(samples[name])
-        word = "ok" if value - base <= limit else "OVER"
+        status = "ok" if value - base <= limit else "OVER"
         print(
             f"{name:<16} {value * 1000:7.0f} ms  {(value - base) * 1000:+7.0f} ms  "
-            f"x{value / base:.1f}  limit +{limit * 1000:.0f} ms  {word}"
+            f"x{value / base:.1f}  limit +{limit * 1000:.0f} ms  {status}"
         )
 
 

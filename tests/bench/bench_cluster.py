@@ -218,9 +218,9 @@ def main(count: int) -> None:
         talk = Talk(cluster.ready(namespace, count, within_s=TIMEOUT_S))
         group = Group("nodes", tuple(f"v-{i}" for i in range(count)), find={"statefulset": "v"})
         agent = {"image": NAME, "namespace": namespace}
-        place = {"context": cluster.context, "namespace": namespace, "agent": agent}
+        settings = {"context": cluster.context, "namespace": namespace, "agent": agent}
         folder = stack.enter_context(tempfile.TemporaryDirectory())
-        session = Session(Ground(Network("kubernetes", (group,), place=place)), Path(folder), lease_s=45)
+        session = Session(Ground(Network("kubernetes", (group,), place=settings)), Path(folder), lease_s=45)
         stack.callback(session.close)
         session.start()
         api = session.driver._cluster

@@ -67,9 +67,9 @@ def main() -> None:
             while time.monotonic() < until:
                 took.append((cpu_ms(measured), cpu_ms(baseline)))
             us, them = (min(column) for column in zip(*took, strict=True))
-            word = "" if count != 10_000 else "  ok" if them >= AIMS[what] * us else "  SLOW"
+            status = "" if count != 10_000 else "  ok" if them >= AIMS[what] * us else "  SLOW"
             figures = f"{us:9.2f} ms  networkx {them:9.2f} ms  {them / us:5.1f} x"
-            print(f"{count:>7} nodes  {what:<12} {figures}{word}")
+            print(f"{count:>7} nodes  {what:<12} {figures}{status}")
 
 
 if __name__ == "__main__":

@@ -89,19 +89,19 @@ class Crossing:
                 since = time.monotonic()
 
 
-def seconds(crossing: Crossing, words: list[str], given: str | None = None) -> float:
+def seconds(crossing: Crossing, argv: list[str], given: str | None = None) -> float:
     """Measure the time from the start of a command to the last packet that arrived."""
     crossing.until(True)
     began = time.monotonic()
-    subprocess.run(words, input=given, text=True, cwd=ROOT, check=True, stdout=subprocess.DEVNULL)
+    subprocess.run(argv, input=given, text=True, cwd=ROOT, check=True, stdout=subprocess.DEVNULL)
     crossing.until(False)
     return crossing.last - began
 
 
-def command_duration(words: list[str]) -> float:
+def command_duration(argv: list[str]) -> float:
     """Measure the duration of a command."""
     began = time.monotonic()
-    subprocess.run(words, check=True)
+    subprocess.run(argv, check=True)
     return time.monotonic() - began
 
 
@@ -137,8 +137,8 @@ def main() -> None:
     with tempfile.TemporaryDirectory() as folder:
         file = Path(folder, "inject.yaml")
         file.write_text(SCENARIO)
-        words = [sys.executable, "-m", "runner.cli.main", "up", str(file), "--out", folder]
-        up = subprocess.Popen(words, cwd=ROOT, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True)
+        argv = [sys.executable, "-m", "runner.cli.main", "up", str(file), "--out", folder]
+        up = subprocess.Popen(argv, cwd=ROOT, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True)
         try:
             assert up.stdout is not None
             if not up.stdout.readline():  # it lists the nodes as soon as it can be asked

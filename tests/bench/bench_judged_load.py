@@ -39,7 +39,7 @@ PEAK = "peak = lambda: resource.getrusage(resource.RUSAGE_SELF).ru_maxrss / 1024
 
 def events(seconds: int) -> Iterator[dict[str, Any]]:
     """The journal of a run in which nothing goes wrong."""
-    draw = random.Random(1).lognormvariate
+    lognormal = random.Random(1).lognormvariate
     nodes = [{"name": n, "group": "nodes", "index": i} for i, n in enumerate(NAMES, 1)]
     yield {"t": 0.0, "event": "run", "schema": 0, "nodes": nodes}
     yield {"t": 1.0, "event": "steady", "zero": 1.0}
@@ -49,7 +49,7 @@ def events(seconds: int) -> Iterator[dict[str, Any]]:
     for second in range(1, seconds + 1):
         streams_data = {}
         for name in NAMES:
-            ms = [round(draw(1, 0.5), 1) for _ in range(PER)]
+            ms = [round(lognormal(1, 0.5), 1) for _ in range(PER)]
             streams_data[name] = {
                 "sent": second * PER,
                 "acked": f"{(second - 1) * PER}-{second * PER - 1}",
@@ -82,8 +82,8 @@ def events(seconds: int) -> Iterator[dict[str, Any]]:
 
 def measured(program: str, path: Path) -> tuple[float, float]:
     """Measure the CPU seconds and megabytes of a subprocess."""
-    words = [sys.executable, "-c", MEASURED.format(f"{PEAK}\n{program}"), str(path)]
-    seconds, peak = subprocess.run(words, check=True, capture_output=True, text=True).stdout.split()
+    argv = [sys.executable, "-c", MEASURED.format(f"{PEAK}\n{program}"), str(path)]
+    seconds, peak = subprocess.run(argv, check=True, capture_output=True, text=True).stdout.split()
     return float(seconds), float(peak)
 
 

@@ -66,8 +66,8 @@ def measure_seatrial(folder: str, nodes: int) -> None:
     server = serve(folder, sockets)
     monitor = MonitorClient(lab)
     try:
-        ask = {"port": PORT, "path": "/put", "post": {"key": "$key", "value": "some words"}}
-        streams = [{"node": f"n{i}", "stream": i, "phase": i / RATE, **ask} for i in range(nodes)]
+        request = {"port": PORT, "path": "/put", "post": {"key": "$key", "value": "some words"}}
+        streams = [{"node": f"n{i}", "stream": i, "phase": i / RATE, **request} for i in range(nodes)]
         how = {"prefix": PREFIX, "seed": 1, "every": nodes / RATE, "timeout": 5}
         monitor.ask("load", load="it", at=time.monotonic() + 0.2, streams=streams, **how)
         children = Path(f"/proc/{monitor.pid}/task/{monitor.pid}/children").read_text().split()
@@ -94,11 +94,11 @@ def measure_seatrial(folder: str, nodes: int) -> None:
         lab.close()
 
 
-def measured(words: list[str], stdin: str = "") -> tuple[float, str]:
+def measured(argv: list[str], stdin: str = "") -> tuple[float, str]:
     """Return a program's CPU time and output."""
     with tempfile.TemporaryFile("w+") as out:
         child = subprocess.Popen(
-            words, stdin=subprocess.PIPE, stdout=out, text=True, preexec_fn=raise_priority
+            argv, stdin=subprocess.PIPE, stdout=out, text=True, preexec_fn=raise_priority
         )
         assert child.stdin is not None
         child.stdin.write(stdin)

@@ -27,13 +27,13 @@ from faults.agent.lab_network import Lab, LabLocation
 ROUNDS = 15
 
 
-def sockets(lab: Lab, places: list[LabLocation]) -> list[socket.socket]:
+def sockets(lab: Lab, locations: list[LabLocation]) -> list[socket.socket]:
     """Open a UDP socket in each namespace."""
     instance = []
-    for place in places:
-        setns(place.namespace)
+    for location in locations:
+        setns(location.namespace)
         one = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
-        one.bind((place.address, 5))
+        one.bind((location.address, 5))
         one.setblocking(False)
         instance.append(one)
     setns(lab.switch)
@@ -79,8 +79,8 @@ def mixed_packets(lab: Lab, cut, heal) -> int:
 
 def measure_seatrial(lab: Lab) -> tuple[float, float, int]:
     """Median milliseconds to apply and to revert, and mixed packets in all rounds."""
-    places = {f"n{p.index}": p for p in lab.places}
-    listed = list(places)
+    locations = {f"n{p.index}": p for p in lab.places}
+    listed = list(locations)
     halves = [listed[: len(listed) // 2], listed[len(listed) // 2 :]]
     split = DesiredPartitions(halves, [[0, 1], [1, 0]])
     cuts = SwitchPartitions()
@@ -88,17 +88,17 @@ def measure_seatrial(lab: Lab) -> tuple[float, float, int]:
     apply, revert = [], []
     for _ in range(ROUNDS):
         before = time.perf_counter()
-        cuts.commit(cuts.prepare(split, places, 0.0), time.monotonic())
+        cuts.commit(cuts.prepare(split, locations, 0.0), time.monotonic())
         between = time.perf_counter()
-        cuts.commit(cuts.prepare(DesiredPartitions(), places, 0.0), time.monotonic())
+        cuts.commit(cuts.prepare(DesiredPartitions(), locations, 0.0), time.monotonic())
         apply.append(between - before)
         revert.append(time.perf_counter() - between)
     mixed = 0
     for _ in range(5):
         mixed += mixed_packets(
             lab,
-            lambda: cuts.commit(cuts.prepare(split, places, 0.0), time.monotonic()),
-            lambda: cuts.commit(cuts.prepare(DesiredPartitions(), places, 0.0), time.monotonic()),
+            lambda: cuts.commit(cuts.prepare(split, locations, 0.0), time.monotonic()),
+            lambda: cuts.commit(cuts.prepare(DesiredPartitions(), locations, 0.0), time.monotonic()),
         )
     cuts.close()
     return statistics.median(apply) * 1e3, statistics.median(revert) * 1e3, mixed
@@ -109,21 +109,21 @@ def per_node(lab: Lab) -> tuple[float, float]:
     half = len(lab.places) // 2
     sides = [", ".join(p.address for p in lab.places[:half]), ", ".join(p.address for p in lab.places[half:])]
     before = time.perf_counter()
-    for i, place in enumerate(lab.places):
+    for i, location in enumerate(lab.places):
         rules = (
             "table ip bench { chain i { type filter hook input priority 0; "
             f"ip saddr {{ {sides[i < half]} }} drop; }}; }}\n"
         )
-        nft(lab, place, rules)
+        nft(lab, location, rules)
     between = time.perf_counter()
-    for place in lab.places:
-        nft(lab, place, "delete table ip bench\n")
+    for location in lab.places:
+        nft(lab, location, "delete table ip bench\n")
     return (between - before) * 1e3, (time.perf_counter() - between) * 1e3
 
 
-def nft(lab: Lab, place: LabLocation, text: str) -> None:
+def nft(lab: Lab, location: LabLocation, text: str) -> None:
     """Run ``nft -f`` once in a namespace."""
-    setns(place.namespace)
+    setns(location.namespace)
     try:
         subprocess.run(["nft", "-f", "-"], input=text.encode(), check=True)
     finally:

@@ -145,11 +145,11 @@ def compare(cluster: api.Cluster, namespace: str, count: int) -> None:
     network = load(scenario_of(namespace)).scenario.network
 
     def plan() -> None:
-        asking = load(
+        loaded = load(
             scenario_of(namespace), survey=lambda network, folder: discover(cluster, network).groups
         )
-        assert asking.scenario, asking.problems
-        make(asking.scenario, nodes_of(asking.scenario.network), 1)
+        assert loaded.scenario, loaded.problems
+        make(loaded.scenario, nodes_of(loaded.scenario.network), 1)
 
     surveys, plans, lists = [], [], []
     requests_before = cluster.requests

@@ -34,8 +34,8 @@ def busy(stop: threading.Event) -> None:
 def ahead(agent: Agent) -> list[float]:
     """Send all changes in advance."""
     start = agent.ask("hello")["now"] + 0.5
-    moments = [start + SPAN_S * i / COUNT for i in range(COUNT)]
-    changes = [{"at": at, "key": str(i), "state": state(i)} for i, at in enumerate(moments)]
+    times = [start + SPAN_S * i / COUNT for i in range(COUNT)]
+    changes = [{"at": at, "key": str(i), "state": state(i)} for i, at in enumerate(times)]
     agent.ask("reconcile", generation=1, changes=changes)
     return [
         began["at"] - began["asked"] for began in (agent.event("began", key=str(i)) for i in range(COUNT))

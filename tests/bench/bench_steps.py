@@ -49,8 +49,8 @@ def main() -> None:
                 used = cpu_s("-m", "runner.cli.main", command, str(file))
                 more = used - base.setdefault(command, used)
                 each = f"  {1000 * more / count:6.2f} ms a step" if count > 1 else ""
-                word = "" if command != "check" or count != 2000 else "  ok" if used <= AIM_S else "  OVER"
-                print(f"{command:<6} {count:>6} steps {used:7.2f} s{each}{word}")
+                status = "" if command != "check" or count != 2000 else "  ok" if used <= AIM_S else "  OVER"
+                print(f"{command:<6} {count:>6} steps {used:7.2f} s{each}{status}")
 
 
 if __name__ == "__main__":

@@ -67,7 +67,7 @@ def main() -> None:
     with tempfile.TemporaryDirectory() as folder:
         file = Path(folder) / "watch.yaml"
         file.write_text(SCENARIO)
-        words = [
+        argv = [
             sys.executable,
             "-m",
             "runner.cli.main",
@@ -79,7 +79,7 @@ def main() -> None:
             "--lease",
             "60s",
         ]
-        trial = subprocess.Popen(words, cwd=ROOT, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+        trial = subprocess.Popen(argv, cwd=ROOT, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
         try:
             wait_for_steady_state(Path(folder))
             all_pids = below(trial.pid)

@@ -95,37 +95,37 @@ def judge_all(runs: Path, verdicts_file: Path) -> None:
     verdicts_file.write_text(json.dumps(found))
 
 
-def write_random(folder: Path, chance: random.Random) -> None:
+def write_random(folder: Path, rng: random.Random) -> None:
     """A run in which anything may happen."""
     from runner.records.journal import Writer
 
     folder.mkdir(parents=True)
-    names = [f"n{i}" for i in range(1, chance.choice((3, 5, 8, 20)) + 1)]
+    names = [f"n{i}" for i in range(1, rng.choice((3, 5, 8, 20)) + 1)]
     (folder / "scenario.yaml").write_text(SCENARIO.format(count=len(names)))
     with Writer(folder / "journal.jsonl") as journal:
-        for event in sorted(events(names, chance), key=lambda event: event["t"]):
+        for event in sorted(events(names, rng), key=lambda event: event["t"]):
             journal.write(event)
-    if chance.random() < 0.1:  # killed while it wrote
+    if rng.random() < 0.1:  # killed while it wrote
         path = folder / "journal.jsonl"
-        path.write_bytes(path.read_bytes()[: -chance.randrange(1, 400)])
+        path.write_bytes(path.read_bytes()[: -rng.randrange(1, 400)])
 
 
-def events(names: list[str], chance: random.Random) -> Iterator[dict[str, Any]]:
+def events(names: list[str], rng: random.Random) -> Iterator[dict[str, Any]]:
     """The events of a run, in any order."""
-    checked = chance.random() < 0.3
+    checked = rng.random() < 0.3
     nodes = [{"name": n, "group": "nodes", "index": i, "ready": checked} for i, n in enumerate(names, 1)]
     about = {"schema": 0, "seatrial": "0", "run": "random", "scenario": {"name": "random"}, "seed": 7}
     yield {"t": 0.0, "event": "run", **about, "nodes": nodes}
-    for name in names if chance.random() < 0.7 else ():
+    for name in names if rng.random() < 0.7 else ():
         yield {"t": 0.1, "event": "started", "node": name, "why": "first"}
         if checked:
-            yield {"t": 1.0, "event": "ready", "node": name, "up": chance.random() < 0.95}
+            yield {"t": 1.0, "event": "ready", "node": name, "up": rng.random() < 0.95}
     yield {"t": 5.01, "event": "steady", "zero": 5.0, "learnt": {"hold_s": 2.0, "interval_s": 1.0}}
     half = len(names) // 2
-    sides, hit = [names[:half], names[half:]], chance.sample(names, 2)
+    sides, hit = [names[:half], names[half:]], rng.sample(names, 2)
     cuts = {"cuts": {"blocks": sides, "cut": [[0, 1], [1, 0]]}}
-    down = {"status": {n: {"is": "down", "wipe": chance.random() < 0.3} for n in hit}}
-    late = {"clocks": {chance.choice(names): {"offset_s": -10.0}}} if chance.random() < 0.5 else {}
+    down = {"status": {n: {"is": "down", "wipe": rng.random() < 0.3} for n in hit}}
+    late = {"clocks": {rng.choice(names): {"offset_s": -10.0}}} if rng.random() < 0.5 else {}
     yield from step("split", "partition", names, "cut", 15.0, 25.0, sides={"a": sides[0], "b": sides[1]})
     yield from step("crash", "kill", hit, "down", 19.0, 24.0)
     for at, state in ((15.0, cuts), (19.0, cuts | down | late), (24.0, cuts | late), (25.0, {})):
@@ -140,7 +140,7 @@ def events(names: list[str], chance: random.Random) -> Iterator[dict[str, Any]]:
         yield {"t": 24.1, "event": "started", "node": name, "why": "heal"}
         if checked:
             yield {"t": 25.0, "event": "ready", "node": name, "up": True}
-    yield from samples(names, sides, hit, chance)
+    yield from samples(names, sides, hit, rng)
     yield {"t": 45.0, "event": "heal", "why": "plan"}
     yield {"t": 45.1, "event": "end", "why": "plan", "detail": "", "kept": False}
 
@@ -154,39 +154,39 @@ def step(
 
 
 def samples(
-    names: list[str], sides: list[list[str]], hit: list[str], chance: random.Random
+    names: list[str], sides: list[list[str]], hit: list[str], rng: random.Random
 ) -> Iterator[dict[str, Any]]:
     """Generate samples in which nodes mostly agree, with every kind of divergence."""
-    odd = chance.choice((0.0, 0.0, 0.01, 0.1))
+    odd = rng.choice((0.0, 0.0, 0.01, 0.1))
     reported: dict[str, dict[str, Any]] = {name: {} for name in names}
     for number in range(1, 90):
         t, key = number * 0.5, number % 30 == 1
-        if chance.random() < odd / 2:
+        if rng.random() < odd / 2:
             yield {"t": t, "event": "missed", "why": "late"}
             continue
         entries = {}
         for name in names:
-            if chance.random() < odd:
+            if rng.random() < odd:
                 continue
             entry: dict[str, Any] = {}
-            gone = name in hit and 19 <= t < 24 + chance.random()
-            silent = gone or chance.random() < odd
-            if key or silent or number == 1 or chance.random() < 0.1:
+            gone = name in hit and 19 <= t < 24 + rng.random()
+            silent = gone or rng.random() < odd
+            if key or silent or number == 1 or rng.random() < 0.1:
                 entry = {"answers": False if gone else None if silent else True}
                 entry |= {"why": "refused"} if silent else {}
             if not silent:
                 fork = "b" if 15 < t < 25 and name in sides[1] else "a"
-                facts = facts_at(t, fork, odd, chance)
+                facts = facts_at(t, fork, odd, rng)
                 before = reported[name]
                 changed = {k: v for k, v in facts.items() if key or before.get(k) != v}
                 changed |= dict.fromkeys(before.keys() - facts.keys())
                 reported[name] = facts
                 if changed:
                     entry["facts"] = changed
-                if "finalized" in changed and chance.random() < 0.8 and changed["finalized"]:
+                if "finalized" in changed and rng.random() < 0.8 and changed["finalized"]:
                     height = changed["finalized"][0]
                     past = [[h, f"{fork}{h:09}"] for h in range(max(0, height - 2), height)]
-                    entry["points"] = {"finalized": [*past, changed["finalized"]][chance.randrange(3) :]}
+                    entry["points"] = {"finalized": [*past, changed["finalized"]][rng.randrange(3) :]}
             if entry:
                 entries[name] = entry
         event = {"t": t, "event": "sample", "n": number, "key": key, "nodes": entries}
@@ -202,19 +202,19 @@ def samples(
         yield event
 
 
-def facts_at(t: float, fork: str, odd: float, chance: random.Random) -> dict[str, Any]:
+def facts_at(t: float, fork: str, odd: float, rng: random.Random) -> dict[str, Any]:
     """Return all facts of a node at one time."""
-    height = int(t) - (chance.random() < 0.3) - (chance.randrange(4) if chance.random() < odd else 0)
-    height, other = max(0, height), "c" if chance.random() < odd / 2 else fork
+    height = int(t) - (rng.random() < 0.3) - (rng.randrange(4) if rng.random() < odd else 0)
+    height, other = max(0, height), "c" if rng.random() < odd / 2 else fork
     final = max(0, height - 2)
     facts: dict[str, Any] = {"height": height, "head": [height, f"{other}{height:09}"], "version": "v1"}
-    facts |= {"peers": chance.choice((7, 8)), "synced": chance.random() > odd}
-    facts["clock_error"] = round(chance.gauss(0, 0.01), 3) - (5 if chance.random() < odd else 0)
-    if fork == "a" or chance.random() < 0.5:
+    facts |= {"peers": rng.choice((7, 8)), "synced": rng.random() > odd}
+    facts["clock_error"] = round(rng.gauss(0, 0.01), 3) - (5 if rng.random() < odd else 0)
+    if fork == "a" or rng.random() < 0.5:
         facts["finalized"] = [final, f"{other}{final:09}"]
-    if chance.random() < odd:
-        del facts[chance.choice(sorted(facts))]
-    if chance.random() < odd:
+    if rng.random() < odd:
+        del facts[rng.choice(sorted(facts))]
+    if rng.random() < odd:
         facts["version"] = "v2"
     return facts
 

@@ -27,12 +27,12 @@ def serving(folder: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Callable[
         threading.Thread(target=server.serve_forever, daemon=True).start()
 
         def publish(chart: Path, version: str) -> None:
-            for words in (
+            for arguments in (
                 ["package", str(chart), f"--version={version}", f"--destination={served}"],
                 ["repo", "index", str(served)],
                 ["repo", "add", "--force-update", "test", f"http://127.0.0.1:{server.server_port}"],
             ):
-                subprocess.run(["helm", *words], check=True, capture_output=True)
+                subprocess.run(["helm", *arguments], check=True, capture_output=True)
 
         try:
             yield publish

@@ -68,7 +68,7 @@ class Node:
     def ask(self, text: str = "t") -> list[int]:
         """Send a command to ``shows`` and return the numbers in its response."""
         self.send_input(text)
-        return [int(word) for word in self.line().split()]
+        return [int(field) for field in self.line().split()]
 
     def finish(self) -> str:
         """Close the program's input and return its last line of output."""

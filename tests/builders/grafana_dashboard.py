@@ -27,23 +27,23 @@ def queries(dashboard: Mapping[str, Any]) -> Iterator[str]:
     yield from (target["expr"] for panel in PANELS for target in panel["targets"])
 
 
-def panel_values(ask: Ask, title: str) -> dict[str, float]:
+def panel_values(run_query: Ask, title: str) -> dict[str, float]:
     """Return the highest value of each series in a panel, by legend name."""
     panel = next(panel for panel in PANELS if panel["title"] == title)
     found = {}
     for target in panel["targets"]:
         past = {} if target.get("instant") else {"past_s": PAST_S, "step_s": STEP_S}
-        for series in ask(_filled(target["expr"]), **past):
+        for series in run_query(_filled(target["expr"]), **past):
             values = series.get("values") or [series["value"]]
             name = _named(target["legendFormat"], series["metric"])
             found[name] = max(float(value) for _, value in values)
     return found
 
 
-def annotation_values(ask: Ask, name: str) -> dict[str, list[float]]:
+def annotation_values(run_query: Ask, name: str) -> dict[str, list[float]]:
     """Return the titles and times that an annotation marks."""
     mark = next(mark for mark in DASHBOARD["annotations"]["list"] if mark["name"] == name)
-    found = ask(_filled(mark["expr"]), past_s=PAST_S, step_s=STEP_S)
+    found = run_query(_filled(mark["expr"]), past_s=PAST_S, step_s=STEP_S)
     return {
         _named(mark["titleFormat"], series["metric"]): [t for t, value in series["values"] if float(value)]
         for series in found

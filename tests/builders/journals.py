@@ -111,14 +111,14 @@ class Journal:
         self,
         written: dict[str, Any],
         t: float,
-        asked: float,
+        sent_at: float,
         met: bool | None,
         output: Any = None,
         why: str = "",
     ) -> "Journal":
-        """Add a probe response at ``t`` to a request sent at ``asked``."""
+        """Add a probe response at ``t`` to a request sent at ``sent_at``."""
         key = Probe.model_validate(written).key
-        return self.add("probe", t, key=key, **{"from": asked}, met=met, output=output, why=why)
+        return self.add("probe", t, key=key, **{"from": sent_at}, met=met, output=output, why=why)
 
     def model(self, t: float, state: dict[str, Any]) -> "Journal":
         return self.add("model", t + 0.02, state=state, asked=t, at=t + 0.005, done=t + 0.01, key=f"c{t}")

@@ -40,8 +40,8 @@ class OpenSearch:
         request = urllib.request.Request(
             self.url + path, data, {"Content-Type": "application/json"}, method=method
         )
-        with urllib.request.urlopen(request) as answer:
-            return json.load(answer)
+        with urllib.request.urlopen(request) as response:
+            return json.load(response)
 
     def found(self, stream, query="*"):
         """The documents that a search finds, in their order."""
@@ -57,8 +57,8 @@ def opensearch(folder):
     program = program_installer.find("opensearch").resolve()
     home = program.parents[1]
     settings = folder / "config"
-    for place in (home / "plugins", settings, folder / "data", folder / "logs"):
-        place.mkdir(exist_ok=True)
+    for directory in (home / "plugins", settings, folder / "data", folder / "logs"):
+        directory.mkdir(exist_ok=True)
     server = OpenSearch(free_port())
     http = server.url.rpartition(":")[2]
     (settings / "opensearch.yml").write_text(SETTINGS.format(folder=folder, http=http, transport=free_port()))

@@ -40,13 +40,13 @@ def prometheus(folder: Path, target: int) -> Iterator[Ask]:
         f"--web.listen-address=127.0.0.1:{port}",
     ]  # fmt: skip
 
-    def ask(query: str, *, past_s: float = 0, step_s: float = 0) -> list[dict[str, Any]]:
+    def run_query(query: str, *, past_s: float = 0, step_s: float = 0) -> list[dict[str, Any]]:
         now = time.clock_gettime(time.CLOCK_REALTIME)
         times = {"start": now - past_s, "end": now, "step": step_s} if past_s else {}
-        words = urlencode({"query": query, **times})
+        query_string = urlencode({"query": query, **times})
         try:
             with urllib.request.urlopen(
-                f"http://127.0.0.1:{port}/api/v1/query{'_range' * bool(past_s)}?{words}"
+                f"http://127.0.0.1:{port}/api/v1/query{'_range' * bool(past_s)}?{query_string}"
             ) as got:
                 return list(json.load(got)["data"]["result"])
         except urllib.error.HTTPError as error:
@@ -58,6 +58,6 @@ def prometheus(folder: Path, target: int) -> Iterator[Ask]:
 
     with (folder / "log").open("w") as log, subprocess.Popen(command, stdout=log, stderr=log) as process:
         try:
-            yield ask
+            yield run_query
         finally:
             process.terminate()

@@ -95,8 +95,8 @@ class Hosts:
         self.asked.append((self.clock.t, do, fields))
         if do in self.refuses:
             raise self.refuses[do]
-        answer = getattr(self, f"_{do}", None)
-        return {} if answer is None else answer(**fields)
+        handler = getattr(self, f"_{do}", None)
+        return {} if handler is None else handler(**fields)
 
     def of(self, do: str) -> list[Mapping[str, Any]]:
         """The fields of every request of a kind."""

@@ -76,7 +76,7 @@ class Load:
             about="transactions to all",
             **self.header,
         )
-        acked = self._answers(journal)
+        acked = self._write_responses(journal)
         if self.walks:
             self._walk(journal, acked, readers)
         elif self.seeks:
@@ -88,7 +88,7 @@ class Load:
             journal.add("sought", end, load=self.name, nodes=nodes, within=30.0)
         return journal
 
-    def _answers(self, journal: Journal) -> list[tuple[str, int, int, float]]:
+    def _write_responses(self, journal: Journal) -> list[tuple[str, int, int, float]]:
         streams_data: dict[int, dict[str, dict[str, Any]]] = defaultdict(dict)
         sent: dict[int, dict[str, int]] = defaultdict(dict)
         acked = []

@@ -91,7 +91,7 @@ def _left_on_host(before: Snapshot) -> list[str]:
 def _worker(ground: str, injury: str, seed: int, todo: queue.SimpleQueue[int], results: list[Result]) -> None:
     folder = Path(tempfile.mkdtemp(prefix="chaos-"))
     try:
-        with GROUNDS[ground](folder) as place:
+        with GROUNDS[ground](folder) as network:
             while True:
                 try:
                     number = todo.get_nowait()
@@ -99,7 +99,7 @@ def _worker(ground: str, injury: str, seed: int, todo: queue.SimpleQueue[int], r
                     return
                 result = Result(ground, injury, seed, number)
                 try:
-                    _try(place, result, folder / f"{number}")
+                    _try(network, result, folder / f"{number}")
                 except Exception as error:
                     result.problems.append(f"the harness itself: {error!r}")
                 results.append(result)
@@ -107,25 +107,25 @@ def _worker(ground: str, injury: str, seed: int, todo: queue.SimpleQueue[int], r
         shutil.rmtree(folder, ignore_errors=True)
 
 
-def _try(place: TargetNetwork, result: Result, out: Path) -> None:
+def _try(network: TargetNetwork, result: Result, out: Path) -> None:
     injury = INJURIES[result.injury]
     rng = random.Random(f"{result.seed}/{result.ground}/{result.injury}/{result.number}")
     mark = f"chaos-{os.getpid()}-{next(_count)}-"
     out = out.with_name(mark + out.name)
     out.mkdir()
-    before = place.take_snapshot()
+    before = network.take_snapshot()
     with _small_disk(out, rng) if injury.small_disk else contextlib.nullcontext():
-        scenario = place.with_long_faults() if injury.undisturbed else place.scenario
-        words = ["run", str(scenario), "--out", str(out)]
+        scenario = network.with_long_faults() if injury.undisturbed else network.scenario
+        arguments = ["run", str(scenario), "--out", str(out)]
         if not injury.undisturbed:
-            words += ["--lease", f"{LEASE_S[place.kind]:g}s"]
+            arguments += ["--lease", f"{LEASE_S[network.kind]:g}s"]
         environment = {**os.environ, "SEATRIAL_CHAOS": mark, "NO_COLOR": "1"}
         with open(out.with_suffix(".said"), "w+") as log:
             process = subprocess.Popen(
-                [*COMMAND, *words], cwd=ROOT, env=environment, text=True, stdin=subprocess.DEVNULL,
+                [*COMMAND, *arguments], cwd=ROOT, env=environment, text=True, stdin=subprocess.DEVNULL,
                 stdout=log, stderr=subprocess.STDOUT,
             )  # fmt: skip
-            victim = Victim(place.kind, process, mark, out, rng)
+            victim = Victim(network.kind, process, mark, out, rng)
             victim.struck = lambda: setattr(result, "phase", victim.phase())
             allowed = injury.strike(victim)
             result.phase = result.phase or "from the start"
@@ -143,7 +143,7 @@ def _try(place: TargetNetwork, result: Result, out: Path) -> None:
             result.problems.append(f"a traceback: {text[-1500:]!r}")
         if injury.heals:
             _heal(result)
-        _check_cleanup(place, result, before, mark)
+        _check_cleanup(network, result, before, mark)
         _read_journal(out, result)
 
 
@@ -160,8 +160,8 @@ def _heal(result: Result) -> None:
         result.problems.append(f"heal ended with {done.returncode}: {output[-1500:]}")
 
 
-def _check_cleanup(place: TargetNetwork, result: Result, before: object, mark: str) -> None:
-    deadline = time.monotonic() + LEASE_S[place.kind] + AFTER_S
+def _check_cleanup(network: TargetNetwork, result: Result, before: object, mark: str) -> None:
+    deadline = time.monotonic() + LEASE_S[network.kind] + AFTER_S
     while (left := marked(mark)) and time.monotonic() < deadline:
         time.sleep(0.1)
     if left:
@@ -169,7 +169,7 @@ def _check_cleanup(place: TargetNetwork, result: Result, before: object, mark: s
         for pid in left:
             with contextlib.suppress(ProcessLookupError):
                 os.kill(pid, 9)
-    result.problems += place.changed(before, max(0.5, deadline - time.monotonic()))  # type: ignore[arg-type]
+    result.problems += network.changed(before, max(0.5, deadline - time.monotonic()))  # type: ignore[arg-type]
 
 
 def _read_journal(out: Path, result: Result) -> None:

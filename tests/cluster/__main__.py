@@ -17,10 +17,10 @@ from pathlib import Path
 from tests.cluster import build, layout, lifecycle
 
 
-def main(words: list[str]) -> int:
+def main(arguments: list[str]) -> int:
     """Run one command and return its exit code."""
     nodes = {machine.name: machine for machine in layout.MACHINES}
-    match words:
+    match arguments:
         case ["build", *ready] if len(ready) < 2:
             build.build(*map(Path, ready))
         case ["up"]:

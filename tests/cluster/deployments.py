@@ -50,19 +50,19 @@ class Project:
         content = {**yaml.safe_load(path.read_text()), **changes}
         path.write_text(yaml.safe_dump({key: value for key, value in content.items() if value is not None}))
 
-    def start(self, *words: str) -> subprocess.Popen[str]:
+    def start(self, *arguments: str) -> subprocess.Popen[str]:
         """Start Seatrial as the service account."""
         own = {"KUBECONFIG": "kubeconfig", "SEATRIAL_STATE": "state", "KUBECACHEDIR": "cache"}
         env = {**os.environ, **{name: str(self.folder / path) for name, path in own.items()}}
         env["PATH"] = program_lookup.path()
-        argv = [sys.executable, "-m", "runner.cli.main", *words]
+        argv = [sys.executable, "-m", "runner.cli.main", *arguments]
         return subprocess.Popen(
             argv, cwd=self.folder, env=env, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
         )
 
-    def call(self, *words: str, code: int = 0) -> str:
+    def call(self, *arguments: str, code: int = 0) -> str:
         """Run Seatrial, check its exit code, and return its output on one line."""
-        process = self.start(*words)
+        process = self.start(*arguments)
         output, _ = process.communicate()
         assert process.returncode == code, output
         return " ".join(output.split())

@@ -74,8 +74,8 @@ def _make_network() -> None:
                 _ip(f"-n {name} route add {other.pods} via {other.address}")
 
 
-def _ip(words: str) -> None:
-    subprocess.run(["ip", *words.split()], check=True)
+def _ip(arguments: str) -> None:
+    subprocess.run(["ip", *arguments.split()], check=True)
 
 
 if __name__ == "__main__":

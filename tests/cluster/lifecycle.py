@@ -231,9 +231,9 @@ def _is_ready(machine: Machine) -> bool:
     """Query the host itself too, since the API server may report a dead host as ready for a while."""
     path = f"/api/v1/nodes/{machine.name}"
     try:
-        conditions = json.loads(_ask(path))["status"]["conditions"]
+        conditions = json.loads(_api_get(path))["status"]["conditions"]
         ready = any(one["type"] == "Ready" and one["status"] == "True" for one in conditions)
-        return ready and _ask(f"{path}/proxy/healthz") == b"ok"
+        return ready and _api_get(f"{path}/proxy/healthz") == b"ok"
     except (OSError, KeyError):
         return False
 
@@ -242,13 +242,13 @@ def _authority(kubeconfig: dict[str, Any]) -> str:
     return base64.b64decode(kubeconfig["clusters"][0]["cluster"]["certificate-authority-data"]).decode()
 
 
-def _ask(path: str) -> bytes:
+def _api_get(path: str) -> bytes:
     given: dict[str, Any] = json.loads(layout.KUBECONFIG.read_text())
     token = given["users"][0]["user"]["token"]
     trusted = ssl.create_default_context(cadata=_authority(given))
     request = urllib.request.Request(layout.API + path, headers={"Authorization": f"Bearer {token}"})
-    with urllib.request.urlopen(request, timeout=5, context=trusted) as answer:
-        body: bytes = answer.read()
+    with urllib.request.urlopen(request, timeout=5, context=trusted) as response:
+        body: bytes = response.read()
         return body
 
 

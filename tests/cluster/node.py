@@ -72,8 +72,8 @@ def _mount_all(machine: Machine) -> None:
     _mount("--make-rshared", "/")
 
 
-def _mount(*words: str) -> None:
-    subprocess.run(["mount", *words], check=True)
+def _mount(*arguments: str) -> None:
+    subprocess.run(["mount", *arguments], check=True)
 
 
 def _take_in(archive: Path, logs: Path) -> None:

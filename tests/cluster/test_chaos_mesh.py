@@ -95,8 +95,8 @@ class Meshed:
     def run(self, lasts: str = "10s") -> tuple[int, dict[str, Any], str]:
         """Run a trial through the CLI. Return the exit code, the verdict and stderr."""
         file = self._folder / "meshed.yaml"
-        place = {"context": self.cluster.context, "namespace": self.namespace, "image": IMAGE}
-        file.write_text(TRIAL.format(lasts=lasts, **place))
+        settings = {"context": self.cluster.context, "namespace": self.namespace, "image": IMAGE}
+        file.write_text(TRIAL.format(lasts=lasts, **settings))
         argv = [sys.executable, "-m", "runner.cli.main", "run", str(file), "--json"]
         done = subprocess.run(
             [*argv, "--out", str(self._folder / "runs")], capture_output=True, text=True, timeout=400

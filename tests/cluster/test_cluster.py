@@ -33,8 +33,8 @@ def wait_until(true: Callable[[], object], within_s: float = 60) -> None:
 
 def reachable(machine: layout.Machine) -> bool:
     """Return whether a host responds on the switch."""
-    ask = f"import socket; socket.create_connection(('{machine.address}', 10250), 1)"
-    return subprocess.run([sys.executable, "-c", ask], capture_output=True, check=False).returncode == 0
+    script = f"import socket; socket.create_connection(('{machine.address}', 10250), 1)"
+    return subprocess.run([sys.executable, "-c", script], capture_output=True, check=False).returncode == 0
 
 
 @pytest.mark.timeout(1200)  # others may have to end first

@@ -121,13 +121,13 @@ class Gate:
         events = self._project.events
         wait_until(lambda: any(map(matches, events(name))) or events("end"), self._process)
 
-    def _kubectl(self, *words: str) -> bool:
+    def _kubectl(self, *arguments: str) -> bool:
         found = self._project.admin.list(api.NAMESPACES, labels=LABEL)[0]
         options = [f"--kubeconfig={self._cluster.kubeconfig}", f"--context={self._cluster.context}"]
         env = {"PATH": program_lookup.path(), "KUBECACHEDIR": str(self._project.folder / "cache")}
         return any(
             subprocess.run(
-                ["kubectl", *options, f"--namespace={one['metadata']['name']}", *words],
+                ["kubectl", *options, f"--namespace={one['metadata']['name']}", *arguments],
                 capture_output=True,
                 env=env,
                 check=False,
@@ -141,8 +141,8 @@ class Gate:
         owner = CONTAINERS[name][0]
         target = {"validator": "validator-0", "indexer": "deployment/indexer", "seed": "job/seed"}[owner]
         script = f"read child < /proc/1/task/1/children; [ $child ] && {script}"
-        words = "exec", target, f"--container={name}", "--", "sh", "-c", script
-        wait_until(lambda: self._project.events("end") or self._kubectl(*words), self._process)
+        arguments = "exec", target, f"--container={name}", "--", "sh", "-c", script
+        wait_until(lambda: self._project.events("end") or self._kubectl(*arguments), self._process)
 
     def fail(self, name: str) -> None:
         """Make a container fail. An init container runs again only in a new pod."""

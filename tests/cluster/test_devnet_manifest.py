@@ -31,12 +31,12 @@ def status(cluster: Cluster, namespace: str, pod: str) -> dict[str, Any]:
     """Return a node's status; empty while it does not respond."""
     from kubernetes import client
 
-    ask = client.CoreV1Api(cluster.api).connect_get_namespaced_pod_proxy_with_path
+    proxy_get = client.CoreV1Api(cluster.api).connect_get_namespaced_pod_proxy_with_path
     try:
-        answer = ask(f"{pod}:7001", namespace, "status", _preload_content=False)
+        response = proxy_get(f"{pod}:7001", namespace, "status", _preload_content=False)
     except client.ApiException:
         return {}
-    found: dict[str, Any] = json.loads(answer.data)
+    found: dict[str, Any] = json.loads(response.data)
     return found
 
 

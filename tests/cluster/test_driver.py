@@ -99,8 +99,10 @@ def test_printed_rbac_rules_are_required_and_sufficient_for_a_run(bench, tmp_pat
         old = pods.uids()[one]
         pods.cluster.delete(pods.namespace, one)
         until(lambda: pods.uids().get(one, old) != old and pods.addresses().get(one), f"{one} is replaced")
-        place = session.event("place", within_s=WITHIN_S, node=one, why="it is in another network namespace")
-        session.until(lambda: pods.addresses()[one] in place["addresses"], "it is the new one", WITHIN_S)
+        location = session.event(
+            "place", within_s=WITHIN_S, node=one, why="it is in another network namespace"
+        )
+        session.until(lambda: pods.addresses()[one] in location["addresses"], "it is the new one", WITHIN_S)
         session.until(lambda: not {b for a, b in bench.reach() if a == one}, "it is cut again", WITHIN_S)
 
         session.change(session.healthy)

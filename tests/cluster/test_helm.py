@@ -53,7 +53,11 @@ def chart(project: Project) -> Project:  # noqa: F811
 
 
 def values(**given: str) -> list[str]:
-    return [word for key, value in given.items() for word in ("--set", f"network.deploy.set.{key}={value}")]
+    return [
+        argument
+        for key, value in given.items()
+        for argument in ("--set", f"network.deploy.set.{key}={value}")
+    ]
 
 
 def log_of(chart: Project, pattern: str) -> str:

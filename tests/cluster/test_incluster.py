@@ -78,7 +78,7 @@ def test_in_cluster_trial_continues_after_its_client_exits(
     monkeypatch.setenv("KUBECONFIG", str(cluster.kubeconfig))
     with allowed(cluster, tmp_path) as (network, agents):
         (tmp_path / "trial.yaml").write_text(TRIAL)
-        words = [
+        arguments = [
             str(tmp_path / "trial.yaml"),
             "--network",
             str(network),
@@ -87,7 +87,9 @@ def test_in_cluster_trial_continues_after_its_client_exits(
             "--image",
             image.NAME,
         ]
-        here = subprocess.Popen([*SEATRIAL, "run", *words], cwd=tmp_path, stderr=subprocess.PIPE, text=True)
+        here = subprocess.Popen(
+            [*SEATRIAL, "run", *arguments], cwd=tmp_path, stderr=subprocess.PIPE, text=True
+        )
         assert here.stderr is not None
         output = ""
         while "split: partition" not in output:
@@ -121,18 +123,18 @@ def test_gate_runs_in_several_pods_and_resumes_after_an_interruption(
         gate_file["scenarios"] = [{"file": "there.yaml", "times": 2}, {"file": "own.yaml", "times": 2}]
         (tmp_path / "gate.yaml").write_text(yaml.safe_dump(gate_file))
         how = ["--in-cluster", "--jobs", "2", "--image", image.NAME]
-        begun = subprocess.Popen(
+        process = subprocess.Popen(
             [*SEATRIAL, "gate", "gate.yaml", *how], cwd=tmp_path, stderr=subprocess.PIPE, text=True
         )
-        assert begun.stderr is not None
+        assert process.stderr is not None
         output = ""
         while ": held" not in output:
-            line = begun.stderr.readline()
+            line = process.stderr.readline()
             assert line, output
             output += line
-        begun.send_signal(signal.SIGINT)
-        _, rest = begun.communicate()
-        assert begun.returncode == 4, output + rest
+        process.send_signal(signal.SIGINT)
+        _, rest = process.communicate()
+        assert process.returncode == 4, output + rest
         nothing_is_left(cluster, agents)
         (folder,) = (tmp_path / "runs").iterdir()
         done = subprocess.run(
@@ -158,19 +160,21 @@ def test_trial_of_a_lost_pod_is_repeated_and_a_violation_fails_the_gate(
         gate_file = {"seatrial": 1, "gate": "lost", "brief": True, "pass": {"inconclusive": 1}}
         gate_file["scenarios"] = [{"file": "there.yaml", "times": 1}, {"file": "forgets.yaml", "times": 1}]
         (tmp_path / "gate.yaml").write_text(yaml.safe_dump(gate_file))
-        words = ["gate.yaml", "--all", "--json", "--in-cluster", "--jobs", "2", "--image", image.NAME]
-        begun = subprocess.Popen([*SEATRIAL, "gate", *words], cwd=tmp_path, stdout=subprocess.PIPE, text=True)
+        arguments = ["gate.yaml", "--all", "--json", "--in-cluster", "--jobs", "2", "--image", image.NAME]
+        process = subprocess.Popen(
+            [*SEATRIAL, "gate", *arguments], cwd=tmp_path, stdout=subprocess.PIPE, text=True
+        )
         namespace = yaml.safe_load(network.read_text())["namespace"]
         cut = ["nsenter", f"--net={lifecycle.space_of(cluster.pods(namespace)[0].metadata.uid)}"]
         cut += ["nft", "list", "table", "inet", "seatrial"]
         while subprocess.run(cut, capture_output=True, check=False).returncode:
-            assert begun.poll() is None, "no trial cut the running network"
+            assert process.poll() is None, "no trial cut the running network"
             time.sleep(0.2)
         kill_trial_on(cluster, namespace, agents)
-        output, _ = begun.communicate()
+        output, _ = process.communicate()
         nothing_is_left(cluster, agents)
     found = json.loads(output)
-    assert (begun.returncode, found["answer"]) == (1, "do not launch"), found["reasons"]
+    assert (process.returncode, found["answer"]) == (1, "do not launch"), found["reasons"]
     trials = sorted((t["series"], t["verdict"]) for t in found["trials"])
     assert trials == [("forgets", "violated"), ("there", "held"), ("there", "inconclusive")]
     (folder,) = (tmp_path / "runs").iterdir()

@@ -49,8 +49,8 @@ def kubeconfig(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("KUBECONFIG", str(cluster.kubeconfig))
 
 
-def seatrial(*words: object) -> subprocess.CompletedProcess[str]:
-    return subprocess.run([*SEATRIAL, *map(str, words)], capture_output=True, text=True, check=False)
+def seatrial(*arguments: object) -> subprocess.CompletedProcess[str]:
+    return subprocess.run([*SEATRIAL, *map(str, arguments)], capture_output=True, text=True, check=False)
 
 
 def gate(network: Path, scenario: str, times: int, **how: Any) -> list[dict[str, Any]]:
@@ -106,8 +106,8 @@ def test_leftover_faults_of_a_killed_run_are_reported_and_healed(cluster: Cluste
     with test_scenarios.network(cluster, tmp_path, count=4) as network:
         trial = tmp_path / "trial.yaml"
         trial.write_text(SPLITS.replace("for: 5s", "for: 300s"))
-        words = ["run", str(trial), "--network", str(network), "--out", str(tmp_path / "runs")]
-        dead = subprocess.Popen([*SEATRIAL, *words, "--lease", "120s"], stderr=subprocess.PIPE, text=True)
+        arguments = ["run", str(trial), "--network", str(network), "--out", str(tmp_path / "runs")]
+        dead = subprocess.Popen([*SEATRIAL, *arguments, "--lease", "120s"], stderr=subprocess.PIPE, text=True)
         while not [e for e in test_scenarios.events(tmp_path / "runs", "model") if e["state"]]:
             assert dead.poll() is None, dead.communicate()[1]
             time.sleep(0.2)
@@ -116,7 +116,7 @@ def test_leftover_faults_of_a_killed_run_are_reported_and_healed(cluster: Cluste
         dead.communicate()
         (run,) = (tmp_path / "runs").iterdir()
 
-        refused = seatrial(*words, "--quiet")
+        refused = seatrial(*arguments, "--quiet")
         assert refused.returncode == 4, refused
         assert f"is locked by run {run.name}" in refused.stdout + refused.stderr
         assert "'seatrial heal --network FILE'" in refused.stdout + refused.stderr
@@ -127,5 +127,5 @@ def test_leftover_faults_of_a_killed_run_are_reported_and_healed(cluster: Cluste
         assert "undone: packet filter rules" in healed.stdout
 
         trial.write_text(SPLITS)
-        again = seatrial(*words, "--brief")
+        again = seatrial(*arguments, "--brief")
     assert again.returncode == 0, again.stdout + again.stderr

@@ -42,9 +42,9 @@ def test_lost_host_makes_the_run_inconclusive_and_is_named_in_the_reason(
 ) -> None:
     runs, file = tmp_path / "runs", tmp_path / "trial.yaml"
     file.write_text(TRIAL)
-    words = ["run", str(file), "--network", str(network), "--out", str(runs), "--json", "--lease", "25s"]
+    arguments = ["run", str(file), "--network", str(network), "--out", str(runs), "--json", "--lease", "25s"]
     trial = subprocess.Popen(
-        [sys.executable, "-m", "runner.cli.main", *words],
+        [sys.executable, "-m", "runner.cli.main", *arguments],
         env={**os.environ, "KUBECONFIG": str(lone_cluster.kubeconfig)},
         stdout=subprocess.PIPE,
         text=True,

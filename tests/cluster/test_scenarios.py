@@ -52,10 +52,10 @@ def network(cluster: Cluster, folder: Path, *, options: str = "", count: int = 9
 
 
 def begin(cluster: Cluster, network: Path, *files: Path) -> subprocess.Popen[str]:
-    words = ["run", *map(str, files), "--brief", "--network", str(network)]
-    words += ["--out", str(network.parent / "runs")]
+    arguments = ["run", *map(str, files), "--brief", "--network", str(network)]
+    arguments += ["--out", str(network.parent / "runs")]
     return subprocess.Popen(
-        [sys.executable, "-m", "runner.cli.main", *words],
+        [sys.executable, "-m", "runner.cli.main", *arguments],
         env={**os.environ, "KUBECONFIG": str(cluster.kubeconfig)},
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
@@ -152,7 +152,11 @@ def test_heal_of_one_dead_run_keeps_the_namespace_lock_of_another_run(
         argv = [sys.executable, "-m", "runner.cli.main", "heal", str(folder / "runs"), "--json"]
         env = {**os.environ, "KUBECONFIG": str(cluster.kubeconfig)}
         done = subprocess.run(argv, env=env, capture_output=True, text=True, check=True)
-        return [text for place in json.loads(done.stdout)["folders"].values() for text in place["undone"]]
+        return [
+            text
+            for folder_report in json.loads(done.stdout)["folders"].values()
+            for text in folder_report["undone"]
+        ]
 
     folders = [tmp_path / "first", tmp_path / "second"]
     with ExitStack() as stack:

@@ -52,9 +52,9 @@ class DockerBench(Pipes):
     def __init__(self) -> None:
         super().__init__()
         self._project, self._engine = project(), engine()
-        place = {"project": self._project, "engine": self._engine.host}
+        settings = {"project": self._project, "engine": self._engine.host}
         group = Group("nodes", NAMES, find={"service": "node"}, ports={"http": PORT, **PORTS})
-        self._network = Network("docker", (group,), place=place)
+        self._network = Network("docker", (group,), place=settings)
 
     def driver(self) -> Driver:
         """A new docker driver, whose pipes can be cut."""

@@ -90,10 +90,10 @@ class FakeAgent:
         """A fresh pipe to it."""
         if self.hindered:
             raise ConnectionRefusedError(111, "the way is cut")
-        theirs_in, ours_out = os.pipe()
-        ours_in, theirs_out = os.pipe()
-        threading.Thread(target=self._serve, args=(theirs_in, theirs_out), daemon=True).start()
-        return Pipe(ours_in, ours_out)
+        agent_in, runner_out = os.pipe()
+        runner_in, agent_out = os.pipe()
+        threading.Thread(target=self._serve, args=(agent_in, agent_out), daemon=True).start()
+        return Pipe(runner_in, runner_out)
 
     def cut(self) -> None:
         """Close the pipe that there is, without a word."""
@@ -146,10 +146,10 @@ class FakeAgent:
             self.kept = [e for e in self.kept if e["seq"] > request["seq"]]
             return
         try:
-            answer = {"ok": getattr(self, f"_do_{request['do']}")(request)}
+            response = {"ok": getattr(self, f"_do_{request['do']}")(request)}
         except LinkError as error:
-            answer = {"error": str(error), "kind": error.kind}
-        self._write({"id": request["id"], **answer})
+            response = {"error": str(error), "kind": error.kind}
+        self._write({"id": request["id"], **response})
         if request["do"] == "bye":
             self.run, self.generation, self.kept = "", -1, []
             self.cut()
@@ -292,17 +292,17 @@ class FakeAgent:
         self._emit_status_changes(before, status)
 
     def _emit_status_changes(self, before: Mapping[str, str], status: Mapping[str, str]) -> None:
-        words = {("paused", True): "paused", ("down", True): "down", ("paused", False): "resumed"}
+        event_names = {("paused", True): "paused", ("down", True): "down", ("paused", False): "resumed"}
         for node in self.nodes:
             old, new = before.get(node), status.get(node)
             if old == new:
                 continue
             if old is not None:
                 extra = {"pid": 1, "why": "heal"} if old == "down" else {"pids": [1], "leaked_s": 0.0}
-                self.emit(words.get((old, False), "started"), node=node, **extra)
+                self.emit(event_names.get((old, False), "started"), node=node, **extra)
             if new is not None:
                 extra = {"gone": [1]} if new == "down" else {"pids": [1]}
-                self.emit(words[new, True], node=node, leaked_s=0.0, **extra)
+                self.emit(event_names[new, True], node=node, leaked_s=0.0, **extra)
 
     def close(self) -> None:
         """End it."""

@@ -151,8 +151,8 @@ class KubernetesBench(Pipes):
         self.names = tuple(f"n-{i}" for i in range(COUNT))
         group = Group("nodes", self.names, find={"statefulset": "n"}, ports={"http": PORT, **PORTS})
         agent = {"image": NODE, "namespace": self.pods.agents}
-        place = {"context": self.pods.context, "namespace": self.pods.namespace, "agent": agent}
-        self._network = Network("kubernetes", (group,), place=place)
+        settings = {"context": self.pods.context, "namespace": self.pods.namespace, "agent": agent}
+        self._network = Network("kubernetes", (group,), place=settings)
 
     def driver(self) -> Driver:
         """A new driver, whose pipes can be cut."""

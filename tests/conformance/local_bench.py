@@ -51,7 +51,7 @@ class LocalBench:
         self._spots = {n: Spot(f"/proc/{self._pids(n)[0]}/ns/net", addresses[n]) for n in self.names}
 
     def _pids(self, node: str) -> list[int]:
-        return sorted(pid for pid, words in marked(f"{self._mark}-{node}").items())
+        return sorted(pid for pid, argv in marked(f"{self._mark}-{node}").items())
 
     def reach(self) -> set[tuple[str, str]]:
         """Measure reachability with datagrams."""

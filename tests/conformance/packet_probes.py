@@ -57,13 +57,13 @@ def reach(spots: Mapping[str, Spot]) -> set[tuple[str, str]]:
 def clock_error(namespace: str, port: int) -> float:
     """Return the clock offset, in seconds, that a node's program (tests/external_network.py) reports."""
 
-    def ask() -> bytes:
+    def query() -> bytes:
         with socket.create_connection(("127.0.0.1", port), 2) as stream:
             stream.sendall(b"GET / HTTP/1.0\r\n\r\n")
             return b"".join(iter(lambda: stream.recv(4096), b""))
 
-    answer = json.loads(inside(namespace, ask).split(b"\r\n\r\n", 1)[1])
-    return (int(answer["clock_ns"]) - time.clock_gettime_ns(time.CLOCK_REALTIME)) / 1e9
+    response = json.loads(inside(namespace, query).split(b"\r\n\r\n", 1)[1])
+    return (int(response["clock_ns"]) - time.clock_gettime_ns(time.CLOCK_REALTIME)) / 1e9
 
 
 def state_of(pids: list[int]) -> str:
@@ -81,7 +81,7 @@ def marked(mark: str) -> dict[int, list[str]]:
     found = {}
     for pid in map(int, filter(str.isdigit, os.listdir("/proc"))):
         with suppress(OSError), open(f"/proc/{pid}/cmdline", "rb") as file:
-            words = file.read().decode(errors="replace").split("\0")
-            if any(mark in word for word in words):
-                found[pid] = words
+            argv = file.read().decode(errors="replace").split("\0")
+            if any(mark in argument for argument in argv):
+                found[pid] = argv
     return found

@@ -107,8 +107,8 @@ def test_node_that_moves_to_another_host_stays_partitioned(sessions, bench):
         network.replace_namespace("n3")
         assert bench.reach() != apart, "the new namespace has not been discovered yet"
         described = {"name": "n3", "find": {"netns": network.netns["n3"]}, "ports": {}}
-        place = link.move("n3", EAST, described)
-        assert (link.host_of("n3"), place["addresses"]) == (EAST, network.addresses["n3"])
+        location = link.move("n3", EAST, described)
+        assert (link.host_of("n3"), location["addresses"]) == (EAST, network.addresses["n3"])
         session.until(lambda: bench.reach() == apart, "it is cut from the others again")
         assert session.event("moved", node="n3")["host"] == EAST
         session.change(halves(session, bench).with_status(["n3"], NodeStatus(Status.PAUSED)))

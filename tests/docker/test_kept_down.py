@@ -34,12 +34,12 @@ def test_container_left_down_by_a_killed_run_blocks_the_next_run_until_heal_rest
     monkeypatch.setenv("SEATRIAL_STATE", str(tmp_path / "state"))
     file = tmp_path / "kept.yaml"
     file.write_text(SCENARIO.format(name=name))
-    words = [*COMMAND, "run", str(file), "--out"]
+    argv = [*COMMAND, "run", str(file), "--out"]
     nodes = [f"{name}-{i}" for i in (1, 2)]
     try:
         for one in nodes:
             docker.docker("run", "--detach", "--name", one, IMAGE, "python3", "-c", SLEEP)
-        process = subprocess.Popen([*words, str(tmp_path / "dead")], text=True, stderr=subprocess.PIPE)
+        process = subprocess.Popen([*argv, str(tmp_path / "dead")], text=True, stderr=subprocess.PIPE)
         trial = Trial(process, tmp_path / "dead")
         trial.wait_event("down", node=nodes[0])
         process.send_signal(signal.SIGKILL)

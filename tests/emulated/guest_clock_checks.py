@@ -68,7 +68,7 @@ class Node:
     def ask(self, text: str = "t") -> list[int]:
         """Send a command and return the numbers in the response."""
         self.send_input(text)
-        return [int(word) for word in self.line().split()]
+        return [int(field) for field in self.line().split()]
 
     def finish(self) -> list[int]:
         """Close the input and return the numbers in the last line; empty if the program failed."""
@@ -164,16 +164,16 @@ def formula() -> dict[str, Any]:
     pointed = ctypes.CFUNCTYPE(ctypes.c_int, ctypes.c_void_p, ctypes.c_void_p)
     clock, day = numbered(base + SYMBOLS["stub_clock_gettime"]), pointed(base + SYMBOLS["stub_gettimeofday"])
     out = (ctypes.c_int64 * 2)()
-    chance, year = random.Random(11), 365 * 86400 * SECOND
+    rng, year = random.Random(11), 365 * 86400 * SECOND
     wrong: list[Any] = []
     for i in range(2500):
-        now = 56 * year + chance.randint(-year, year)
+        now = 56 * year + rng.randint(-year, year)
         line = Line(
-            offset_ns=chance.choice((0, -1, chance.randint(-year, year))),
-            rate_q32=chance.choice((0, FREEZE, chance.randint(FREEZE, -FREEZE))),
-            ref_ns=chance.choice((now, now + 1, 56 * year + chance.randint(-year, year))),
-            strobe_half_ns=chance.choice((0, chance.randint(1, 10 * SECOND))),
-            strobe_ns=chance.choice((SECOND, chance.randint(-year, year))),
+            offset_ns=rng.choice((0, -1, rng.randint(-year, year))),
+            rate_q32=rng.choice((0, FREEZE, rng.randint(FREEZE, -FREEZE))),
+            ref_ns=rng.choice((now, now + 1, 56 * year + rng.randint(-year, year))),
+            strobe_half_ns=rng.choice((0, rng.randint(1, 10 * SECOND))),
+            strobe_ns=rng.choice((SECOND, rng.randint(-year, year))),
         )
         slot, tai = i % 4, 37 * SECOND
         ring = SYMBOLS["ring"] + 64 * slot
@@ -421,7 +421,7 @@ while True:
 
 def abandoned() -> dict[str, Any]:
     """Kill clock tracers mid-operation, while threads read the clock in a loop and signals arrive."""
-    chance = random.Random(7)
+    rng = random.Random(7)
     with running_tracer() as k, node(*program("hammer", "2", "1", "60", "50000")) as n:
         n.line()
         problems, clean = [], []
@@ -431,7 +431,7 @@ def abandoned() -> dict[str, Any]:
             )
             assert holder.stdout
             victim = int(holder.stdout.readline())
-            time.sleep(0.3 + chance.random() / 5)
+            time.sleep(0.3 + rng.random() / 5)
             os.kill(victim, signal.SIGKILL)
             holder.wait()
             problems += k.set("a", n.inode, {"offset_ns": HOUR})["problems"]
@@ -468,11 +468,11 @@ def refusing() -> dict[str, Any]:
             found["raw"] = k.set("a", n.inode, {"offset_ns": HOUR})["problems"]
             found["raw_row"] = k.measure("a")
         with node(*program("shows")) as n, Target(n.pid) as target:
-            place = patch_plan().patches[0].at
-            target.write(place, b"\xcc")
+            offset = patch_plan().patches[0].at
+            target.write(offset, b"\xcc")
             found["foreign"] = k.set("b", n.inode, {"offset_ns": HOUR})["problems"]
             k.set("b", n.inode, None)
-            found["left_alone"] = target.read(place, 1) == b"\xcc" and not target.patched()
+            found["left_alone"] = target.read(offset, 1) == b"\xcc" and not target.patched()
         with node(*program("shows")) as n:
             tracer = ptrace_stops.Tracer()
             tracer.call(lambda: ptrace_stops.seize(n.pid))

@@ -44,9 +44,9 @@ def result_of(everything: dict[str, Any]) -> Callable[[str], dict[str, Any]]:
 Of = Callable[[str], dict[str, Any]]
 
 
-def assert_all_clocks(answer: list[int], line: Line) -> None:
+def assert_all_clocks(readings: list[int], line: Line) -> None:
     """Assert that every clock read by ``shows`` matches the skew parameters."""
-    before, real, coarse, tai, mono, day, seconds, after, sane = answer
+    before, real, coarse, tai, mono, day, seconds, after, sane = readings
     low, high = sorted((line.fake(before), line.fake(after)))
     assert low <= real <= high
     assert low - COARSE <= coarse <= high
@@ -85,18 +85,18 @@ def test_every_wall_clock_function_is_skewed_and_restored(result_of: Of, name: s
     assert seen["set"]["problems"] == []
     ((_, measured),), ((_, expected),) = seen["set"]["offset_ns"], seen["set"]["expected_ns"]
     assert abs(measured - expected) < NEAR
-    for answer in seen["bent"]:
-        assert_all_clocks(answer, line)
+    for readings in seen["bent"]:
+        assert_all_clocks(readings, line)
     assert (seen["healed"]["restored"], seen["healed"]["pids"]) == (True, [seen["pid"]])
     assert seen["untouched"] is True
     assert_all_clocks(seen["after"], Line())
 
 
 def test_skew_updates_apply_immediately_even_when_the_ring_buffer_wraps(result_of: Of) -> None:
-    answers = result_of("updates")["seen"]
-    assert len(answers) == 11
-    for i, answer in enumerate(answers):
-        assert_all_clocks(answer, Line(i * HOUR))
+    all_readings = result_of("updates")["seen"]
+    assert len(all_readings) == 11
+    for i, readings in enumerate(all_readings):
+        assert_all_clocks(readings, Line(i * HOUR))
 
 
 def test_skew_applies_to_a_python_process(result_of: Of) -> None:
@@ -108,8 +108,8 @@ def test_skew_applies_to_a_python_process(result_of: Of) -> None:
 def test_skew_and_its_updates_carry_across_fork_and_exec(result_of: Of) -> None:
     seen = result_of("following")
     assert [offset // HOUR for offset, _ in seen["seen"]] == [1, 1, 2, 2, 2, 0, 0]
-    for offset, answer in seen["seen"]:
-        assert_all_clocks(answer, Line(offset))
+    for offset, readings in seen["seen"]:
+        assert_all_clocks(readings, Line(offset))
     assert seen["restored"] is True
 
 
@@ -117,8 +117,8 @@ def test_process_traced_before_it_calls_exec_starts_with_a_skewed_clock(result_o
     seen = result_of("adopting")
     assert (seen["pids"], seen["problems"], seen["ended"]) == (True, [], 0)
     assert len(seen["seen"]) == 2
-    for answer in seen["seen"]:
-        assert_all_clocks(answer, Line(-HOUR))
+    for readings in seen["seen"]:
+        assert_all_clocks(readings, Line(-HOUR))
 
 
 def test_double_forked_children_are_found_measured_and_restored(result_of: Of) -> None:
@@ -134,10 +134,10 @@ def test_double_forked_children_are_found_measured_and_restored(result_of: Of) -
 
 def test_two_nodes_are_skewed_independently_until_the_tracer_exits(result_of: Of) -> None:
     seen = result_of("two_nodes")
-    for answer, offset in zip(seen["both"], (HOUR, -HOUR), strict=True):
-        assert_all_clocks(answer, Line(offset))
-    for answer in seen["after"]:
-        assert_all_clocks(answer, Line())
+    for readings, offset in zip(seen["both"], (HOUR, -HOUR), strict=True):
+        assert_all_clocks(readings, Line(offset))
+    for readings in seen["after"]:
+        assert_all_clocks(readings, Line())
     assert (seen["restored"], seen["untouched"]) == (True, [True, True])
 
 

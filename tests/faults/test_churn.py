@@ -86,9 +86,9 @@ def test_churn_schedule_is_determined_by_the_seed_and_preserves_the_quorum(seed,
     moves = history(chosen)
     assert [what for _, what, _ in moves].count("leave") == a_minute
     assert [what for _, what, _ in moves].count("join") == a_minute
-    moments = [at for at, _, _ in moves]
-    assert all(0 < at < 60 for at in moments)
-    assert all(b - a > 60 / len(moves) * 0.19 for a, b in itertools.pairwise(moments))
+    times = [at for at, _, _ in moves]
+    assert all(0 < at < 60 for at in times)
+    assert all(b - a > 60 / len(moves) * 0.19 for a, b in itertools.pairwise(times))
     fewest = played(chosen, {f"n{i + 1}" for i in range(size)}, set())
     assert Fraction(fewest, size) > Fraction(2, 3)
     assert set(chosen.targets) == {node for _, _, node in moves}
@@ -96,8 +96,8 @@ def test_churn_schedule_is_determined_by_the_seed_and_preserves_the_quorum(seed,
 
 
 def test_different_seeds_give_different_churn_schedules():
-    drawn = {str(fault("churn", "3/m").choose(pool(20, seed, lasting_s=60.0))) for seed in range(10)}
-    assert len(drawn) == 10
+    choices = {str(fault("churn", "3/m").choose(pool(20, seed, lasting_s=60.0))) for seed in range(10)}
+    assert len(choices) == 10
 
 
 @given(st.integers(0, 50))
@@ -116,9 +116,9 @@ def test_joins_restart_departed_nodes_and_then_start_nodes_that_have_never_run(s
     assert [(at, what) for at, what, _ in moves] == [(0.0, "leave")] * 2 + [(8.0, "join")] * 4
     assert {n for at, what, n in moves if what == "join"} == {n for at, _, n in moves if at == 0} | wait
     assert not {n for at, _, n in moves if at == 0} & wait
-    moments = fault("churn", {"leave": 2, "join": 4}).moments(chosen)
-    assert sorted((a, b) for n, a, b in moments if n in wait) == [(8.0, 8.0)] * 2
-    assert sorted((a, b) for n, a, b in moments if n not in wait) == [(0.0, 8.0)] * 2 + [(8.0, 8.0)] * 2
+    intervals = fault("churn", {"leave": 2, "join": 4}).moments(chosen)
+    assert sorted((a, b) for n, a, b in intervals if n in wait) == [(8.0, 8.0)] * 2
+    assert sorted((a, b) for n, a, b in intervals if n not in wait) == [(0.0, 8.0)] * 2 + [(8.0, 8.0)] * 2
 
 
 def test_nodes_that_left_in_an_earlier_step_rejoin_first():

@@ -148,8 +148,8 @@ def test_grouping_nodes_with_identical_links_preserves_the_condition_of_every_li
         for b in NAMES:
             if a != b:
                 link = model.link(a, b)
-                suffered = (link,) if link else ()
-                assert felt.get((at[a], at[b]), ()) == ((LinkCut(),) if model.is_cut(a, b) else suffered)
+                impairments = (link,) if link else ()
+                assert felt.get((at[a], at[b]), ()) == ((LinkCut(),) if model.is_cut(a, b) else impairments)
 
 
 def test_thousands_of_identically_shaped_links_are_described_by_a_single_rule():

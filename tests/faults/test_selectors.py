@@ -232,8 +232,8 @@ def test_every_node_is_picked_for_some_seed():
 def test_even_split_assigns_every_node_and_sizes_differ_by_at_most_one(size, sides, seed):
     from fractions import Fraction
 
-    dealt = split_proportionally(
+    assigned = split_proportionally(
         [f"n{i}" for i in range(size)], [Fraction(1, sides)] * sides, pool(1, seed).rng
     )
-    assert sorted(n for side in dealt for n in side) == sorted(f"n{i}" for i in range(size))
-    assert max(map(len, dealt)) - min(map(len, dealt)) <= 1
+    assert sorted(n for side in assigned for n in side) == sorted(f"n{i}" for i in range(size))
+    assert max(map(len, assigned)) - min(map(len, assigned)) <= 1

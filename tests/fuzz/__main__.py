@@ -93,9 +93,9 @@ def main(argv: list[str]) -> int:
         if _peak() - before > MOST_GROWTH:
             print(f"{target}: memory grew by {(_peak() - before) >> 20} MiB")
             return 1
-        words = ", ".join(f"{n} {what}" for what, n in found.most_common())
+        summary = ", ".join(f"{n} {what}" for what, n in found.most_common())
         print(
-            f"{target}: {sum(found.values())} tried in {time.monotonic() - began:.1f} s, none broke a promise: {words}",
+            f"{target}: {sum(found.values())} tried in {time.monotonic() - began:.1f} s, none broke a promise: {summary}",
             flush=True,
         )
     return 0

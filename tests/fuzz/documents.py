@@ -63,18 +63,18 @@ def scenario(rng: random.Random) -> bytes:
 def _damaged(value: Any, rng: random.Random) -> Any:
     """Return the document with one value changed."""
     value = copy.deepcopy(value)
-    places: list[tuple[Any, Any]] = []
+    slots: list[tuple[Any, Any]] = []
 
     def walk(node: Any) -> None:
         items = node.items() if isinstance(node, dict) else enumerate(node) if isinstance(node, list) else ()
         for key, child in items:
-            places.append((node, key))
+            slots.append((node, key))
             walk(child)
 
     walk(value)
-    if not places:
+    if not slots:
         return _anything(rng, 3)
-    node, key = rng.choice(places)
+    node, key = rng.choice(slots)
     what = rng.randrange(7)
     if what == 0:
         del node[key]
@@ -85,7 +85,7 @@ def _damaged(value: Any, rng: random.Random) -> Any:
     elif what == 3 and isinstance(node, list):
         node += [copy.deepcopy(rng.choice(node)) for _ in range(rng.choice([1, 3, 40]))]
     elif what == 4:
-        other, there = rng.choice(places)
+        other, there = rng.choice(slots)
         if other is not node:
             node[key] = copy.deepcopy(other[there]) if there in _keys(other) else None
     else:

@@ -42,8 +42,8 @@ def main(target: str, count: int, seed: int) -> int:
         starts += [make[target](random.Random(f"{seed}/{i}"))[:4096] for i in range(40)]
         for i, start in enumerate(starts):
             (Path(corpus) / f"{i:03}").write_bytes(start)
-        words = [f"-runs={count}", f"-seed={seed}", "-max_len=4096", "-timeout=20", "-rss_limit_mb=3000"]
-        atheris.Setup([sys.argv[0], *words, f"-artifact_prefix={corpus}/", corpus], one)
+        arguments = [f"-runs={count}", f"-seed={seed}", "-max_len=4096", "-timeout=20", "-rss_limit_mb=3000"]
+        atheris.Setup([sys.argv[0], *arguments, f"-artifact_prefix={corpus}/", corpus], one)
         atheris.Fuzz()
     return 0
 

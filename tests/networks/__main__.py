@@ -11,9 +11,9 @@ import sys
 from tests.networks import program_installer
 
 
-def main(words: list[str]) -> int:
+def main(arguments: list[str]) -> int:
     """Run one command and return its exit code."""
-    match words:
+    match arguments:
         case ["build", *names] if set(names) <= program_installer.PROGRAMS.keys():
             for name in names or program_installer.PROGRAMS:
                 print(f"{name}: {program_installer.get(name)}")

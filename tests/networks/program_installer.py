@@ -54,8 +54,8 @@ class GoProgram:
                 raise InstallError(f"Go is not installed: {name} is built from its module")
             print(f"building {name} {self.version}: once, {self.takes}", file=sys.stderr)
             with tempfile.TemporaryDirectory(dir=cache_directory(), prefix="building-") as folder:
-                words = self.command(Path(folder), name)
-                if subprocess.run(words, env={**os.environ, "GOBIN": folder}, check=False).returncode:
+                argv = self.command(Path(folder), name)
+                if subprocess.run(argv, env={**os.environ, "GOBIN": folder}, check=False).returncode:
                     raise InstallError(f"{name} could not be built: see above")
                 next(p for p in Path(folder).iterdir() if os.access(p, os.X_OK) and p.is_file()).rename(
                     staging
@@ -110,19 +110,19 @@ class PackagedProgram:
 
     def get(self, name: str) -> None:
         """Install the package, or explain how to."""
-        words = ["apt-get", "install", "-y", "-qq", "--no-install-recommends", self.package]
+        argv = ["apt-get", "install", "-y", "-qq", "--no-install-recommends", self.package]
         if shutil.which("apt-get") is None:
             raise InstallError(
                 f"{name} is not installed, and there is no apt-get to install '{self.package}' with"
             )
         if os.geteuid() != 0:
-            raise InstallError(f"{name} is not installed: sudo {' '.join(words)}")
+            raise InstallError(f"{name} is not installed: sudo {' '.join(argv)}")
 
-        def done(words: list[str]) -> bool:
+        def done(argv: list[str]) -> bool:
             quiet = {**os.environ, "DEBIAN_FRONTEND": "noninteractive"}
-            return subprocess.run(words, env=quiet, stdout=sys.stderr, check=False).returncode == 0
+            return subprocess.run(argv, env=quiet, stdout=sys.stderr, check=False).returncode == 0
 
-        if not done(words) and not (done(["apt-get", "update", "-qq"]) and done(words)):
+        if not done(argv) and not (done(["apt-get", "update", "-qq"]) and done(argv)):
             raise InstallError(f"{name} could not be installed: see above")
 
 
@@ -146,8 +146,8 @@ class CondaProgram:
         print(f"installing {' '.join(self.packages)}: once, {self.takes}", file=sys.stderr)
         folder = self._folder(name)
         shutil.rmtree(folder, ignore_errors=True)
-        words = ["micromamba", "create", "-y", "-q", "-p", str(folder), "-c", "conda-forge", *self.packages]
-        if subprocess.run(words, stdout=sys.stderr, check=False).returncode:
+        argv = ["micromamba", "create", "-y", "-q", "-p", str(folder), "-c", "conda-forge", *self.packages]
+        if subprocess.run(argv, stdout=sys.stderr, check=False).returncode:
             raise InstallError(f"{name} could not be installed: see above")
         (cache_directory() / name).unlink(missing_ok=True)
         (cache_directory() / name).symlink_to(folder / self.program)

@@ -47,11 +47,11 @@ ANSWERS = {
 }
 
 
-def read(answers):
+def read(responses):
     """Extract all facts of the preset from responses, given by path."""
     facts = {}
-    for ask in preset("beacon").queries:
-        facts |= http(ask.http, 5052, ask.facts).reading(json.dumps(answers[ask.http])).facts
+    for query in preset("beacon").queries:
+        facts |= http(query.http, 5052, query.facts).reading(json.dumps(responses[query.http])).facts
     return facts
 
 

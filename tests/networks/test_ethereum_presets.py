@@ -23,17 +23,19 @@ RESPONSES = {(one["state"], one["request"]): one for one in map(json.loads, LINE
 def read(name, state="healthy"):
     """Return the facts of a preset's regular queries."""
     facts = {}
-    for ask in (ask for ask in preset(name).queries if "$height" not in f"{ask.http}{ask.params}"):
-        response = RESPONSES[state, ask.http or " ".join([ask.rpc, *ask.params[:1]])]
+    for query in (query for query in preset(name).queries if "$height" not in f"{query.http}{query.params}"):
+        response = RESPONSES[state, query.http or " ".join([query.rpc, *query.params[:1]])]
         if response["status"] == 200:
-            reading = observer_of(ask, Group("nodes", ())).reading(json.dumps(response["body"]))
+            reading = observer_of(query, Group("nodes", ())).reading(json.dumps(response["body"]))
             facts |= {**reading.facts, **reading.since}
     return facts
 
 
 @pytest.mark.parametrize("name", ["beacon", "beacon-validators", "geth"])
 def test_a_healthy_node_reports_every_required_fact(name):
-    optional = {fact for ask in preset(name).queries for fact, path in ask.facts.items() if is_optional(path)}
+    optional = {
+        fact for query in preset(name).queries for fact, path in query.facts.items() if is_optional(path)
+    }
     assert promised(name) - read(name).keys() == optional - {"beacon_parent"}
 
 
@@ -67,8 +69,8 @@ def test_peers_are_matched_by_address_if_the_node_identity_endpoint_fails():
 
 
 def test_probe_accepts_a_geth_response_without_the_total_difficulty_field():
-    ask, client = preset("geth").queries[0], MagicMock()
-    query = NodeQuery("el1", "el1", observer_of(ask, Group("nodes", ())), spec=ask)
+    send_query, client = preset("geth").queries[0], MagicMock()
+    query = NodeQuery("el1", "el1", observer_of(send_query, Group("nodes", ())), spec=send_query)
     body = json.dumps(RESPONSES["healthy", "eth_getBlockByNumber latest"]["body"])
     client.live.observation.queries_of.return_value = [
         (query, entry_without_credentials(query, 0.5, "", str))

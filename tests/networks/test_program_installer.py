@@ -33,8 +33,8 @@ def program_cache(tmp_path, monkeypatch):
 
 
 def test_concurrent_requests_share_one_build(program_cache, tmp_path):
-    words = [sys.executable, "-m", "tests.networks", "build", "cometbft"]
-    both = [subprocess.Popen(words, cwd=ROOT, text=True, stdout=subprocess.PIPE) for _ in range(2)]
+    argv = [sys.executable, "-m", "tests.networks", "build", "cometbft"]
+    both = [subprocess.Popen(argv, cwd=ROOT, text=True, stdout=subprocess.PIPE) for _ in range(2)]
     outputs = {process.communicate(timeout=30)[0].strip() for process in both}
     program = tmp_path / "kept" / "cometbft"
     assert outputs == {f"cometbft: {program}"}

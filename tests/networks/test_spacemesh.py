@@ -56,8 +56,10 @@ def played(trial):
 
     def play(folder, **parameters):
         values = {"recording": folder, **parameters}
-        words = [word for name, value in values.items() for word in ("--param", f"{name}={value}")]
-        ended = trial(HALVES, "--allow-exec", "--json", *words).end(220)
+        arguments = [
+            argument for name, value in values.items() for argument in ("--param", f"{name}={value}")
+        ]
+        ended = trial(HALVES, "--allow-exec", "--json", *arguments).end(220)
         assert ended.code == 1, str(ended)
         return ended
 

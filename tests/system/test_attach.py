@@ -63,10 +63,10 @@ def daemons(state: Path) -> list[int]:
     found = []
     for pid in map(int, filter(str.isdigit, os.listdir("/proc"))):
         try:
-            words = Path(f"/proc/{pid}/cmdline").read_bytes().split(b"\0")
+            argv = Path(f"/proc/{pid}/cmdline").read_bytes().split(b"\0")
         except OSError:
             continue
-        if any(str(state).encode() in w for w in words) and b"--state" in words:
+        if any(str(state).encode() in w for w in argv) and b"--state" in argv:
             found.append(pid)
     return found
 

@@ -40,9 +40,9 @@ brief: true
 """
 
 
-def seatrial(folder, *words):
+def seatrial(folder, *arguments):
     return subprocess.run(
-        [*COMMAND, *words],
+        [*COMMAND, *arguments],
         cwd=folder, env={**os.environ, "PYTHONPATH": str(ROOT)}, capture_output=True, text=True, check=False,
     )  # fmt: skip
 

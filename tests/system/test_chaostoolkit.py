@@ -36,10 +36,10 @@ expect:
 class Experiment(Trial):
     """A running ``chaos`` command. Its network's run can be inspected like any other."""
 
-    def __init__(self, folder: Path, file: str, *words: str) -> None:
+    def __init__(self, folder: Path, file: str, *arguments: str) -> None:
         self.folder = folder
         process = subprocess.Popen(
-            [CHAOS, "run", file, *words],
+            [CHAOS, "run", file, *arguments],
             cwd=folder,
             text=True,
             stdout=subprocess.PIPE,
@@ -65,14 +65,14 @@ def chaos(tmp_path: Path) -> Iterator[Callable[..., Experiment]]:
     """Run an experiment: the text of a scenario that is exported first, or a document."""
     started: list[Experiment] = []
 
-    def run(what: Path | dict[str, Any], *words: str) -> Experiment:
+    def run(what: Path | dict[str, Any], *arguments: str) -> Experiment:
         file = tmp_path / "experiment.json"
         if isinstance(what, Path):
             done = seatrial("export", str(what), "-o", str(file))
             assert done.code == 0, str(done)
         else:
             file.write_text(json.dumps(what))
-        started.append(Experiment(tmp_path, file.name, *words))
+        started.append(Experiment(tmp_path, file.name, *arguments))
         return started[-1]
 
     yield run
@@ -102,8 +102,8 @@ def test_exported_scenario_partitions_and_heals_a_live_network(chaos, scenario):
     assert did["split"]["sides"] == {"left": ["n1", "n2"], "right": ["n3", "n4"]}
     assert did["nap"]["targets"] == ["n1", "n2"]
     assert did["nap"]["starts_s"] == pytest.approx(0.53, abs=1e-3)
-    begun = [did[name]["in_force_s"] - did[name]["starts_s"] for name in ("split", "nap")]
-    assert max(begun) < 0.1, "the toolkit does one after the other, and both begin at their moments"
+    delays = [did[name]["in_force_s"] - did[name]["starts_s"] for name in ("split", "nap")]
+    assert max(delays) < 0.1, "the toolkit does one after the other, and both begin at their moments"
     reached = [e["reach"]["cut"] for e in live.events("sample") if e.get("reach")]
     assert any(reached), "the monitor observed the partition"
     assert not reached[-1], "and that it is gone"

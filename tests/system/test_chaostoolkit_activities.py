@@ -41,9 +41,9 @@ def prometheus(tmp_path: Path) -> Iterator[int]:
     settings = tmp_path / "prometheus.yml"
     target = f"{{job_name: itself, static_configs: [{{targets: ['127.0.0.1:{port}']}}]}}"
     settings.write_text(f"global: {{scrape_interval: 1s}}\nscrape_configs: [{target}]\n")
-    words = [program, f"--config.file={settings}", f"--storage.tsdb.path={tmp_path / 'tsdb'}"]
+    argv = [program, f"--config.file={settings}", f"--storage.tsdb.path={tmp_path / 'tsdb'}"]
     with (tmp_path / "prometheus.log").open("wb") as log:
-        child = subprocess.Popen([*words, f"--web.listen-address=127.0.0.1:{port}"], stderr=log, stdout=log)
+        child = subprocess.Popen([*argv, f"--web.listen-address=127.0.0.1:{port}"], stderr=log, stdout=log)
     try:
         wait_for(lambda: _scraped(port), 30, "a Prometheus that has seen itself")
         yield port
@@ -54,8 +54,8 @@ def prometheus(tmp_path: Path) -> Iterator[int]:
 
 def _scraped(port: int) -> list[str]:
     try:
-        with urllib.request.urlopen(f"http://127.0.0.1:{port}/api/v1/query?query=up", timeout=5) as answer:
-            return [found for found in [answer.read().decode()] if '"1"]' in found]
+        with urllib.request.urlopen(f"http://127.0.0.1:{port}/api/v1/query?query=up", timeout=5) as response:
+            return [found for found in [response.read().decode()] if '"1"]' in found]
     except OSError:
         return []
 
@@ -63,7 +63,7 @@ def _scraped(port: int) -> list[str]:
 @pytest.mark.thirdparty
 def test_third_party_extensions_work_as_steps_and_probes(trial, scenario, prometheus):
     value = "tolerance: {type: jsonpath, path: '$.data.result[0].value[1]', expect: ['%s']}"
-    asks = "provider: {type: python, module: chaosprometheus.probes, func: query, arguments: {query: up}}"
+    provider = "provider: {type: python, module: chaosprometheus.probes, func: query, arguments: {query: up}}"
     live = trial(
         scenario(
             f"chaostoolkit: {{configuration: {{prometheus_base_url: 'http://127.0.0.1:{prometheus}'}}}}\n"
@@ -71,8 +71,8 @@ def test_third_party_extensions_work_as_steps_and_probes(trial, scenario, promet
             f"  - {{at: 1s, name: idle, activity: {{provider: {IDLE}}}}}\n"
             "  - {at: end of idle, for: 1s, partition: halves, name: split}\n"
             "expect:\n"
-            f"  - {{name: runs, always: [{{probe: {{name: up, {value % 1}, {asks}}}}}]}}\n"
-            f"  - {{name: twice, always: [{{probe: {{name: up, {value % 2}, {asks}}}}}]}}\n"
+            f"  - {{name: runs, always: [{{probe: {{name: up, {value % 1}, {provider}}}}}]}}\n"
+            f"  - {{name: twice, always: [{{probe: {{name: up, {value % 2}, {provider}}}}}]}}\n"
         ),
         "--json",
         EXEC,
@@ -84,8 +84,8 @@ def test_third_party_extensions_work_as_steps_and_probes(trial, scenario, promet
     idle, split = ended.verdict["faults"]
     assert (idle["effective"], split["effective"]) == (True, True)
     over = next(e["t"] for e in live.events("activity"))
-    begun = next(e["at"] for e in live.events("model") if e["state"])
-    assert begun >= over, "the split did not wait for the end of the activity"
+    started = next(e["at"] for e in live.events("model") if e["state"])
+    assert started >= over, "the split did not wait for the end of the activity"
 
 
 def test_hanging_activity_is_inconclusive_and_other_steps_stay_on_schedule(trial, scenario, tmp_path):
@@ -121,11 +121,11 @@ def test_hanging_activity_is_inconclusive_and_other_steps_stay_on_schedule(trial
 
 
 def test_a_probe_that_raises_is_unknown_with_its_reason(run, scenario):
-    asks = "provider: {type: python, module: json, func: loads, arguments: {s: nonsense}}"
+    provider = "provider: {type: python, module: json, func: loads, arguments: {s: nonsense}}"
     ended = run(
         scenario(
             "timeline:\n  - {at: 1s, for: 1s, partition: halves, name: split}\n"
-            f"expect:\n  - {{always: [{{probe: {{name: odd, tolerance: true, {asks}}}}}]}}\n"
+            f"expect:\n  - {{always: [{{probe: {{name: odd, tolerance: true, {provider}}}}}]}}\n"
         ),
         EXEC,
     )
@@ -137,14 +137,14 @@ def test_a_probe_that_raises_is_unknown_with_its_reason(run, scenario):
 
 def test_probe_that_stops_responding_makes_the_run_inconclusive(run, scenario, tmp_path):
     bad = tmp_path / "bad"
-    asks = f"{{type: process, path: sh, arguments: ['-c', 'test ! -e {bad} || sleep 8']}}"
+    provider = f"{{type: process, path: sh, arguments: ['-c', 'test ! -e {bad} || sleep 8']}}"
     ended = run(
         scenario(
             "timeline:\n  - {at: 1s, for: 1s, partition: halves, name: split}\n"
             "  - {at: end of split + 1500ms, name: breaks, "
             f"activity: {{provider: {{type: process, path: touch, arguments: ['{bad}']}}}}}}\n"
             "expect:\n  - {after: split, within: 2s, hold: 4s, "
-            f"that: [connected, {{probe: {{name: gateway, tolerance: 0, provider: {asks}}}}}]}}\n"
+            f"that: [connected, {{probe: {{name: gateway, tolerance: 0, provider: {provider}}}}}]}}\n"
         ),
         EXEC,
     )
@@ -215,8 +215,8 @@ def test_failed_rollback_exits_5_and_later_rollbacks_still_run(run, scenario, tm
 
 def test_service_started_by_a_rollback_outlives_the_run(run, scenario, tmp_path):
     note = tmp_path / "pid"
-    words = f"['-c', 'sleep 987 >/dev/null 2>&1 & echo $! >{note}']"
-    starts = f"{{name: starts, provider: {{type: process, path: sh, arguments: {words}}}}}"
+    arguments = f"['-c', 'sleep 987 >/dev/null 2>&1 & echo $! >{note}']"
+    starts = f"{{name: starts, provider: {{type: process, path: sh, arguments: {arguments}}}}}"
     ended = run(
         scenario(
             f"chaostoolkit: {{rollbacks: [{starts}]}}\n"
@@ -258,11 +258,11 @@ def test_ctrl_c_during_activity_validation_exits_promptly_and_starts_nothing(tri
     (tmp_path / "slow.py").write_text(
         f"import pathlib, time\npathlib.Path({str(tmp_path / 'begun')!r}).touch()\ntime.sleep(25)\n"
     )
-    asks = "provider: {type: python, module: slow, func: f}"
+    provider = "provider: {type: python, module: slow, func: f}"
     live = trial(
         scenario(
             "timeline:\n"
-            f"  - {{at: 1s, activity: {{{asks}}}}}\n  - {{at: 2s, activity: {{{asks}}}}}\n"
+            f"  - {{at: 1s, activity: {{{provider}}}}}\n  - {{at: 2s, activity: {{{provider}}}}}\n"
             "  - {at: 500ms, for: 1s, partition: halves, name: split}\n"
         ),
         "--json",
@@ -277,11 +277,11 @@ def test_ctrl_c_during_activity_validation_exits_promptly_and_starts_nothing(tri
 
 
 def test_inline_secret_is_not_written_to_the_run_directory(trial, scenario):
-    asks = "provider: {type: process, path: echo, arguments: ['${pin}']}"
+    provider = "provider: {type: process, path: echo, arguments: ['${pin}']}"
     first = trial(
         scenario(
             "chaostoolkit: {secrets: {door: {pin: sesame-90210}}}\n"
-            f"timeline:\n  - {{at: 500ms, name: opens, activity: {{{asks}}}}}\n"
+            f"timeline:\n  - {{at: 500ms, name: opens, activity: {{{provider}}}}}\n"
             "expect: [{before: faults, that: up}]\n"
         ),
         "--json",
@@ -300,8 +300,8 @@ def test_inline_secret_is_not_written_to_the_run_directory(trial, scenario):
 def test_missing_chaoslib_is_reported_at_the_first_activity(trial, scenario, tmp_path, monkeypatch):
     (tmp_path / "chaoslib.py").write_text("raise ModuleNotFoundError('not there', name='chaoslib')")
     monkeypatch.setenv("PYTHONPATH", str(tmp_path))
-    asks = "provider: {type: process, path: 'true'}"
-    ended = trial(scenario(f"timeline:\n  - {{at: 1s, activity: {{{asks}}}}}\n"), EXEC).end()
+    provider = "provider: {type: process, path: 'true'}"
+    ended = trial(scenario(f"timeline:\n  - {{at: 1s, activity: {{{provider}}}}}\n"), EXEC).end()
     assert ended.code == 2, str(ended)
     message = "short.yaml:8:14: Chaos Toolkit's library is not installed: pip install chaostoolkit-lib"
     assert message in ended.err

@@ -44,12 +44,12 @@ NAMES = {
 def test_each_panel_shows_the_expected_series_and_each_fault_is_annotated(trial, scenario, tmp_path):
     port = free_port()
     live = trial(scenario(SCENARIO), "--repeat", "2", "--export", f"prometheus:{port}", "--quiet")
-    with prometheus(tmp_path, port) as ask:
-        while not ask("seatrial_verdict and on () seatrial_load_sent_total"):  # the second one goes on
+    with prometheus(tmp_path, port) as run_query:
+        while not run_query("seatrial_verdict and on () seatrial_load_sent_total"):  # the second one goes on
             assert live.process.poll() is None, live.end()
             pause(0.2)
-        found = {title: panel_values(ask, title) for title in (*NAMES, "Run")}
-        marked = annotation_values(ask, "Faults")
+        found = {title: panel_values(run_query, title) for title in (*NAMES, "Run")}
+        marked = annotation_values(run_query, "Faults")
     assert {title: set(found[title]) for title in NAMES} == NAMES
     assert [name.partition(",")[0] for name in found["Run"]] == ["short"]
     assert set(marked) == {"split", "crash"}

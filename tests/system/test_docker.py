@@ -31,9 +31,9 @@ class Chain:
         self.names = [f"validator-{i}" for i in range(1, COUNT + 1)]
         self.env = {"DOCKER_HOST": docker.host, "PROJECT": self.project, "PYTHON": sys.executable}
 
-    def script(self, *words: str) -> None:
+    def script(self, *arguments: str) -> None:
         """Run the example's own script."""
-        argv = [str(FOLDER / "network.sh"), *words]
+        argv = [str(FOLDER / "network.sh"), *arguments]
         done = subprocess.run(
             argv, env={**os.environ, **self.env}, capture_output=True, text=True, timeout=90
         )
@@ -178,13 +178,13 @@ def test_killed_container_is_kept_down_and_restarted_despite_its_restart_policy(
 # --- what a user gets wrong
 
 
-def refused(path, code, *words):
+def refused(path, code, *fragments):
     """Assert that ``run`` fails with one line containing all these texts, and creates nothing."""
     done = seatrial("run", str(path), "--out", str(path.parent / "none"))
     assert done.code == code, done
     assert not any((path.parent / "none").glob("*")), "no run directory"
-    for word in words:
-        assert word in done.err, done
+    for fragment in fragments:
+        assert fragment in done.err, done
     assert len(done.err.splitlines()) == 1, done
 
 

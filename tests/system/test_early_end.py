@@ -23,7 +23,7 @@ expect:
 
 
 @pytest.mark.parametrize(
-    ("words", "code", "why", "reason"),
+    ("arguments", "code", "why", "reason"),
     [
         (["--brief"], 0, "decided", "'always' was watched for"),
         (
@@ -35,9 +35,9 @@ expect:
         (["--brief", "--set", "network.nodes.bugs=[finalizes-without-quorum]"], 1, "violated", "conflict in"),
     ],
 )
-def test_run_ends_early_when_the_verdict_is_certain(run, tmp_path, words, code, why, reason):
+def test_run_ends_early_when_the_verdict_is_certain(run, tmp_path, arguments, code, why, reason):
     (tmp_path / "split.yaml").write_text(SCENARIO)
-    ended = run(tmp_path / "split.yaml", *words)
+    ended = run(tmp_path / "split.yaml", *arguments)
     assert ended.code == code, str(ended)
     assert any(reason in r for r in ended.verdict["reasons"])
     (journal,) = tmp_path.rglob("journal.jsonl")

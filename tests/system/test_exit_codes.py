@@ -12,8 +12,8 @@ KILL = "timeline:\n  - {at: 500ms, for: 500ms, kill: s1, name: crash}\n"
 PROGRAM = "{names: s, count: 3, run: [%s]%s}"
 
 
-def program(words: str, more: str = "") -> str:
-    return PROGRAM % (words, more)
+def program(arguments: str, more: str = "") -> str:
+    return PROGRAM % (arguments, more)
 
 
 BAD = {
@@ -37,7 +37,7 @@ def test_invalid_input_exits_2_without_starting_anything(scenario, tmp_path, wha
 
 
 @pytest.mark.parametrize(
-    ("network", "cause", "words"),
+    ("network", "cause", "fragments"),
     [
         (program("/nowhere/to-be-found"), "", ["s1", "/nowhere/to-be-found"]),
         (program("sh, -c, 'echo cannot find my keys; exit 3'", ", ready: {port: 99, within: 5s}"), "node_exited", ["s1", "my keys", ".log"]),
@@ -48,14 +48,14 @@ def test_invalid_input_exits_2_without_starting_anything(scenario, tmp_path, wha
     ],
     ids=["no program", "ends at once", "error before usage", "dead unasked", "never listens", "never logs"],
 )  # fmt: skip
-def test_network_that_fails_to_start_exits_4(trial, scenario, network, cause, words):
+def test_network_that_fails_to_start_exits_4(trial, scenario, network, cause, fragments):
     live = trial(scenario(KILL + "expect: [{before: faults, that: up}]\n", network=network))
     ended = live.end(30)
     assert ended.code == 4, str(ended)
     assert "Traceback" not in ended.err
     text = ended.out + ended.err
-    for word in words:
-        assert word in text
+    for fragment in fragments:
+        assert fragment in text
     assert live.events("end")[0]["cause"] == cause
     assert live.events("healed")[0]["left"] == []
     assert (live.directory / "verdict.json").exists()

@@ -69,10 +69,10 @@ class Rules:
         self._enter, self._table, self._dormant = enter, table, dormant
         self._kept = ""
 
-    def nft(self, *words: str, text: str | None = None) -> str:
+    def nft(self, *arguments: str, text: str | None = None) -> str:
         """Run ``nft`` in the namespace and return its output."""
         done = subprocess.run(
-            [*self._enter, "nft", *words], input=text, text=True, capture_output=True, check=False
+            [*self._enter, "nft", *arguments], input=text, text=True, capture_output=True, check=False
         )
         assert done.returncode == 0, done.stderr
         return done.stdout

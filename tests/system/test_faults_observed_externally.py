@@ -64,9 +64,9 @@ def in_node(tmp_path: Path) -> Iterator[Callable[..., Path]]:
     """Run a Python program in the network namespace of a node's process; returns the file of its output."""
     started: list[subprocess.Popen[bytes]] = []
 
-    def start(pid: int, program: str, *words: str) -> Path:
+    def start(pid: int, program: str, *arguments: str) -> Path:
         out = tmp_path / f"program{len(started)}.log"
-        where = ["nsenter", "-t", str(pid), "-n", sys.executable, "-c", program, *words]
+        where = ["nsenter", "-t", str(pid), "-n", sys.executable, "-c", program, *arguments]
         with out.open("wb") as file:
             started.append(subprocess.Popen(where, stdout=file, stderr=subprocess.STDOUT))
         return out
@@ -163,10 +163,10 @@ def test_port_block_stops_p2p_traffic_and_leaves_the_api_reachable(trial, scenar
         for port in (7000, 7001)
     }
     live.at(6.5)
-    seen = {way: arrivals(file) for way, file in opened.items()}
+    seen = {direction: arrivals(file) for direction, file in opened.items()}
     assert between(seen.pop(("n1", 7000)), zero + 2.1, zero + 4.8) == []
-    for way, times in seen.items():
-        assert len(between(times, zero + 2.1, zero + 4.8)) > 10, way
+    for direction, times in seen.items():
+        assert len(between(times, zero + 2.1, zero + 4.8)) > 10, direction
     assert between(arrivals(opened["n1", 7000]), zero + 5.05, zero + 6.5)
     ended = live.end()
     assert ended.code == 0, str(ended)
@@ -181,9 +181,9 @@ def test_node_has_one_network_interface_with_a_default_route_and_a_working_loopb
     live.wait_event("kept")
     pid, status = live.pids_of("n1")[0], live.status()
 
-    def inside(*words: str) -> str:
+    def inside(*arguments: str) -> str:
         where = ["nsenter", "-t", str(pid), "-n"]
-        return subprocess.run([*where, *words], text=True, capture_output=True, check=True).stdout
+        return subprocess.run([*where, *arguments], text=True, capture_output=True, check=True).stdout
 
     links = [line.split()[1].rstrip(":").split("@")[0] for line in inside("ip", "-o", "link").splitlines()]
     assert len(links) == 2

@@ -127,8 +127,8 @@ def test_externally_reverted_pause_kill_and_clock_skew_are_detected(trial, scena
     live.at(2.5)
     os.kill(paused, signal.SIGCONT)
     put_back_the_clock(skewed)
-    words = ["nsenter", "-t", str(holder), "-p", f"--net={entrance}", "sleep", "1.5"]
-    intruder.append(subprocess.Popen(words))
+    argv = ["nsenter", "-t", str(holder), "-p", f"--net={entrance}", "sleep", "1.5"]
+    intruder.append(subprocess.Popen(argv))
     ended = live.end()
     assert ended.code == 3, str(ended)
     verdict = ended.verdict

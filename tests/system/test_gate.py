@@ -72,8 +72,10 @@ def test_gate_fails_on_a_bug_while_its_control_trials_hold(gate, tmp_path):
     shown = (tmp_path / "seatrial.prom").read_text()
     assert 'seatrial_gate_answer{gate="launch",answer="do not launch"} 1.0' in shown
     assert 'seatrial_verdicts_total{scenario="split",verdict="violated"} 1.0' in shown
-    begun = re.findall(r'seatrial_fault_begun_total{run="(.+)",fault="split",kind="partition"} 1.0', shown)
-    assert len(set(begun)) == 3
+    fault_runs = re.findall(
+        r'seatrial_fault_begun_total{run="(.+)",fault="split",kind="partition"} 1.0', shown
+    )
+    assert len(set(fault_runs)) == 3
 
 
 def test_interrupted_gate_resumes_with_its_completed_trials(gate, tmp_path):

@@ -22,11 +22,11 @@ def test_healing_one_dead_run_leaves_the_faults_of_another_in_place(driver, tria
     monkeypatch.setenv("SEATRIAL_STATE", str(tmp_path / "state"))
     with ExitStack() as stack:
 
-        def start(nodes, place):
+        def start(nodes, settings):
             find = {"pidfile": f"{nodes.folder}/$name.pid"}
             scenario = {
                 "seatrial": 1,
-                "network": {"driver": driver, "nodes": {"count": 1, "find": find}, **place},
+                "network": {"driver": driver, "nodes": {"count": 1, "find": find}, **settings},
                 "timeline": [{"at": "0s", "for": "20m", "pause": "n1"}],
                 "limits": {"hit": "100%", "lose_quorum": True},
             }
@@ -42,14 +42,14 @@ def test_healing_one_dead_run_leaves_the_faults_of_another_in_place(driver, tria
             done = seatrial("heal", str(first), within_s=200)
             return [done] * (done.code == 0 and not is_paused(networks[0]))
 
-        networks, places = [stack.enter_context(ExternalNetwork(1)) for _ in range(2)], [{}, {}]
-        for nodes, place in zip(networks, places if driver == "ssh" else (), strict=False):
+        networks, driver_settings = [stack.enter_context(ExternalNetwork(1)) for _ in range(2)], [{}, {}]
+        for nodes, settings in zip(networks, driver_settings if driver == "ssh" else (), strict=False):
             hosts = Hosts(nodes, nodes.names)
             stack.callback(hosts.close)
-            place |= {
+            settings |= {
                 "ssh_config": str(hosts.config),
                 "inventory": [{"name": "n1", "address": hosts.addresses["n1"]}],
             }
-        first, _ = map(start, networks, places)
+        first, _ = map(start, networks, driver_settings)
         wait_for(heal_first, 200, "the resumed node")
         assert is_paused(networks[1])

@@ -126,7 +126,7 @@ def test_missing_seed_is_generated_printed_and_recorded(trial, scenario, tmp_pat
     assert ended.code == 0, str(ended)
     seed = live.events("run")[0]["seed"]
     assert f"seed {seed}" in ended.out
-    drawn = plan(path, "--seed", str(seed))
-    assert {t["name"]: t["targets"] for t in drawn["trials"]} == {
+    planned = plan(path, "--seed", str(seed))
+    assert {t["name"]: t["targets"] for t in planned["trials"]} == {
         name: found[0] for name, found in choices(live.directory).items()
     }

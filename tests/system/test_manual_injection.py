@@ -33,9 +33,9 @@ def up(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Trial]:
     """A network that stays."""
     folder = tmp_path_factory.mktemp("hand")
     (folder / "hand.yaml").write_text(TEXT)
-    words = [*COMMAND, "up", str(folder / "hand.yaml"), "--out", str(folder / "runs")]
+    argv = [*COMMAND, "up", str(folder / "hand.yaml"), "--out", str(folder / "runs")]
     pipe = subprocess.PIPE
-    process = subprocess.Popen(words, cwd=ROOT, text=True, stdout=pipe, stderr=pipe, stdin=subprocess.DEVNULL)
+    process = subprocess.Popen(argv, cwd=ROOT, text=True, stdout=pipe, stderr=pipe, stdin=subprocess.DEVNULL)
     live = Trial(process, folder / "runs")
     live.wait_event("kept")
     yield live
@@ -45,10 +45,10 @@ def up(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Trial]:
 
 
 def at_node(
-    live: Trial, node: str, *words: str, given: str | None = None
+    live: Trial, node: str, *arguments: str, given: str | None = None
 ) -> subprocess.CompletedProcess[str]:
     return subprocess.run(
-        [*COMMAND, "exec", node, "--run", str(live.directory), "--", *words],
+        [*COMMAND, "exec", node, "--run", str(live.directory), "--", *arguments],
         cwd=ROOT,
         text=True,
         input=given,
@@ -78,11 +78,11 @@ def test_exec_forwards_exit_code_stdin_stdout_and_stderr(up):
 
 
 def test_exec_with_an_unknown_node_or_program_fails_with_a_clear_error(up):
-    for words in (("n9", "true"), ("n1", "/no/such/program")):
-        done = at_node(up, words[0], *words[1:])
+    for arguments in (("n9", "true"), ("n1", "/no/such/program")):
+        done = at_node(up, arguments[0], *arguments[1:])
         assert done.returncode != 0
         assert "Traceback" not in done.stderr
-        assert words[0] in done.stderr or words[1] in done.stderr
+        assert arguments[0] in done.stderr or arguments[1] in done.stderr
 
 
 def test_injected_partition_blocks_traffic_and_then_heals(up):
@@ -104,8 +104,8 @@ def test_injected_partition_blocks_traffic_and_then_heals(up):
 
 
 def test_injected_kill_and_clock_faults_take_effect_and_heal(up):
-    for words in (["kill={of: n3}", "for=1s"], ["{for: 1s, clock: {of: n4, offset: +30s}}"]):
-        done = seatrial("inject", *words, "--run", str(up.directory), "--json")
+    for arguments in (["kill={of: n3}", "for=1s"], ["{for: 1s, clock: {of: n4, offset: +30s}}"]):
+        done = seatrial("inject", *arguments, "--run", str(up.directory), "--json")
         assert done.code == 0, str(done)
     up.wait_event("down", 5, node="n3")
     up.wait_event("clock", 5, node="n4", restored=True)
@@ -113,11 +113,11 @@ def test_injected_kill_and_clock_faults_take_effect_and_heal(up):
 
 
 @pytest.mark.parametrize(
-    ("words", "message"),
+    ("arguments", "message"),
     [(["kill=n9", "for=1s"], "n9"), (["kill=n1"], "for"), (["explode=n1", "for=1s"], "explode")],
 )
-def test_invalid_inject_exits_2_and_the_network_keeps_running(up, words, message):
-    done = seatrial("inject", *words, "--run", str(up.directory))
+def test_invalid_inject_exits_2_and_the_network_keeps_running(up, arguments, message):
+    done = seatrial("inject", *arguments, "--run", str(up.directory))
     assert done.code == 2, str(done)
     assert message in done.err
     assert "Traceback" not in done.err
@@ -129,11 +129,11 @@ def test_up_command_does_not_run_the_scenario_timeline(up):
 
 
 def test_injected_step_can_be_scheduled_relative_to_another_injected_step(up):
-    for words in (
+    for arguments in (
         ["pause=n2", "for=6s", "name=nap"],
         ["kill=nap", "at=end of nap + 500ms", "for=1s", "name=crash"],
     ):
-        done = seatrial("inject", *words, "--run", str(up.directory), "--json")
+        done = seatrial("inject", *arguments, "--run", str(up.directory), "--json")
         assert done.code == 0, str(done)
     up.wait_event("started", 10, node="n2", why="heal")
     nap, crash = (up.events("step")[n] for n in (-2, -1))
@@ -154,8 +154,8 @@ def height(live: Trial) -> int:
 def test_injected_step_waits_for_its_trigger_condition(up):
     """``within`` counts from the injection, regardless of how long the network has been up."""
     up.at(6)
-    words = [f"{{when: height >= {height(up) + 4}, within: 5s, for: 500ms, pause: n1, name: later}}"]
-    done = seatrial("inject", *words, "--run", str(up.directory))
+    arguments = [f"{{when: height >= {height(up) + 4}, within: 5s, for: 500ms, pause: n1, name: later}}"]
+    done = seatrial("inject", *arguments, "--run", str(up.directory))
     assert done.code == 0, str(done)
     assert "later is scheduled" in done.out
     met = up.wait_event("trigger", 20, step="later", met=True)
@@ -214,20 +214,20 @@ def test_kept_network_does_not_resume_the_timeline_of_an_aborted_run(trial, scen
     assert not [e for e in live.events("paused") if e["node"] == "n1"]
 
 
-@pytest.mark.parametrize("moment", ["steady", "heal"])
+@pytest.mark.parametrize("event_name", ["steady", "heal"])
 @pytest.mark.parametrize("command", ["up", "run"])
-def test_fault_injected_while_the_run_ends_lasts_its_full_duration(trial, scenario, command, moment):
+def test_fault_injected_while_the_run_ends_lasts_its_full_duration(trial, scenario, command, event_name):
     """With ``up``, the run ends one second after the steady state."""
     rest = "expect: [{before: faults, that: up}]\n"
-    if command == "run" and moment == "steady":
+    if command == "run" and event_name == "steady":
         rest = "timeline: [{at: 500ms, for: 1s, pause: n4, name: first}]\n" + rest
     live = trial(scenario(rest), *(["--keep"] if command == "run" else []), command=command)
-    live.wait_event(moment)
+    live.wait_event(event_name)
     step = {"partition": "halves", "for": "2s", "name": "split"}
     request(live.directory, {"do": "inject", "step": step})
-    begun = request(live.directory, {"do": "begun", "step": "split"})
+    reply = request(live.directory, {"do": "begun", "step": "split"})
     live.wait_event("kept")
-    time.sleep(max(0.0, begun["ends_s"] - begun["in_force_s"] + 1))
+    time.sleep(max(0.0, reply["ends_s"] - reply["in_force_s"] + 1))
     assert live.status()["state"] == {}
     cuts = sorted(e["asked"] for e in live.events("model") if "cuts" in e["state"])
     free = min(e["asked"] for e in live.events("model") if e["asked"] > cuts[-1])

@@ -42,8 +42,8 @@ def test_failed_setup_step_ends_the_run_and_shows_its_last_output_line(trial, sc
     step = "    - {of: n2, run: [sh, -c, 'echo nobody there >&2; exit 3'], after: start}\n"
     ended = trial(scenario("expect: [{before: faults, that: up}]\n", network=SERVERS + step)).end()
     assert ended.code == 4
-    for words in ("of n2 failed with code 3", "nobody there", "within: 30s"):
-        assert words in ended.out + ended.err
+    for expected in ("of n2 failed with code 3", "nobody there", "within: 30s"):
+        assert expected in ended.out + ended.err
 
 
 def test_setup_step_is_retried_until_it_succeeds_or_times_out(trial, scenario):

@@ -81,21 +81,21 @@ def test_step_starts_on_its_trigger_condition_and_filters_targets_at_start_time(
     assert ended.code == 0, str(ended)
     met = live.events("trigger")[0]
     assert (met["step"], met["met"]) == ("crash", True)
-    begun = next(e for e in live.events("step") if e["step"] == "crash")
-    assert begun["start"] >= met["t"]
+    step_event = next(e for e in live.events("step") if e["step"] == "crash")
+    assert step_event["start"] >= met["t"]
     zero = live.events("steady")[0]["zero"]
     height = max(
         s["nodes"][n]["facts"]["height"]
         for s in live.events("sample")
-        if s["t"] <= begun["start"]
+        if s["t"] <= step_event["start"]
         for n in s["nodes"]
         if "height" in s["nodes"][n].get("facts", {})
     )
     assert height >= 4
     asleep = live.events("step")[-1]
     assert asleep["targets"][0] in ("n2", "n3", "n4")
-    assert asleep["start"] - begun["end"] >= 2.0 - 0.001
-    assert zero < begun["start"]
+    assert asleep["start"] - step_event["end"] >= 2.0 - 0.001
+    assert zero < step_event["start"]
 
 
 def test_unmet_trigger_is_inconclusive_and_the_reason_names_the_condition(trial, scenario):
@@ -280,12 +280,12 @@ def test_supervisor_restarts_crashed_nodes_but_not_a_killed_node(trial, scenario
 
 def test_kill_with_wipe_deletes_the_node_data(trial, scenario):
     script = "ls $data/seen >/dev/null 2>&1 && echo kept || echo empty; touch $data/seen; exec sleep 1000"
-    words = script.replace("$data", "$HOME")
+    shell_script = script.replace("$data", "$HOME")
     live = trial(
         scenario(
             "timeline:\n  - {at: 500ms, for: 1500ms, kill: {of: s1, wipe: true}, name: wiped}\n"
             "  - {at: 500ms, for: 1500ms, kill: s2, name: crash}\nexpect: [{before: faults, that: up}]\nlimits: {lose_quorum: true}\n",
-            network=f'{{names: s, count: 3, run: [sh, -c, "{words.replace("$", "$$")}"]}}',
+            network=f'{{names: s, count: 3, run: [sh, -c, "{shell_script.replace("$", "$$")}"]}}',
         ),
         "--json",
     )

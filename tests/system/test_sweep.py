@@ -42,7 +42,7 @@ def test_sweep_runs_each_value_and_summary_reports_the_same_trials(tmp_path):
 
 
 @pytest.mark.parametrize(
-    ("words", "message"),
+    ("arguments", "message"),
     [
         (["--sweep", "last=1s"], "did you mean 'lasting'?"),
         (["--sweep", "lasting=soon"], "'soon'"),
@@ -51,10 +51,10 @@ def test_sweep_runs_each_value_and_summary_reports_the_same_trials(tmp_path):
         (["--budget", "many"], "'many'"),
     ],
 )
-def test_invalid_sweep_input_exits_2_without_starting_anything(tmp_path, words, message):
+def test_invalid_sweep_input_exits_2_without_starting_anything(tmp_path, arguments, message):
     file = tmp_path / "alone.yaml"
     file.write_text(SCENARIO)
-    ended = seatrial("sweep", str(file), "--out", str(tmp_path / "runs"), *words)
+    ended = seatrial("sweep", str(file), "--out", str(tmp_path / "runs"), *arguments)
     assert (ended.code, "Traceback" in ended.err) == (2, False), str(ended)
     assert message in ended.err
     assert not (tmp_path / "runs").exists()

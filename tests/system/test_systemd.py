@@ -105,9 +105,11 @@ def test_killed_unit_is_kept_down_and_then_restarted_by_systemd(systemd, fault, 
     """The crash loop case exceeds systemd's start rate limit."""
     path = tmp_path / "units.yaml"
     path.write_text(SCENARIO.replace("FAULT", fault))
-    words = [*COMMAND, "run", str(path), "--json", "--out", str(tmp_path / "runs")]
+    arguments = [*COMMAND, "run", str(path), "--json", "--out", str(tmp_path / "runs")]
     env = {**os.environ, "SEATRIAL_STATE": str(tmp_path / "state")}
-    ended = subprocess.run([*systemd, *words], cwd=ROOT, env=env, capture_output=True, text=True, check=False)
+    ended = subprocess.run(
+        [*systemd, *arguments], cwd=ROOT, env=env, capture_output=True, text=True, check=False
+    )
     assert ended.returncode == 0, ended.stdout + ended.stderr
     (crash,) = json.loads(ended.stdout)["faults"]
     assert (crash["effective"], crash["healed"]) == (True, True)
@@ -146,7 +148,7 @@ def test_a_unit_that_crashes_at_its_start_prevents_a_held_verdict(
     )
     path = tmp_path / "unit.yaml"
     path.write_text(scenario + "limits: {hit: 100%, lose_quorum: true}\n")
-    words = [*COMMAND, "run", str(path), "--json", "--fail-early", "--out", str(tmp_path / "runs")]
+    argv = [*COMMAND, "run", str(path), "--json", "--fail-early", "--out", str(tmp_path / "runs")]
     env = {**os.environ, "SEATRIAL_STATE": str(tmp_path / "state")}
-    ended = subprocess.run([*systemd, *words], cwd=ROOT, env=env, capture_output=True, text=True, check=False)
+    ended = subprocess.run([*systemd, *argv], cwd=ROOT, env=env, capture_output=True, text=True, check=False)
     assert json.loads(ended.stdout)["verdict"] == verdict, ended.stdout + ended.stderr

@@ -107,14 +107,14 @@ def test_active_faults_are_reapplied_to_a_node_that_moves_mid_run(network, tmp_p
         network.addresses["n3"] = [network.addresses["n3"][0] + "0"]
         network.replace_namespace("n3", wait=False)
         Here.latest.link.move("n3", EAST, {"name": "n3", "find": {"netns": network.netns["n3"]}, "ports": {}})
-        (place,) = wait_for(
+        (location,) = wait_for(
             lambda: [
                 e for e in events if e["event"] == "place" and e.get("host") == EAST and e.get("leaked_s")
             ],
             60,
             "its new place",
         )
-        assert place["node"] == "n3"
+        assert location["node"] == "n3"
         assert network.reach() == apart
         assert state_of([network.pids["n3"]]) == "stopped"
         model = [e for e in events if e["event"] == "model"]

@@ -57,7 +57,7 @@ def checkout(user_folder: Path) -> Path:
     return copy
 
 
-def as_nobody(interpreter: list[str], checkout: Path, *words: str) -> subprocess.Popen[str]:
+def as_nobody(interpreter: list[str], checkout: Path, *arguments: str) -> subprocess.Popen[str]:
     nobody = pwd.getpwnam("nobody")
     environment = {
         "PATH": os.environ["PATH"],
@@ -65,7 +65,7 @@ def as_nobody(interpreter: list[str], checkout: Path, *words: str) -> subprocess
         "PYTHONDONTWRITEBYTECODE": "1",
     }
     return subprocess.Popen(
-        [*interpreter, "-m", "runner.cli.main", *words],
+        [*interpreter, "-m", "runner.cli.main", *arguments],
         cwd=checkout,
         env=environment,
         user=nobody.pw_uid,
@@ -90,8 +90,8 @@ def end(process: subprocess.Popen[str], within_s: float = 90) -> CommandResult:
 def test_first_scenario_holds_unprivileged_from_a_read_only_checkout(interpreter, checkout, user_folder):
     before = host_state()
     out = user_folder / "runs"
-    words = ["run", "scenarios/devnet/first.yaml", "--json", "--out", str(out)]
-    ended = end(as_nobody(interpreter, checkout, *words))
+    arguments = ["run", "scenarios/devnet/first.yaml", "--json", "--out", str(out)]
+    ended = end(as_nobody(interpreter, checkout, *arguments))
     assert ended.code == 0, str(ended)
     verdict = ended.verdict
     assert {f["kind"] for f in verdict["faults"]} == {"partition", "kill", "clock"}
@@ -127,14 +127,14 @@ def test_activities_run_unprivileged_and_import_modules_next_to_the_scenario(
         f"timeline:\n  - {{at: 500ms, activity: {{{who}}}, name: asks}}\n"
         f"expect:\n  - {{after: asks, within: 5s, that: {{probe: {{tolerance: 65534, {who}}}}}}}\n"
     )
-    words = ["run", str(scenario), "--allow-exec", "--json", "--out", str(user_folder / "o")]
-    ended = end(as_nobody(interpreter, checkout, *words))
+    arguments = ["run", str(scenario), "--allow-exec", "--json", "--out", str(user_folder / "o")]
+    ended = end(as_nobody(interpreter, checkout, *arguments))
     assert ended.code == 0, str(ended)
 
 
 def test_unwritable_output_directory_is_an_error_without_a_traceback(interpreter, checkout, user_folder):
-    words = ["run", "scenarios/devnet/first.yaml", "--json"]
-    ended = end(as_nobody(interpreter, checkout, *words))
+    arguments = ["run", "scenarios/devnet/first.yaml", "--json"]
+    ended = end(as_nobody(interpreter, checkout, *arguments))
     assert ended.code in (2, 4), str(ended)
     assert "Traceback" not in ended.err
     assert "runs" in ended.err
@@ -143,8 +143,8 @@ def test_unwritable_output_directory_is_an_error_without_a_traceback(interpreter
 def test_checkout_uses_its_own_agent_instead_of_an_installed_copy(tmp_path):
     shutil.copytree(ROOT / "faults", tmp_path / "faults", ignore=shutil.ignore_patterns("__pycache__"))
     (tmp_path / "faults/agent/local_startup.py").write_text("def boot(*_):\n    print('of this checkout')\n")
-    words = [sys.executable, "-E", "-s", str(tmp_path / "faults/agent/__main__.py")]
+    argv = [sys.executable, "-E", "-s", str(tmp_path / "faults/agent/__main__.py")]
     done = subprocess.run(
-        words, text=True, capture_output=True, stdin=subprocess.DEVNULL, cwd="/", check=False
+        argv, text=True, capture_output=True, stdin=subprocess.DEVNULL, cwd="/", check=False
     )
     assert done.stdout == "of this checkout\n", done.stderr

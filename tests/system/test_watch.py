@@ -21,14 +21,14 @@ expect:
 """
 
 
-def until(stream, words):
+def until(stream, expected):
     """Read up to the line that contains this text."""
     seen = []
     for line in stream:
         seen.append(line)
-        if words in line:
+        if expected in line:
             return
-    raise AssertionError(f"'{words}' was never printed: {''.join(seen)}")
+    raise AssertionError(f"'{expected}' was never printed: {''.join(seen)}")
 
 
 def rules(network):

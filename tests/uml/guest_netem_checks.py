@@ -122,8 +122,8 @@ class Net:
             run(self.spaces[name], "ip", "neigh", "replace", ADDRESSES[other], "lladdr", mac, "dev", "eth0")
         lines = run(self.switch, "ip", "-o", "link", "show").splitlines()
         self._links = {x.split(":")[1].split("@")[0].strip(): int(x.split(":")[0]) for x in lines}
-        places = {n: SimpleNamespace(is_discovered=False, addresses=(ip,)) for n, ip in ADDRESSES.items()}
-        self.nodes: dict[str, Any] = {n: SimpleNamespace(name=n, location=p) for n, p in places.items()}
+        locations = {n: SimpleNamespace(is_discovered=False, addresses=(ip,)) for n, ip in ADDRESSES.items()}
+        self.nodes: dict[str, Any] = {n: SimpleNamespace(name=n, location=p) for n, p in locations.items()}
 
     def ends(self, node: Any) -> list[LinkEnd]:
         """The bridge's port to a node."""
@@ -319,12 +319,12 @@ def likely(condition: dict[str, float], seen: dict[str, Any]) -> bool:
     """Return whether each fraction is in the central 99% interval for its probability."""
     shares = {"loss": "lost", "duplicate": "doubled", "reorder": "at_once", "corrupt": "bent"}
     found = {**seen, "bent": seen["corrupted"] + seen["lost"]}
-    expected = {shares[name]: chance for name, chance in condition.items() if name in shares}
+    expected = {shares[name]: probability for name, probability in condition.items() if name in shares}
     if "bent" in expected:
         expected["bent"] *= CORRUPTED_FRACTION
     return all(
-        abs(found[name] - chance) <= 2.576 * math.sqrt(chance * (1 - chance) / seen["sent"])
-        for name, chance in expected.items()
+        abs(found[name] - probability) <= 2.576 * math.sqrt(probability * (1 - probability) / seen["sent"])
+        for name, probability in expected.items()
     )
 
 

@@ -28,9 +28,9 @@ def conditions(results: dict[str, Any]) -> dict[str, Any]:
     return dict(results["conditions"])
 
 
-def within_binomial_bounds(share: float, chance: float, count: int) -> bool:
+def within_binomial_bounds(share: float, probability: float, count: int) -> bool:
     """Return whether a fraction of ``count`` samples is in the central 99% interval for its probability."""
-    return abs(share - chance) <= 2.576 * math.sqrt(chance * (1 - chance) / count)
+    return abs(share - probability) <= 2.576 * math.sqrt(probability * (1 - probability) / count)
 
 
 def test_netem_and_htb_are_available_and_every_condition_applies(results: dict[str, Any]) -> None:

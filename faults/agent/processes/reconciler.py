@@ -169,12 +169,10 @@ class Nodes:
         on_appeared = partial(self._on_start_result, why, callback, node)
         on_crashed = partial(self._exited_unseen, why, callback, node)
         self._emit("awaited", node=node.name, why=why)  # first, because the command may fail at once
-        ask_runner = start_delegate(self._emit, node)  # None if the agent runs the command itself
+        delegate = start_delegate(self._emit, node)  # None if the agent runs the command itself
         # A start by the runner is never overdue, because its hooks may take minutes.
-        on_overdue = None if ask_runner else partial(self._start_overdue, node)
-        run_restart_command(
-            self._loop, node, on_appeared, on_crashed, delegate=ask_runner, overdue=on_overdue
-        )
+        on_overdue = None if delegate else partial(self._start_overdue, node)
+        run_restart_command(self._loop, node, on_appeared, on_crashed, delegate=delegate, overdue=on_overdue)
 
     def _start_process(self, node: Node, why: str, callback: Started) -> None:
         """Have the agent start a node's process. Before the first start, set up its data directory."""

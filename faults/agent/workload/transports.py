@@ -101,10 +101,10 @@ class HttpTransport:
         self._pool = Pool(
             factory.loop, factory.nodes, template.query, factory.max_connections, on_response, on_failure
         )
-        self._request, self._ask = template.request, self._pool.ask
+        self._request, self._send = template.request, self._pool.ask
         # The pool implements the other ``Transport`` methods; ``look`` expires overdue requests.
         self.look, self.reset, self.close = self._pool.look, self._pool.reset, self._pool.close
 
     def ask(self, asked: Key, key: bytes, until: float) -> None:
         """Send the request ``asked`` (stream, number) through the pool, with the deadline ``until``."""
-        self._ask(asked, self._request(key, *asked), until)
+        self._send(asked, self._request(key, *asked), until)

@@ -104,7 +104,7 @@ def _command(trial: Mapping[str, object]) -> list[str]:
     HOME.mkdir(parents=True, exist_ok=True)
     file = HOME / "scenario.yaml"
     file.write_text(str(trial["scenario"]), encoding="utf-8")
-    options = [str(word) for word in trial["options"]]  # type: ignore[attr-defined]
+    options = [str(option) for option in trial["options"]]  # type: ignore[attr-defined]
     return [sys.executable, "-m", "runner.cli.main", "run", str(file), "--out", str(RUNS), *options]
 
 

@@ -68,17 +68,17 @@ def assembled(folder: Path, text: str) -> bytes:
     ],
 )
 @pytest.mark.parametrize(
-    ("goal", "source", "place"), [(0x40, 0x1804, 0x2F10), (0x3F00, 0x570, 0x1C20), (0x88, 0x88, 0x1FFC)]
+    ("goal", "source", "destination"), [(0x40, 0x1804, 0x2F10), (0x3F00, 0x570, 0x1C20), (0x88, 0x88, 0x1FFC)]
 )
 def test_relocated_pc_relative_instruction_keeps_its_target(
-    tmp_path: Path, text: str, goal: int, source: int, place: int
+    tmp_path: Path, text: str, goal: int, source: int, destination: int
 ) -> None:
     """The expected encoding is the assembler's output for the same instruction at the new address."""
     layout = f".set goal, base + {goal:#x}\nbase:\n.org {{0}}\n{text}\n.org 0x4000\n"
     before = assembled(tmp_path, layout.format(source))[source : source + 4]
-    after = assembled(tmp_path, layout.format(place))[place : place + 4]
+    after = assembled(tmp_path, layout.format(destination))[destination : destination + 4]
     assert before != after
-    assert words(relocate_instruction(*struct.unpack("<I", before), source, place)) == after
+    assert words(relocate_instruction(*struct.unpack("<I", before), source, destination)) == after
 
 
 @needs_binutils

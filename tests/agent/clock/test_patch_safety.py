@@ -151,7 +151,7 @@ def test_traced_process_survives_if_its_tracer_is_repeatedly_killed_while_patchi
 ) -> None:
     node = run(compiled(folder, "hammer"), "3", "1")
     assert node.line() == "ready"
-    chance = random.Random(7)
+    rng = random.Random(7)
     for _ in range(8):
         holder = subprocess.Popen(
             [sys.executable, "-c", ABANDON, str(node.inode)],
@@ -160,7 +160,7 @@ def test_traced_process_survives_if_its_tracer_is_repeatedly_killed_while_patchi
         )
         assert holder.stdout
         victim = int(holder.stdout.readline())
-        time.sleep(0.15 + chance.random() / 20)
+        time.sleep(0.15 + rng.random() / 20)
         os.kill(victim, signal.SIGKILL)
         holder.wait()
         holder.stdout.close()
@@ -233,7 +233,7 @@ def test_thread_stopped_inside_the_patched_bytes_is_relocated(
     node = run(compiled(folder, "hammer"), "1", "0")
     assert node.line() == "ready"
     with Target(node.pid) as target:
-        places = {target.base + at for at in inside}
+        addresses = {target.base + at for at in inside}
     tracer = ptrace_stops.Tracer()
 
     def stand_there() -> bool:
@@ -244,7 +244,7 @@ def test_thread_stopped_inside_the_patched_bytes_is_relocated(
             ptrace_stops.ptrace(ptrace_stops.INTERRUPT, tid)
             os.waitpid(tid, ptrace_stops.WALL)
             for _ in range(5000):
-                if ptrace_stops.registers(tid).rip in places:
+                if ptrace_stops.registers(tid).rip in addresses:
                     os.kill(node.pid, signal.SIGSTOP)
                     return True
                 ptrace_stops.ptrace(ptrace_stops.SINGLESTEP, tid)

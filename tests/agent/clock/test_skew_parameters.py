@@ -41,8 +41,8 @@ class Blob:
         # xor eax, eax; ret
         body = b"\x48\xb8" + struct.pack("<Q", self.base + self.now)
         body += b"\x48\x8b\x08\x48\x89\x0e\x48\x8b\x48\x08\x48\x89\x4e\x08\x31\xc0\xc3"
-        place = SYMBOLS["original_clock_gettime"]
-        self.memory[place : place + len(body)] = body
+        offset = SYMBOLS["original_clock_gettime"]
+        self.memory[offset : offset + len(body)] = body
         self.clock = ctypes.CFUNCTYPE(ctypes.c_int, ctypes.c_int, ctypes.c_void_p)(
             self.base + SYMBOLS["stub_clock_gettime"]
         )
@@ -122,7 +122,7 @@ def test_frozen_clock_always_returns_the_reference_time_plus_offset() -> None:
 
 
 @pytest.mark.parametrize(
-    ("values", "words"),
+    ("values", "message"),
     [
         ({"offset": 3}, "unknown clock skew parameter 'offset'"),
         ({"offset_ns": 1.5}, "offset_ns must be a 64-bit integer"),
@@ -131,6 +131,6 @@ def test_frozen_clock_always_returns_the_reference_time_plus_offset() -> None:
         ({"strobe_half_ns": -1}, "must not be negative"),
     ],
 )
-def test_invalid_skew_parameters_are_rejected_with_a_reason(values: dict[str, object], words: str) -> None:
-    with pytest.raises(Refusal, match=words):
+def test_invalid_skew_parameters_are_rejected_with_a_reason(values: dict[str, object], message: str) -> None:
+    with pytest.raises(Refusal, match=message):
         Line.read(values)

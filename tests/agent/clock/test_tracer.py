@@ -60,9 +60,9 @@ def run() -> Iterator[object]:
         end(node)
 
 
-def assert_all_clocks(answer: list[int], line: Line) -> None:
+def assert_all_clocks(readings: list[int], line: Line) -> None:
     """Assert that every clock read by ``shows`` matches the skew parameters."""
-    before, real, coarse, tai, mono, day, seconds, after, sane = answer
+    before, real, coarse, tai, mono, day, seconds, after, sane = readings
     low, high = sorted((line.fake(before), line.fake(after)))
     assert low <= real <= high
     assert low - COARSE <= coarse <= high
@@ -278,7 +278,7 @@ def test_process_traced_before_it_calls_exec_starts_with_a_skewed_clock(
     os.close(gate[1])
     with os.fdopen(out[0]) as text:
         for _ in range(2):
-            assert_all_clocks([int(word) for word in text.readline().split()], line)
+            assert_all_clocks([int(field) for field in text.readline().split()], line)
     assert os.waitpid(pid, 0) == (pid, 0)
 
 
@@ -383,17 +383,17 @@ def test_program_that_reads_the_clock_by_raw_system_call_is_reported(
 
 def test_vdso_patched_by_another_tool_is_refused_and_left_unchanged(clock_tracer: Keeper, run) -> None:
     node = run("sleep", "60")
-    place = patch_plan().patches[0].at
+    offset = patch_plan().patches[0].at
     with Target(node.pid) as target:
-        target.write(place, b"\xcc")
+        target.write(offset, b"\xcc")
         done = clock_tracer.set("a", node.inode, {"offset_ns": HOUR})
         assert len(done["problems"]) == 1
-        assert f"differs from the kernel's at {place:#x}" in done["problems"][0]
+        assert f"differs from the kernel's at {offset:#x}" in done["problems"][0]
         assert "(sleep)" in done["problems"][0]
         assert done["offset_ns"] == []
         assert not target.patched()
         clock_tracer.set("a", node.inode, None)
-        assert target.read(place, 1) == b"\xcc"
+        assert target.read(offset, 1) == b"\xcc"
 
 
 @pytest.mark.parametrize("line", [None, {"offset_ns": -HOUR}], ids=["restored", "bent anew"])

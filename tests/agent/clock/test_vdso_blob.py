@@ -127,7 +127,7 @@ def _end_of(image: bytes) -> int:
     return at
 
 
-def _absolute(code: bytes, place: int) -> list[tuple[object, ...]]:
+def _absolute(code: bytes, base_address: int) -> list[tuple[object, ...]]:
     """Return the instructions with absolute target addresses, so that position and encoding do not matter."""
     out: list[tuple[object, ...]] = []
     at = 0
@@ -135,10 +135,10 @@ def _absolute(code: bytes, place: int) -> list[tuple[object, ...]]:
         one = decode(code, at)
         raw = code[at : at + one.length]
         if one.kind == "memory":
-            goal = struct.unpack_from("<i", raw, one.field)[0] + place + at
+            goal = struct.unpack_from("<i", raw, one.field)[0] + base_address + at
             out.append((raw[: one.field], raw[one.field + 4 :], goal))
         elif one.kind:
-            out.append((one.kind, one.condition, place + at + one.length + one.distance))
+            out.append((one.kind, one.condition, base_address + at + one.length + one.distance))
         else:
             out.append((raw,))
         at += one.length

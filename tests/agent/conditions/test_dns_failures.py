@@ -49,8 +49,8 @@ def spaces(lab: Lab) -> dict[str, str]:
 
 def test_blocked_domain_and_its_subdomains_fail_while_other_names_resolve(lab: Lab, server: str) -> None:
     before = snapshot(spaces(lab))
-    asks: Callable[..., bool] = partial(resolves, partial(lab.inside, "n1"), server)
-    assert asks("peers.example")
+    can_resolve: Callable[..., bool] = partial(resolves, partial(lab.inside, "n1"), server)
+    assert can_resolve("peers.example")
     assert lab.agent.change(1, STATE)["problems"] == []
     for tcp in (False, True):
         for host in (
@@ -60,7 +60,7 @@ def test_blocked_domain_and_its_subdomains_fail_while_other_names_resolve(lab: L
             f"{'x' * 60}.b.peers.example",
             HOSTS[1],
         ):
-            assert not asks(host, tcp=tcp), host
+            assert not can_resolve(host, tcp=tcp), host
         for host in (
             "example",
             "xpeers.example",
@@ -69,11 +69,11 @@ def test_blocked_domain_and_its_subdomains_fail_while_other_names_resolve(lab: L
             "below.test",
             "peersxexample",
         ):
-            assert asks(host, tcp=tcp), host
+            assert can_resolve(host, tcp=tcp), host
     assert resolves(partial(lab.inside, "n3"), server, "peers.example")
     assert lab.agent.change(2)["problems"] == []
     for tcp in (False, True):
-        assert asks("peers.example", tcp=tcp)
+        assert can_resolve("peers.example", tcp=tcp)
     assert difference(before, snapshot(spaces(lab))) == []
 
 
@@ -101,9 +101,9 @@ def test_dns_response_is_not_dropped_if_the_blocked_name_appears_only_as_an_alia
     alias = question("peers.example")[12:-4]
     with NameServer(lab.addresses["n2"], partial(lab.inside, "n2"), alias=alias):
         lab.agent.change(1, STATE)
-        asks = partial(resolves, partial(lab.inside, "n1"), lab.addresses["n2"])
-        assert asks("a.test")
-        assert not asks("peers.example")
+        can_resolve = partial(resolves, partial(lab.inside, "n1"), lab.addresses["n2"])
+        assert can_resolve("a.test")
+        assert not can_resolve("peers.example")
 
 
 def test_dns_fault_expires_with_the_lease_even_if_the_agent_is_stopped(lab: Lab, server: str) -> None:
@@ -112,9 +112,9 @@ def test_dns_fault_expires_with_the_lease_even_if_the_agent_is_stopped(lab: Lab,
     lab.agent.change(1, STATE)
     os.kill(pid, signal.SIGSTOP)
     try:
-        asks = partial(resolves, partial(lab.inside, "n1"), server, "peers.example", within=0.2)
-        assert not asks()
-        assert wait_for(asks, 5)
+        can_resolve = partial(resolves, partial(lab.inside, "n1"), server, "peers.example", within=0.2)
+        assert not can_resolve()
+        assert wait_for(can_resolve, 5)
     finally:
         os.kill(pid, signal.SIGCONT)
 
@@ -158,14 +158,14 @@ def test_dns_fault_applies_to_attached_nodes_over_ipv4_and_ipv6(
     before = network.snapshot()
     for address in network.addresses["n2"]:
         with NameServer(address, partial(network.inside, "n2")):
-            asks = partial(resolves, partial(network.inside, "n1"), address)
-            assert asks("peers.example", within=2)
+            can_resolve = partial(resolves, partial(network.inside, "n1"), address)
+            assert can_resolve("peers.example", within=2)
             assert agent.change(agent_generation(), STATE)["problems"] == []
-            assert not asks("peers.example")
-            assert not asks("peers.example", tcp=True)
-            assert asks("other.test")
+            assert not can_resolve("peers.example")
+            assert not can_resolve("peers.example", tcp=True)
+            assert can_resolve("other.test")
             assert agent.change(agent_generation())["problems"] == []
-            assert asks("peers.example")
+            assert can_resolve("peers.example")
     assert differences(before, network.snapshot()) == []
 
 
@@ -183,11 +183,11 @@ def test_dns_fault_is_reapplied_when_a_nodes_namespace_is_replaced(
     agent.change(1, STATE)
     network.replace_namespace("n1")
     with NameServer(network.addresses["n2"][0], partial(network.inside, "n2")):
-        asks = partial(resolves, partial(network.inside, "n1"), network.addresses["n2"][0])
-        assert wait_for(lambda: not asks("peers.example", within=0.2), 5)
-        assert asks("other.test")
+        can_resolve = partial(resolves, partial(network.inside, "n1"), network.addresses["n2"][0])
+        assert wait_for(lambda: not can_resolve("peers.example", within=0.2), 5)
+        assert can_resolve("other.test")
         assert agent.change(2)["problems"] == []
-        assert asks("peers.example")
+        assert can_resolve("peers.example")
 
 
 def test_killed_agent_leaves_no_nftables_table(attached: tuple[ExternalNetwork, FoundAgent]) -> None:

@@ -277,10 +277,10 @@ def test_disk_speed_is_not_measured_if_the_test_write_would_be_too_large(
 ) -> None:
     run(loaded, tmp_path, "import time; time.sleep(100)", disk={"bytes": 16 << 20, "slow": True})
     assert speeds(loaded, MIB)[0]
-    for speed, words in ((16 << 20, "too little free space"), (1 << 30, "above 128 MiB/s")):
+    for speed, message in ((16 << 20, "too little free space"), (1 << 30, "above 128 MiB/s")):
         flushed, accepted, why = speeds(loaded, speed)
         assert (flushed, accepted) == (None, None)
-        assert words in (why or "")
+        assert message in (why or "")
     assert loaded.ask("usage")["a"]["disk"]["bytes_s"] is None
 
 
@@ -302,8 +302,8 @@ def test_remounting_a_throttled_disk_as_async_is_reported_as_a_lapse_of_the_faul
     loaded.change(1, {"limits": {"a": {"disk_bytes_s": MIB}}})
     folder = f"/proc/{host_pid(loaded, loaded.members('a')[0]['pid'])}/cwd"
     pid = host_pid(loaded, loaded.members("a")[0]["pid"])
-    words = ["nsenter", f"--mount=/proc/{pid}/ns/mnt", "mount", "-o", "remount,async", os.readlink(folder)]
-    subprocess.run(words, check=True)
+    argv = ["nsenter", f"--mount=/proc/{pid}/ns/mnt", "mount", "-o", "remount,async", os.readlink(folder)]
+    subprocess.run(argv, check=True)
     flushed, accepted, _ = speeds(loaded, MIB)
     assert (flushed or 0) < 1.2 * MIB < 4 * MIB < (accepted or 0)
     assert "is no longer mounted with 'sync'" in loaded.event("lapsed", what="limits", node="a")["detail"]

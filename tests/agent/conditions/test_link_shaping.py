@@ -91,9 +91,9 @@ needs_engine = pytest.mark.skipif(
 )
 
 
-def within_binomial_bounds(share: float, chance: float, count: int) -> bool:
+def within_binomial_bounds(share: float, probability: float, count: int) -> bool:
     """Whether a share of ``count`` trials is where the chance puts it, but once in 10 000."""
-    return abs(share - chance) <= 3.9 * math.sqrt(chance * (1 - chance) / count)
+    return abs(share - probability) <= 3.9 * math.sqrt(probability * (1 - probability) / count)
 
 
 def test_agent_handshake_reports_the_traffic_shaping_capabilities_of_the_kernel(agent: Agent) -> None:

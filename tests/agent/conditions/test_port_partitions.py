@@ -17,10 +17,10 @@ from tests.external_network import ExternalNetwork, differences
 P2P, API = 7000, 7001
 
 
-def cut(*ways: tuple[str, str], ports: list[Any]) -> dict[str, Any]:
+def cut(*directions: tuple[str, str], ports: list[Any]) -> dict[str, Any]:
     """A STATE in which packets from the one to the other are dropped at these ports."""
-    names = list(dict.fromkeys(name for way in ways for name in way))
-    pairs = [[names.index(a), names.index(b), ports] for a, b in ways]
+    names = list(dict.fromkeys(name for direction in directions for name in direction))
+    pairs = [[names.index(a), names.index(b), ports] for a, b in directions]
     return {"port_cuts": {"blocks": [[name] for name in names], "cut": pairs}}
 
 
@@ -75,10 +75,10 @@ def test_lab_port_cut_blocks_only_the_given_ports_and_direction(lab: Lab) -> Non
         ("n3", 4000, "n2", P2P): True,
         ("n1", 4000, "n3", P2P): True,
     }
-    assert {way: arrives(lab, *way) for way in passing} == passing
+    assert {direction: arrives(lab, *direction) for direction in passing} == passing
     assert lab.reach(lab.everything()) == lab.everything()
     lab.agent.change(2)
-    assert all(arrives(lab, *way) for way in passing)
+    assert all(arrives(lab, *direction) for direction in passing)
 
 
 @pytest.mark.lab

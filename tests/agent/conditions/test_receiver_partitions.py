@@ -138,8 +138,8 @@ def test_loopback_traffic_is_never_cut(ipv4_network: ExternalNetwork, agent: Fou
     agent.change(1, cuts([ipv4_network.names], (0, 0)))
     assert ipv4_network.ask("n1", "n1")
     gets = [{"key": n, "node": n, "port": ipv4_network.ports[n], "path": "/"} for n in ipv4_network.names]
-    answers = agent.ask("fetch", eye=True, gets=gets)
-    assert {k: v["status"] for k, v in answers.items()} == dict.fromkeys(ipv4_network.names, 200)
+    responses = agent.ask("fetch", eye=True, gets=gets)
+    assert {k: v["status"] for k, v in responses.items()} == dict.fromkeys(ipv4_network.names, 200)
 
 
 def test_established_connection_stalls_during_a_partition_and_resumes_after_heal(
@@ -194,16 +194,16 @@ def test_one_way_cut_makes_a_request_in_the_opposite_direction_time_out(
     """With a cut from n3 to n1, the packets of n1 reach n3, but the responses are dropped."""
     agent.attach(mixed)
 
-    def ask() -> bytes:
+    def query() -> bytes:
         to, source = (mixed.addresses["n3"][0], 7000), (mixed.addresses["n1"][0], 0)
         with socket.create_connection(to, 0.5, source_address=source) as stream:
             stream.sendall(b"GET / HTTP/1.0\r\n\r\n")
             return stream.recv(64)
 
-    assert mixed.inside("n1", ask).startswith(b"HTTP")
+    assert mixed.inside("n1", query).startswith(b"HTTP")
     agent.change(1, cuts([["n3"], ["n1"]], (0, 1)))
     with pytest.raises(TimeoutError):
-        mixed.inside("n1", ask)
+        mixed.inside("n1", query)
 
 
 def test_two_nodes_in_one_namespace_are_partitioned_by_address(
@@ -254,7 +254,7 @@ def test_ssh_connection_to_the_agent_is_never_cut(mixed: ExternalNetwork, is_ssh
     """
     client, here = mixed.addresses["n3"][0], mixed.addresses["n1"][0]
 
-    def ask() -> bytes:
+    def query() -> bytes:
         with socket.create_connection((here, mixed.ports["n1"]), 0.5) as stream:
             stream.sendall(b"GET / HTTP/1.0\r\n\r\n")
             return stream.recv(64)
@@ -264,10 +264,10 @@ def test_ssh_connection_to_the_agent_is_never_cut(mixed: ExternalNetwork, is_ssh
         agent.attach(mixed)
         agent.change(1, cuts([["n3"], ["n1"]], (0, 1)))
         if is_sshd:
-            assert mixed.inside("n3", ask).startswith(b"HTTP")
+            assert mixed.inside("n3", query).startswith(b"HTTP")
         else:
             with pytest.raises(TimeoutError):
-                mixed.inside("n3", ask)
+                mixed.inside("n3", query)
 
 
 def test_ssh_connection_variable_is_parsed_into_client_address_and_server_port(
@@ -422,8 +422,8 @@ def test_ipv6_link_local_addresses_do_not_bypass_a_partition(
     ipv4_network: ExternalNetwork, agent: FoundAgent
 ) -> None:
     """Every link carries IPv6 as well as IPv4, with addresses that the scenario does not declare."""
-    places = {"n1": "fe80::1:1", "n2": "fe80::1:2"}
-    for name, address in places.items():
+    addresses = {"n1": "fe80::1:1", "n2": "fe80::1:2"}
+    for name, address in addresses.items():
         more = ("addr", "add", f"{address}/64", "dev", "eth0", "nodad")
         subprocess.run(["ip", "-n", ipv4_network.netns[name], *more], check=True)
 
@@ -435,9 +435,9 @@ def test_ipv6_link_local_addresses_do_not_bypass_a_partition(
 
     def passes() -> bool:
         link = ipv4_network.inside("n1", lambda: socket.if_nametoindex("eth0"))
-        one, other = (ipv4_network.inside(n, lambda n=n: bound(places[n])) for n in ("n1", "n2"))
+        one, other = (ipv4_network.inside(n, lambda n=n: bound(addresses[n])) for n in ("n1", "n2"))
         with one, other, contextlib.suppress(TimeoutError):
-            one.sendto(b"x", (places["n2"], 6, 0, link))
+            one.sendto(b"x", (addresses["n2"], 6, 0, link))
             return other.recv(8) == b"x"
         return False
 

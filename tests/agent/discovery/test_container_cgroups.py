@@ -109,12 +109,12 @@ def test_containers_are_found_under_the_cgroup_names_of_each_runtime(
     sibling.mkdir()
     (sibling / "cgroup.procs").write_text(f"{os.getppid()}\n")
     lookups = [("container", ID, group)] + ([("pod", UID, group.parent)] if "pod" in path else [])
-    for way, name, folder in lookups:
-        found = find(Description(way, name), ExcludedProcesses())
+    for method, name, folder in lookups:
+        found = find(Description(method, name), ExcludedProcesses())
         assert found.main
         assert (found.main.pid, found.group) == (sleeper.pid, str(folder))
-        with pytest.raises(NotFound, match=f"no {way} {name[::-1]} runs on this host"):
-            find(Description(way, name[::-1]), ExcludedProcesses())
+        with pytest.raises(NotFound, match=f"no {method} {name[::-1]} runs on this host"):
+            find(Description(method, name[::-1]), ExcludedProcesses())
 
 
 # --- real groups
@@ -170,9 +170,9 @@ def test_pod_without_containers_is_down_but_keeps_its_namespace_and_faults(agent
         agent.change(1, cuts([["n1"], ["n2"]], (0, 1)) | {"status": {"n1": {"is": "paused"}}})
         assert network.reach() == {("n2", "n1")}
         network.start("n1", wait=False)
-        place = agent.event("place", node="n1")
-        assert (place["pids"], place["netns"]) == ([network.pids["n1"]], inode)
-        assert 0 < place["leaked_s"] < 1.5
+        location = agent.event("place", node="n1")
+        assert (location["pids"], location["netns"]) == ([network.pids["n1"]], inode)
+        assert 0 < location["leaked_s"] < 1.5
         assert status(network.pids["n1"]) in "Tt"
         assert network.reach() == {("n2", "n1")}
 
@@ -205,13 +205,13 @@ def test_rediscovery_does_not_rescan_the_hosts_cgroups(
     (tmp_path / "cgroup.controllers").touch()
     (tmp_path / ID).mkdir()
     (tmp_path / ID / "cgroup.procs").write_text(f"{sleeper.pid}\n")
-    place = NodeLocation("n1", Description("container", ID))
-    place.update(find(place.what, ExcludedProcesses()))
+    location = NodeLocation("n1", Description("container", ID))
+    location.update(find(location.what, ExcludedProcesses()))
     monkeypatch.setattr("faults.agent.discovery.lookup.cgroup_path", None)
-    again = place.discover(ExcludedProcesses())
+    again = location.discover(ExcludedProcesses())
     assert again
-    assert again.main == place.main
-    place.leave()
+    assert again.main == location.main
+    location.leave()
 
 
 # --- replaced by others
@@ -229,10 +229,10 @@ def test_active_faults_are_reapplied_to_a_replacement_container(agent: FoundAgen
         before = network.ids["n1"]
         network.replace("n1", wait=False)
         agent.ask("refind", nodes={"n1": network.find("n1")})
-        place = agent.event("place", node="n1", pids=[network.pids["n1"]])
+        location = agent.event("place", node="n1", pids=[network.pids["n1"]])
         assert before != network.ids["n1"]
-        assert place["netns"] == os.stat(f"/run/netns/{network.netns['n1']}").st_ino
-        assert 0 < place["leaked_s"] < 2.0
+        assert location["netns"] == os.stat(f"/run/netns/{network.netns['n1']}").st_ino
+        assert 0 < location["leaked_s"] < 2.0
         assert status(network.pids["n1"]) in "Tt"
         assert observed_states(agent)["n1"] == "stopped"
         assert network.reach() == network.everything() - {("n1", "n2"), ("n2", "n1")}
@@ -246,9 +246,9 @@ def test_active_faults_are_reapplied_to_a_replacement_container(agent: FoundAgen
 
 
 def ahead_s(network: FakeContainers, name: str) -> float:
-    answer = network.ask("n3", name)
-    assert answer
-    return (int(answer["clock_ns"]) - time.time_ns()) / 1e9
+    response = network.ask("n3", name)
+    assert response
+    return (int(response["clock_ns"]) - time.time_ns()) / 1e9
 
 
 @pytest.mark.root
@@ -283,8 +283,8 @@ def test_faults_are_removed_from_a_container_that_no_longer_belongs_to_a_node(ag
         agent.change(1, cuts([["n1"], ["n2"]], (0, 1), (1, 0)) | state)
         agent.event("paused", node="n1")
         agent.ask("refind", nodes={"n1": None})
-        place = agent.event("place", node="n1")
-        assert (place["pids"], place["netns"], place["leaked_s"]) == ([], 0, 0.0)
+        location = agent.event("place", node="n1")
+        assert (location["pids"], location["netns"], location["leaked_s"]) == ([], 0, 0.0)
         assert wait_for(lambda: network.ask("n3", "n1") is not None and abs(ahead_s(network, "n1")) < 5)
         assert observed_states(agent)["n1"] == "none"
         spaces = lambda: network.snapshot()["namespaces"][network.netns["n1"]]  # noqa: E731

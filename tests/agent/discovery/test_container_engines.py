@@ -23,9 +23,9 @@ def client(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Any:
     monkeypatch.setenv("PATH", f"{tmp_path}:/usr/bin:/bin")
     monkeypatch.delenv("DOCKER_HOST", raising=False)
 
-    def make(name: str, answer: object) -> None:
-        known = isinstance(answer, dict)
-        script = f"echo '{json.dumps([answer])}'" if known else f"echo '{answer}' >&2; exit 1"
+    def make(name: str, response: object) -> None:
+        known = isinstance(response, dict)
+        script = f"echo '{json.dumps([response])}'" if known else f"echo '{response}' >&2; exit 1"
         (tmp_path / name).write_text(f"#!/bin/sh\n{script}\n")
         (tmp_path / name).chmod(0o755)
 

@@ -87,7 +87,7 @@ def test_ambiguous_command_pattern_is_rejected_with_the_matching_pids(network: E
 
 
 @pytest.mark.parametrize(
-    ("way", "value", "text"),
+    ("method", "value", "text"),
     [
         ("pidfile", "/nonexistent/x.pid", "pid file /nonexistent/x.pid cannot be read: No such file"),
         ("cgroup", "/no/such/group", "there is no cgroup /no/such/group"),
@@ -96,9 +96,9 @@ def test_ambiguous_command_pattern_is_rejected_with_the_matching_pids(network: E
         ("netns", "no-such-name", "no network namespace /run/netns/no-such-name"),
     ],
 )
-def test_lookup_of_a_missing_target_raises_not_found(way: str, value: str, text: str) -> None:
+def test_lookup_of_a_missing_target_raises_not_found(method: str, value: str, text: str) -> None:
     with pytest.raises(NotFound, match=text):
-        find(Description(way, value), no_foreign_session())
+        find(Description(method, value), no_foreign_session())
 
 
 @pytest.mark.skipif(os.path.isdir("/run/systemd/system"), reason="systemd runs here")
@@ -190,7 +190,7 @@ def test_attach_lists_all_missing_nodes_and_attaches_none(
     network: ExternalNetwork, agent: FoundAgent
 ) -> None:
     lookups = [{"netns": "nowhere"}, {"pidfile": str(network.pidfiles["n2"])}, {"pidfile": "/nowhere"}]
-    nodes = [{"name": f"a{i}", "find": way} for i, way in enumerate(lookups)]
+    nodes = [{"name": f"a{i}", "find": lookup} for i, lookup in enumerate(lookups)]
     with pytest.raises(Refused, match=r"a0: .*nowhere.*; a2: ") as refused:
         agent.ask("attach", nodes=nodes)
     assert refused.value.kind == "missing"
@@ -322,10 +322,10 @@ def test_systemd_unit_is_resolved_to_its_cgroup_once(
     assert (found.main.pid, found.group) == (network.pids["n1"], group)
     with pytest.raises(NotFound, match=r"unit other\.service is not running"):
         find(Description("unit", "other.service"), no_foreign_session())
-    place = NodeLocation("n1", Description("unit", "geth.service"))
-    place.update(found)
+    location = NodeLocation("n1", Description("unit", "geth.service"))
+    location.update(found)
     systemctl.unlink()  # it is not asked again
-    again = place.discover(no_foreign_session())
+    again = location.discover(no_foreign_session())
     assert again
     assert again.main == found.main
-    place.leave()
+    location.leave()

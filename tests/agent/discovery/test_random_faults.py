@@ -34,8 +34,8 @@ class Fault(NamedTuple):
     sources: frozenset[str]
     targets: frozenset[str]
 
-    def holds(self, moment: int) -> bool:
-        return self.begins <= moment < self.begins + self.lasts
+    def holds(self, tick: int) -> bool:
+        return self.begins <= tick < self.begins + self.lasts
 
     def effect(self, model: NetworkModel) -> NetworkModel:
         if self.targets:
@@ -73,10 +73,10 @@ def network(request: pytest.FixtureRequest) -> Iterator[ExternalNetwork]:
         yield external
 
 
-def model_at(drawn: list[Fault], moment: int) -> NetworkModel:
+def model_at(schedule: list[Fault], tick: int) -> NetworkModel:
     model = NetworkModel(NAMES)
-    for fault in drawn:
-        if fault.holds(moment):
+    for fault in schedule:
+        if fault.holds(tick):
             model = fault.effect(model)
     return model
 
@@ -122,20 +122,20 @@ def without_identity(snapshot: dict) -> dict:
     suppress_health_check=list(HealthCheck),
     phases=[Phase.explicit, Phase.reuse, Phase.generate],  # every example takes seconds
 )
-@given(drawn=st.lists(faults, min_size=1, max_size=5), by_others=st.lists(others, max_size=2))
+@given(schedule=st.lists(faults, min_size=1, max_size=5), by_others=st.lists(others, max_size=2))
 def test_kernel_state_matches_the_model_under_random_faults(
-    network: ExternalNetwork, drawn: list[Fault], by_others: list[Others]
+    network: ExternalNetwork, schedule: list[Fault], by_others: list[Others]
 ) -> None:
     before = network.snapshot()
     with FoundAgent() as agent:
         agent.attach(network)
-        for moment in range(MOMENTS):
-            model = model_at(drawn, moment)
-            began = agent.change(moment + 1, model.describe())
+        for tick in range(MOMENTS):
+            model = model_at(schedule, tick)
+            began = agent.change(tick + 1, model.describe())
             assert began["problems"] == []
-            assert wait_for(lambda model_now=model: agrees(network, model_now), 2), (moment, model.describe())
+            assert wait_for(lambda model_now=model: agrees(network, model_now), 2), (tick, model.describe())
             for disturbance in by_others:
-                if disturbance.moment == moment:
+                if disturbance.moment == tick:
                     disturb(network, disturbance)
                     assert wait_for(lambda model_now=model: agrees(network, model_now), 3), (
                         disturbance,

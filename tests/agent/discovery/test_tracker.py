@@ -53,7 +53,7 @@ def ahead(*names: str) -> dict[str, Any]:
 def run_of(network: ExternalNetwork, name: str) -> list[str]:
     """The node's own command line, as a scenario would give it."""
     line = Path(f"/proc/{network.pids[name]}/cmdline").read_bytes().rstrip(b"\0").split(b"\0")
-    return [word.decode() for word in line]
+    return [argument.decode() for argument in line]
 
 
 # --- kill, restart, start
@@ -81,8 +81,8 @@ def test_node_restarted_by_its_supervisor_during_a_kill_fault_is_killed_again(
     network.supervise("n1")
     agent.change(1, down("n1"))
     agent.event("down", node="n1")
-    place = agent.event("place", node="n1")
-    assert 0 <= place["leaked_s"] < 1.0
+    location = agent.event("place", node="n1")
+    assert 0 <= location["leaked_s"] < 1.0
     agent.event("down", node="n1")  # down again, possibly before the previous event was emitted
     agent.change(2)
     assert wait_for(lambda: network.ask("n2", "n1", 0.3) is not None)
@@ -227,10 +227,10 @@ def test_restart_of_a_supervised_node_kills_only_the_old_process(
     network.supervise("n1")
     old = network.pids["n1"]
     agent.change(1, {}, events=[{"do": "restart", "nodes": ["n1"], "signal": "kill"}])
-    place = agent.event("place", node="n1")
-    new = place["pids"][0]
+    location = agent.event("place", node="n1")
+    new = location["pids"][0]
     assert new != old
-    assert place["leaked_s"] == 0.0  # nothing holds for it
+    assert location["leaked_s"] == 0.0  # nothing holds for it
     agent.listen(0.5)
     assert alive(new)
     assert [e for e in agent.events if e["event"] == "exited" and e["pid"] == old]
@@ -318,11 +318,11 @@ def test_process_that_replaces_a_paused_node_is_also_paused_within_two_seconds(
     network.end("n1")
     new = network.start("n1", wait=False)
     began = time.monotonic()
-    place = agent.event("place", node="n1", within=3)
+    location = agent.event("place", node="n1", within=3)
     assert time.monotonic() - began < 2.0
     assert stopped(new)
-    assert place["pids"] == [new]
-    assert 0 < place["leaked_s"] < 2.0
+    assert location["pids"] == [new]
+    assert 0 < location["leaked_s"] < 2.0
     agent.listen(0.6)
     assert not [e for e in agent.events if e["event"] == "lapsed"]
 
@@ -346,9 +346,9 @@ def skew_s(network: ExternalNetwork, name: str) -> float:
     other = (
         next(n for n in network.names if n != name and n not in network.shared) if network.shared else "n3"
     )
-    answer = network.ask(other if other != name else "n2", name)
-    assert answer
-    return (int(answer["clock_ns"]) - time.time_ns()) / 1e9
+    response = network.ask(other if other != name else "n2", name)
+    assert response
+    return (int(response["clock_ns"]) - time.time_ns()) / 1e9
 
 
 @pytest.mark.parametrize("shared", [0, 2], ids=["own", "shared"])
@@ -365,8 +365,8 @@ def test_clock_skew_on_an_attached_node_is_applied_and_fully_removed(agent: Foun
         assert [row["pid"] for row in measured["n2"]] == [network.pids["n2"]]
         network.end("n1")
         network.start("n1")
-        place = agent.event("place", node="n1")
-        assert 0 < place["leaked_s"] < 2.0
+        location = agent.event("place", node="n1")
+        assert 0 < location["leaked_s"] < 2.0
         assert abs(skew_s(network, "n1") - 3600) < 5
         agent.change(2)
         assert abs(skew_s(network, "n1")) < 5
@@ -389,9 +389,9 @@ def test_partition_is_promptly_reapplied_in_a_replaced_namespace(
     agent.change(1, cuts([["n1"], ["n2"]], (0, 1), (1, 0)))
     agent.event("beat", pair=["n1", "n2"], through=False)
     network.replace_namespace("n1")
-    place = agent.event("place", node="n1", netns=os.stat(f"/proc/{network.pids['n1']}/ns/net").st_ino)
-    assert "another network namespace" in place["why"]
-    assert 0 < place["leaked_s"] < 1.5
+    location = agent.event("place", node="n1", netns=os.stat(f"/proc/{network.pids['n1']}/ns/net").st_ino)
+    assert "another network namespace" in location["why"]
+    assert 0 < location["leaked_s"] < 1.5
     assert network.reach() == network.everything() - {("n1", "n2"), ("n2", "n1")}
     agent.change(2)
     assert network.reach() == network.everything()
@@ -415,9 +415,9 @@ def test_new_address_of_a_partitioned_node_is_blocked_at_its_peers(
             " ".join(["ip", "-n", network.netns[name], "addr", "add", address + net, "dev", link, *more])
         )
     network.addresses["n2"].append(new[:-1] + "8")
-    place = agent.event("place", node="n1", why="its addresses have changed")
-    assert new in place["addresses"]
-    assert place["leaked_s"] < 1.5
+    location = agent.event("place", node="n1", why="its addresses have changed")
+    assert new in location["addresses"]
+    assert location["leaked_s"] < 1.5
     agent.event("place", node="n2")
     network.addresses["n1"].append(new)
     assert network.reach() == network.everything() - {("n1", "n2")}
@@ -435,9 +435,9 @@ def test_agent_keeps_no_reference_to_a_deleted_network_namespace(
     agent.change(1, halves(network.names))
     network.end("n1")
     os.system(f"ip netns del {network.netns['n1']}")
-    place = agent.event("place", node="n1")
-    assert place["why"] == "it has left its network namespace"
-    assert place["netns"] == 0
+    location = agent.event("place", node="n1")
+    assert location["why"] == "it has left its network namespace"
+    assert location["netns"] == 0
     links = lambda: os.popen(f"ip -n {network.switch} -br link").read()  # noqa: E731
     assert wait_for(lambda: "v1@" not in links() and "v1 " not in links(), 5), links()
     swept = agent.ask("sweep", eye=True)["reach"]
@@ -492,8 +492,8 @@ def test_temporary_namespace_of_a_starting_process_is_ignored(
         network.pidfiles["n1"].write_text(str(process.pid))
         assert wait_for(lambda: network.ask("n3", "n1", 0.3) is not None)
         agent.listen(0.5)
-        places = {e["netns"] for e in agent.events if e["event"] == "place"}
-        assert places <= {os.stat(f"/proc/{process.pid}/ns/net").st_ino}
+        namespaces = {e["netns"] for e in agent.events if e["event"] == "place"}
+        assert namespaces <= {os.stat(f"/proc/{process.pid}/ns/net").st_ino}
         assert network.reach() == network.everything() - {("n1", "n2"), ("n2", "n1")}
     finally:
         process.kill()

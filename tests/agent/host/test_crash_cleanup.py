@@ -365,16 +365,16 @@ def fill(path: Path) -> None:
             file.write(b"x" * 512)
 
 
-def one_kill(host: Host, victims: Victims, draw: random.Random) -> str:
+def one_kill(host: Host, victims: Victims, rng: random.Random) -> str:
     """Apply a fault, kill an agent process at a random time, and wait for the cleanup."""
     client = host.client()
     victims.attach(client)
     client.ask("renew", lease=60)
-    if not draw.getrandbits(2):
+    if not rng.getrandbits(2):
         client.change(1, bad())
     else:
         client.send("reconcile", generation=1, changes=[{"at": 0.0, "key": "", "state": bad(), "events": []}])
-    if not draw.getrandbits(2):
+    if not rng.getrandbits(2):
         client.send("reconcile", generation=2, changes=[{"at": 0.0, "key": "", "state": {}, "events": []}])
     found = host.processes()
     kinds = {
@@ -386,15 +386,15 @@ def one_kill(host: Host, victims: Victims, draw: random.Random) -> str:
         "everything": ["watcher", "keeper", "daemon", "eye"],
         "relay": [],
     }
-    kind = draw.choice(list(kinds))
-    time.sleep(draw.choice([0.0, draw.uniform(0, 0.004), draw.uniform(0, 0.06)]))
+    kind = rng.choice(list(kinds))
+    time.sleep(rng.choice([0.0, rng.uniform(0, 0.004), rng.uniform(0, 0.06)]))
     kill(*(found[k] for k in kinds[kind] if k in found))
     if kind == "relay":
         client.cut()
     host.processes()
     if kind in ("watcher", "relay"):
         assert host.client().ask("bye") == {"left": []}
-    elif kind.startswith(("both", "everything")) and draw.getrandbits(1):
+    elif kind.startswith(("both", "everything")) and rng.getrandbits(1):
         assert host.client("run-2").ask("bye") == {"left": []}
     elif kind.startswith(("both", "everything")):
         assert host.heal()["left"] == []
@@ -407,9 +407,9 @@ def one_kill(host: Host, victims: Victims, draw: random.Random) -> str:
 
 @pytest.mark.timeout(400)
 def test_killing_agent_processes_at_random_times_leaves_no_fault_behind(host: Host, victims: Victims) -> None:
-    draw = random.Random(SEED)
+    rng = random.Random(SEED)
     for number in range(KILLS):
-        kind = one_kill(host, victims, draw)
+        kind = one_kill(host, victims, rng)
         where = f"kill {number} of seed {SEED}: {kind}"
         assert host.ended(), where
         assert wait_for(lambda: victims.spoilt() == [], 5), f"{where}: {victims.spoilt()}"
@@ -466,7 +466,7 @@ def test_corrupt_undo_records_do_not_block_the_valid_ones(tmp_path: Path) -> Non
 
 
 def test_undo_log_stays_consistent_after_a_kill_during_a_write(tmp_path: Path) -> None:
-    draw = random.Random(SEED)
+    rng = random.Random(SEED)
     for _ in range(30):
         read_fd, write_fd = os.pipe()
         pid = os.fork()
@@ -476,7 +476,7 @@ def test_undo_log_stays_consistent_after_a_kill_during_a_write(tmp_path: Path) -
                 number = undo.record_undo("stopped", filler="x" * 3000)
                 os.write(write_fd, b"%d\n" % number)
         os.close(write_fd)
-        time.sleep(draw.uniform(0.001, 0.02))
+        time.sleep(rng.uniform(0.001, 0.02))
         kill(pid)
         os.waitpid(pid, 0)
         with open(read_fd, "rb") as pipe:

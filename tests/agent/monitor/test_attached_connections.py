@@ -47,12 +47,12 @@ class Peers:
     ``places`` has the namespace and address of each.
     """
 
-    def __init__(self, folder, *places):
+    def __init__(self, folder, *locations):
         self.nodes, self._running = [], []
-        for i, (netns, address) in enumerate(places, 1):
-            other = places[0][1] if i == 2 else ""
-            words = ["ip", "netns", "exec", netns, sys.executable, "-c", PEER, address, other]
-            self._running.append(subprocess.Popen(words))
+        for i, (netns, address) in enumerate(locations, 1):
+            other = locations[0][1] if i == 2 else ""
+            argv = ["ip", "netns", "exec", netns, sys.executable, "-c", PEER, address, other]
+            self._running.append(subprocess.Popen(argv))
             pidfile = folder / f"p{i}.pid"
             pidfile.write_text(str(self._running[-1].pid))  # 'ip' becomes the program
             find = {"find": {"pidfile": str(pidfile)}, "addresses": [address], "ports": {"p2p": 7077}}
@@ -120,8 +120,8 @@ def test_connections_on_an_address_added_after_attach_are_detected(agent):
     with ExternalNetwork(2) as network:
         agent.attach(network)
         for i, name in enumerate(network.names, 1):
-            words = ["addr", "add", f"10.87.0.{i}/24", "dev", "eth0"]
-            subprocess.run(["ip", "-n", network.netns[name], *words], check=True)
+            arguments = ["addr", "add", f"10.87.0.{i}/24", "dev", "eth0"]
+            subprocess.run(["ip", "-n", network.netns[name], *arguments], check=True)
         streams = Streams(network.inside)
         try:
             streams.between("n1", "n2", "10.87.0.2")

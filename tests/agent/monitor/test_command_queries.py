@@ -20,8 +20,8 @@ def lab():
     instance.close()
 
 
-def run(monitor, *words, node="n0", timeout=10.0, **more):
-    gets = [{"key": "it", "node": node, "command": list(words), **more}]
+def run(monitor, *arguments, node="n0", timeout=10.0, **more):
+    gets = [{"key": "it", "node": node, "command": list(arguments), **more}]
     response = monitor.ask("fetch", gets=gets, timeout=timeout)["it"]
     del response["at"]
     return response
@@ -143,8 +143,8 @@ def test_invalid_command_queries_are_rejected(monitor, wrong):
 
 def test_query_command_is_not_counted_as_a_process_of_the_node(monitor):
     """Children that the command starts in a new session are not counted either."""
-    words = ["sh", "-c", "setsid sleep 60 & sleep 60"]
-    number = monitor.send("fetch", gets=[{"key": "it", "node": "n0", "command": words}], timeout=1.0)
+    argv = ["sh", "-c", "setsid sleep 60 & sleep 60"]
+    number = monitor.send("fetch", gets=[{"key": "it", "node": "n0", "command": argv}], timeout=1.0)
     end = time.monotonic() + 0.9
     while time.monotonic() < end:
         assert monitor.ask("processes")["nodes"]["n0"] == "none"

@@ -62,13 +62,13 @@ def test_any_dns_response_counts_as_answered_and_reports_its_outcome(monitor):
 
 
 def test_monitor_answers_dns_probes_itself_if_no_dns_server_is_given(lab, monitor):
-    def ask():
+    def query():
         return monitor.ask("resolve", node="n0", hosts=["api.example", "other.example"], timeout=0.3)
 
     lab.cut((0, 1), (1, 0))
-    assert ask() == {h: {"answered": True, "why": "ok"} for h in ("api.example", "other.example")}
+    assert query() == {h: {"answered": True, "why": "ok"} for h in ("api.example", "other.example")}
     drop_responses_for(lab, 0, b"\3api\7example\0")
-    found = ask()
+    found = query()
     assert found["api.example"] == {"answered": False, "why": "timeout"}
     assert found["other.example"]["answered"]
 
@@ -90,21 +90,21 @@ def drop_responses_for(lab, i, name):
 
 
 def test_missing_or_unreachable_dns_server_is_reported_as_unanswered(lab, monitor):
-    def ask(server):
+    def query(server):
         return monitor.ask("resolve", node="n0", hosts=["good.example"], server=server, timeout=0.3)[
             "good.example"
         ]
 
-    assert ask(f"{address(0)}:53") == {"answered": False, "why": "no DNS server is listening"}
+    assert query(f"{address(0)}:53") == {"answered": False, "why": "no DNS server is listening"}
     until_served(monitor)
     lab.cut((0, 1))
-    assert ask(address(1)) == {"answered": False, "why": "timeout"}
+    assert query(address(1)) == {"answered": False, "why": "timeout"}
     lab.heal((0, 1))
-    assert ask(address(1))["answered"]
+    assert query(address(1))["answered"]
 
 
 def test_invalid_resolve_request_is_rejected_with_a_reason(monitor):
-    for fields, words in (
+    for fields, message in (
         ({"node": "who", "hosts": ["a.example"]}, "'who'"),
         ({"node": "n0", "hosts": []}, "hosts"),
         ({"node": "n0", "hosts": ["a..example"]}, "a..example"),
@@ -112,7 +112,7 @@ def test_invalid_resolve_request_is_rejected_with_a_reason(monitor):
         ({"node": "n0", "hosts": ["a.example"], "server": "dns.example"}, "dns.example"),
         ({"node": "n0"}, "'hosts'"),
     ):
-        assert words in monitor.refused("resolve", **{"server": "127.0.0.1", **fields})["error"]
+        assert message in monitor.refused("resolve", **{"server": "127.0.0.1", **fields})["error"]
 
 
 def test_server_addresses_are_parsed_and_host_names_encoded():

@@ -16,18 +16,18 @@ INTERIM = b"HTTP/1.1 100 Continue\r\n\r\n" + PLAIN
 
 def read(data, cuts=()):
     """Feed the data split at these offsets. Only the last piece may complete the response."""
-    answer = Response()
-    places = [0, *sorted({c % len(data) for c in cuts} - {0}), len(data)]
-    for begin, end in itertools.pairwise(places):
-        assert answer.feed(data[begin:end]) is (end == len(data))
-    return answer
+    response = Response()
+    boundaries = [0, *sorted({c % len(data) for c in cuts} - {0}), len(data)]
+    for begin, end in itertools.pairwise(boundaries):
+        assert response.feed(data[begin:end]) is (end == len(data))
+    return response
 
 
 @pytest.mark.parametrize(("data", "status"), [(PLAIN, 200), (CHUNKED, 201), (INTERIM, 200)])
 @given(cuts=st.lists(st.integers(1, 200), max_size=8))
 def test_response_parses_the_same_however_it_is_fragmented(data, status, cuts):
-    answer = read(data, cuts)
-    assert (answer.status, answer.body, answer.keep_alive) == (status, b"hello", True)
+    response = read(data, cuts)
+    assert (response.status, response.body, response.keep_alive) == (status, b"hello", True)
 
 
 @pytest.mark.parametrize(
@@ -44,17 +44,17 @@ def test_keep_alive_follows_the_http_version_and_connection_header(head, keep):
 
 
 def test_body_without_content_length_ends_at_eof():
-    answer = Response()
-    assert not answer.feed(b"HTTP/1.0 200 OK\r\n\r\nsome")
-    assert not answer.feed(b" text")
-    assert answer.end()
-    assert answer.body == b"some text"
+    response = Response()
+    assert not response.feed(b"HTTP/1.0 200 OK\r\n\r\nsome")
+    assert not response.feed(b" text")
+    assert response.end()
+    assert response.body == b"some text"
 
 
 def test_truncated_response_is_incomplete_at_eof():
-    answer = Response()
-    assert not answer.feed(PLAIN[:-1])
-    assert not answer.end()
+    response = Response()
+    assert not response.feed(PLAIN[:-1])
+    assert not response.end()
 
 
 def test_status_204_has_no_body():

@@ -164,7 +164,7 @@ def test_measurement_fails_when_a_namespace_is_replaced(lab, monitor):
 
 
 @pytest.mark.parametrize(
-    ("fields", "words"),
+    ("fields", "message"),
     [
         ({"pairs": []}, "pairs"),
         ({"pairs": [["n0", "n0"]]}, "n0 twice"),
@@ -175,16 +175,16 @@ def test_measurement_fails_when_a_namespace_is_replaced(lab, monitor):
         ({}, "'pairs'"),
     ],
 )
-def test_invalid_measure_request_is_rejected_with_a_reason(monitor, fields, words):
-    assert words in monitor.refused("measure", **fields)["error"]
+def test_invalid_measure_request_is_rejected_with_a_reason(monitor, fields, message):
+    assert message in monitor.refused("measure", **fields)["error"]
 
 
 def test_probe_header_is_recovered_after_a_bit_flip():
     head = HEAD.pack(b"marked!!", 1, 2, 3.0)
     good = packet(head, 200)
-    for place in range(LEAST):
+    for offset in range(LEAST):
         corrupted = bytearray(good)
-        corrupted[place] ^= 4
+        corrupted[offset] ^= 4
         assert parse_header(bytes(corrupted)) == head
     assert parse_header(b"\0" * 200) is None
     assert parse_header(b"short") is None

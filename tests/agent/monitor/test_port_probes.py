@@ -27,7 +27,7 @@ def lab():
     instance.close()
 
 
-def drop(lab: Lab, protocol: int, place: int, port: int, *, undo: bool = False) -> None:
+def drop(lab: Lab, protocol: int, offset: int, port: int, *, undo: bool = False) -> None:
     """Add an external rule to the switch that drops segments with this port at this header offset."""
 
     def act() -> None:
@@ -36,7 +36,7 @@ def drop(lab: Lab, protocol: int, place: int, port: int, *, undo: bool = False) 
             table.commit([nft.delete_table("others")])
         else:
             head = [nft.load_meta(nft.META_L4PROTO, 8), nft.same(8, bytes([protocol]))]
-            at_port = [nft.load_transport(place, 2, 8), nft.same(8, port.to_bytes(2, "big"))]
+            at_port = [nft.load_transport(offset, 2, 8), nft.same(8, port.to_bytes(2, "big"))]
             rule = nft.rule("others", "forward", *head, *at_port, nft.verdict(nft.DROP))
             table.commit([nft.table("others"), nft.forward_chain("others", "forward"), rule])
         table.close()
@@ -48,7 +48,7 @@ def watch(lab: Lab, monitor: MonitorClient) -> None:
     monitor.ask("nodes", nodes=lab.described(), ports={"n0": {"p2p": 6999}, "n1": {"p2p": P2P}})
     assert monitor.ask("watch", pairs=[["n0", "n1"]], ports=[["n0", "n1", "p2p"]]) == {"pairs": 2}
     came = {(e.get("way"), *e["pair"], e["through"]) for e in heartbeat_events(monitor)}
-    assert came == {(way, "n0", "n1", True) for way in (None, *PROBE_KINDS)}
+    assert came == {(probe_kind, "n0", "n1", True) for probe_kind in (None, *PROBE_KINDS)}
 
 
 def heartbeat_events(monitor: MonitorClient) -> list[dict]:
@@ -56,7 +56,7 @@ def heartbeat_events(monitor: MonitorClient) -> list[dict]:
 
 
 @pytest.mark.parametrize(
-    ("way", "protocol", "place", "port"),
+    ("probe_kind", "protocol", "offset", "port"),
     [
         ("tcp to", TCP, 2, P2P),
         ("tcp from", TCP, 0, 6999),
@@ -64,15 +64,17 @@ def heartbeat_events(monitor: MonitorClient) -> list[dict]:
         ("udp from", UDP, 0, 6999),
     ],
 )
-def test_each_protocol_and_direction_is_probed_independently(lab, monitor, way, protocol, place, port):
+def test_each_protocol_and_direction_is_probed_independently(
+    lab, monitor, probe_kind, protocol, offset, port
+):
     watch(lab, monitor)
-    drop(lab, protocol, place, port)
+    drop(lab, protocol, offset, port)
     assert [(e["event"], e["way"], e["through"]) for e in heartbeat_events(monitor)] == [
-        ("port_beat", way, False)
+        ("port_beat", probe_kind, False)
     ]
-    drop(lab, protocol, place, port, undo=True)
+    drop(lab, protocol, offset, port, undo=True)
     assert [(e["event"], e["way"], e["through"]) for e in heartbeat_events(monitor)] == [
-        ("port_beat", way, True)
+        ("port_beat", probe_kind, True)
     ]
 
 
@@ -84,7 +86,7 @@ def test_cross_host_port_probes_are_reported_by_the_receiving_host(lab):
     for monitor in (here, there):
         monitor.ask("watch", pairs=[], ports=[["n0", "n1", "p2p"]], mark=7)
     assert {(e["way"], e["through"]) for e in heartbeat_events(there) if e["through"]} == {
-        (way, True) for way in PROBE_KINDS
+        (probe_kind, True) for probe_kind in PROBE_KINDS
     }
     drop(lab, TCP, 2, P2P)
     assert [(e["way"], e["through"]) for e in heartbeat_events(there)] == [("tcp to", False)]

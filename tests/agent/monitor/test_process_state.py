@@ -23,8 +23,8 @@ def start() -> Iterator[Callable[..., subprocess.Popen[bytes]]]:
 
     def run(beside: subprocess.Popen[bytes] | None = None, **env: str) -> subprocess.Popen[bytes]:
         enter = ["unshare", "-n"] if beside is None else ["nsenter", f"--net=/proc/{beside.pid}/ns/net"]
-        words = [*enter, "sleep", "100"]
-        started.append(subprocess.Popen(words, start_new_session=True, env={**os.environ, **env}))
+        argv = [*enter, "sleep", "100"]
+        started.append(subprocess.Popen(argv, start_new_session=True, env={**os.environ, **env}))
         until = time.monotonic() + 10
         while started[-1].poll() is None and time.monotonic() < until:
             with open(f"/proc/{started[-1].pid}/comm") as comm:
@@ -107,16 +107,16 @@ def test_state_change_of_a_cached_process_is_detected(start):
 def test_new_process_that_reuses_a_cached_pid_is_reported_with_its_own_start_time(start):
     first = start()
     seen = node(first)
-    with open(f"/proc/{first.pid}/ns/net") as place:
+    with open(f"/proc/{first.pid}/ns/net") as netns_file:
         time.sleep(2.1)
         born = summarize_processes([seen], home())["n1"].start_time()
         first.kill()
         first.wait()
-        words = ["nsenter", f"--net=/proc/self/fd/{place.fileno()}", "sleep", "100"]
+        argv = ["nsenter", f"--net=/proc/self/fd/{netns_file.fileno()}", "sleep", "100"]
         for _ in range(50):
             with open("/proc/sys/kernel/ns_last_pid", "w") as last:
                 last.write(str(first.pid - 1))
-            other = subprocess.Popen(words, start_new_session=True, pass_fds=[place.fileno()])
+            other = subprocess.Popen(argv, start_new_session=True, pass_fds=[netns_file.fileno()])
             try:
                 time.sleep(0.05)
                 now = summarize_processes([seen], home())["n1"]

@@ -298,10 +298,8 @@ def test_samples_report_changes_since_the_previous_sample(lab, monitor):
     start(lab, monitor, 0)
     start(lab, monitor, 1)
     far = lab.inside(0, lambda: socket.create_server(("", 4000)))
-    questions = [
-        {"node": f"n{i}", "port": PORT, "path": p} for i, p in enumerate(["/same", "/count", "/same"])
-    ]
-    monitor.ask("observe", every=0.15, fetch=questions, sockets=True, sweep=True)
+    queries = [{"node": f"n{i}", "port": PORT, "path": p} for i, p in enumerate(["/same", "/count", "/same"])]
+    monitor.ask("observe", every=0.15, fetch=queries, sockets=True, sweep=True)
     first = monitor.event("sample")
     assert first["answers"] == {"n0": True, "n1": True, "n2": "refused"}
     assert set(first["bodies"]) == {"n0", "n1"}
@@ -332,8 +330,8 @@ def test_samples_report_changes_since_the_previous_sample(lab, monitor):
 def test_paused_node_does_not_delay_samples_and_reappears_when_resumed(lab, monitor):
     pid = start(lab, monitor, 0)
     start(lab, monitor, 1)
-    questions = [{"node": n, "port": PORT, "path": "/count"} for n in ("n0", "n1")]
-    monitor.ask("observe", every=0.1, fetch=questions, timeout=0.35)
+    queries = [{"node": n, "port": PORT, "path": "/count"} for n in ("n0", "n1")]
+    monitor.ask("observe", every=0.1, fetch=queries, timeout=0.35)
     assert monitor.event("sample")["answers"] == {"n0": True, "n1": True}
     lab.kill(pid, signal.SIGSTOP)
     undecided = monitor.event("sample", lambda s: "n0" not in s["answers"])
@@ -348,11 +346,11 @@ def test_paused_node_does_not_delay_samples_and_reappears_when_resumed(lab, moni
 
 def test_slow_reader_gets_the_latest_samples_instead_of_a_backlog(lab, monitor):
     start(lab, monitor, 0)
-    questions = [
+    queries = [
         {"node": "n0", "port": PORT, "path": "/large"},
         {"node": "n0", "port": PORT, "path": "/count", "key": "c"},
     ]
-    monitor.ask("observe", every=0.05, fetch=questions)
+    monitor.ask("observe", every=0.05, fetch=queries)
     time.sleep(1)
     counts = [
         int(s["bodies"]["c"]) for s in monitor.listen(0.5) if s["event"] == "sample" and "c" in s["bodies"]

@@ -215,7 +215,7 @@ def test_heartbeat_port_already_in_use_is_named_in_the_error(lab, monitor):
 
 
 @pytest.mark.parametrize(
-    ("request_", "kind", "words"),
+    ("request_", "kind", "message"),
     [
         ({"do": "watch", "pairs": [["n0", "who"]]}, "missing", "'who'"),
         ({"do": "watch", "pairs": [["n0", "n0"]]}, "refused", "n0 twice"),
@@ -230,10 +230,10 @@ def test_heartbeat_port_already_in_use_is_named_in_the_error(lab, monitor):
         ({"do": "nodes", "nodes": [{"name": "x", "address": "1.2.3.4", "ns": "/no"}]}, "missing", "/no"),
     ],
 )
-def test_invalid_request_is_rejected_with_an_error_kind_and_a_message(monitor, request_, kind, words):
+def test_invalid_request_is_rejected_with_an_error_kind_and_a_message(monitor, request_, kind, message):
     error = monitor.refused(**request_)
     assert error["kind"] == kind
-    assert words in error["error"]
+    assert message in error["error"]
 
 
 def test_socket_graph_matches_the_open_connections_and_listeners(lab, monitor):
@@ -487,11 +487,11 @@ def test_established_streams_stall_during_a_cut_and_resume_after_it(lab, monitor
 
 def test_tcp_probe_distinguishes_open_refused_and_timeout(lab, monitor):
     listening = lab.inside(1, lambda: socket.create_server(("", 4000)))
-    ask = {"node": "n0", "to": "n1", "kind": "tcp"}
-    assert monitor.ask("probe", port=4000, **ask) == {"open": True, "why": None}
-    assert monitor.ask("probe", port=4001, **ask) == {"open": False, "why": "refused"}
+    request = {"node": "n0", "to": "n1", "kind": "tcp"}
+    assert monitor.ask("probe", port=4000, **request) == {"open": True, "why": None}
+    assert monitor.ask("probe", port=4001, **request) == {"open": False, "why": "refused"}
     lab.cut((1, 0))
-    assert monitor.ask("probe", port=4000, timeout=0.2, **ask) == {"open": False, "why": "timeout"}
+    assert monitor.ask("probe", port=4000, timeout=0.2, **request) == {"open": False, "why": "timeout"}
     listening.close()
 
 

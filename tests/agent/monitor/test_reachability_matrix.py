@@ -22,8 +22,8 @@ def matrices(draw):
     cut = draw(st.sets(st.tuples(st.integers(0, 3), st.integers(0, 3))))
     pairs = {(a, b) for a in range(n) for b in range(n) if a != b and (label[a], label[b]) in cut}
     if n > 1:
-        place = st.integers(0, n - 1)
-        pairs ^= draw(st.sets(st.tuples(place, place).filter(lambda p: p[0] != p[1]), max_size=4))
+        indices = st.integers(0, n - 1)
+        pairs ^= draw(st.sets(st.tuples(indices, indices).filter(lambda p: p[0] != p[1]), max_size=4))
     return n, pairs
 
 

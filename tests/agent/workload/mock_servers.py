@@ -171,10 +171,10 @@ def begin(
     monitor: MonitorClient, *streams: dict[str, Any], rate: float = 100.0, timeout: float = 2.0, **more: Any
 ) -> float:
     """Start a workload with this total rate per second. Return when the first request is due."""
-    asked = [{"stream": i, "phase": i / rate, "port": PORT, **one} for i, one in enumerate(streams)]
+    stream_specs = [{"stream": i, "phase": i / rate, "port": PORT, **one} for i, one in enumerate(streams)]
     at = time.monotonic() + 0.05
-    order = {"prefix": PREFIX, "seed": 7, "at": at, "timeout": timeout, "streams": asked, **more}
-    monitor.ask("load", load="it", every=max(1, len(asked)) / rate, **order)
+    order = {"prefix": PREFIX, "seed": 7, "at": at, "timeout": timeout, "streams": stream_specs, **more}
+    monitor.ask("load", load="it", every=max(1, len(stream_specs)) / rate, **order)
     return at
 
 

@@ -33,8 +33,8 @@ def rpc(code):
     return {"path": "/say", "post": {"jsonrpc": "2.0", "error": {"code": code, "message": "no"}}, "rpc": True}
 
 
-def ok(place, op, value):
-    return {"place": place, "op": op, "value": value}
+def ok(json_path, op, value):
+    return {"place": json_path, "op": op, "value": value}
 
 
 @pytest.mark.parametrize(
@@ -83,8 +83,8 @@ def test_acknowledged_writes_are_found_by_key(lab, monitor):
     assert recorded.sent["n0"] > 30
     assert len(recorded.acked["n0"]) == recorded.sent["n0"]
     of = {"0": f"0-{recorded.sent['n0'] - 1}", "1": "0"}
-    ask = {"port": PORT, "path": "/get/$key", "ok": ok(["count"], "==", 1)}
-    readers = [{"node": n, **ask} for n in ("n0", "n1", "n2")]
+    query = {"port": PORT, "path": "/get/$key", "ok": ok(["count"], "==", 1)}
+    readers = [{"node": n, **query} for n in ("n0", "n1", "n2")]
     read_back = monitor.ask("seek", load="it", of=of, within=0.5, streams=readers)
     assert read_back == {"nodes": {"n0": True, "n1": True, "n2": "refused"}}
     assert WorkloadEvents(monitor.events).sent == recorded.sent, "nothing more was sent"
@@ -96,8 +96,8 @@ def test_read_back_retries_until_late_writes_appear(lab, monitor):
     """A server error is reported as an error, not as a missing key."""
     start(lab, monitor, 0)
     begin(monitor)
-    ask = {"node": "n0", "port": PORT, "path": "/get/$key", "ok": ok(["count"], "==", 1)}
-    number = monitor.send("seek", load="it", of={"3": "7-8"}, within=10, streams=[ask])
+    query = {"node": "n0", "port": PORT, "path": "/get/$key", "ok": ok(["count"], "==", 1)}
+    number = monitor.send("seek", load="it", of={"3": "7-8"}, within=10, streams=[query])
     time.sleep(0.3)
     put = {"key": "it", "node": "n0", "port": PORT}
     for i in (7, 8):
@@ -174,9 +174,9 @@ def test_requests_are_refused_while_a_node_is_down_and_acked_after_its_restart(l
     refused = recorded.refused["n0"]
     assert set(refused.values()) == {"refused"}
     assert min(recorded.acked["n0"]) < min(refused) < max(refused) < max(recorded.acked["n0"])
-    under_way = recorded.unknown["n0"]
-    assert set(under_way.values()) <= {"reset"}
-    assert all(n < min(refused) for n in under_way)
+    in_flight = recorded.unknown["n0"]
+    assert set(in_flight.values()) <= {"reset"}
+    assert all(n < min(refused) for n in in_flight)
 
 
 def test_no_request_is_lost_if_the_server_closes_after_each_response(lab, monitor):

@@ -19,8 +19,8 @@ def key(stream, number):
     return (stream_prefix(PREFIX, stream) + b"%09d" % number).decode()
 
 
-def keys_in(answer, coded=None):
-    return sorted(key for key, _ in KeyFinder(PREFIX, coded).transactions(answer.encode()))
+def keys_in(response, coded=None):
+    return sorted(key for key, _ in KeyFinder(PREFIX, coded).transactions(response.encode()))
 
 
 def test_keys_are_found_in_plain_text_and_base64():
@@ -112,6 +112,6 @@ def test_range_of_keys_counts_as_found_only_if_every_key_in_it_was_found(numbers
     finds = FoundKeys("n0")
     for number in numbers:
         finds.record_found((1, number))
-    asked = range(first, first + length)
-    assert finds.has({1: [asked]}) == (set(asked) <= numbers)
-    assert finds.has({2: [asked]}) == (not length)
+    requested = range(first, first + length)
+    assert finds.has({1: [requested]}) == (set(requested) <= numbers)
+    assert finds.has({2: [requested]}) == (not length)

@@ -59,10 +59,10 @@ def test_a_lookup_distinguishes_a_missing_key_a_wrong_value_and_a_failed_request
 def lookup_of(respond):
     """Return a lookup that ``respond(node, key)`` answers at once."""
 
-    def way(described, done, finding):
+    def create_transport(described, done, finding):
         return SimpleNamespace(ask=lambda key, text, until: done(key, 0.0, respond(described["node"], key)))
 
-    return Lookup("find", SimpleNamespace(create=way))
+    return Lookup("find", SimpleNamespace(create=create_transport))
 
 
 @pytest.mark.parametrize(

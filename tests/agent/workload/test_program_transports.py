@@ -49,8 +49,8 @@ def program(*lines):
 def test_workload_request_sent_by_a_command_is_classified_by_the_exit_status_of_the_command(
     lab, monitor, script, kind, why
 ):
-    words = ["/no/such"] if script is None else ["sh", "-c", script]
-    begin(monitor, {"node": "n0", "command": words}, rate=20, timeout=0.7)
+    argv = ["/no/such"] if script is None else ["sh", "-c", script]
+    begin(monitor, {"node": "n0", "command": argv}, rate=20, timeout=0.7)
     time.sleep(0.3)
     recorded = end(monitor)
     got = getattr(recorded, kind)["n0"]
@@ -114,9 +114,9 @@ def test_client_that_exits_is_restarted(lab, monitor):
     assert max(recorded.acked["n0"]) > 40
 
 
-@pytest.mark.parametrize("words", [["/no/such"], ["sh", "-c", "exec <&-; sleep 60"]])
-def test_requests_count_as_refused_if_the_client_is_missing_or_closes_stdin(lab, monitor, words):
-    begin(monitor, {"node": "n0", "program": words}, rate=20, timeout=0.3)
+@pytest.mark.parametrize("argv", [["/no/such"], ["sh", "-c", "exec <&-; sleep 60"]])
+def test_requests_count_as_refused_if_the_client_is_missing_or_closes_stdin(lab, monitor, argv):
+    begin(monitor, {"node": "n0", "program": argv}, rate=20, timeout=0.3)
     time.sleep(0.6)
     recorded = end(monitor)
     assert len(recorded.refused["n0"]) + len(recorded.unknown["n0"]) == recorded.sent["n0"] > 0

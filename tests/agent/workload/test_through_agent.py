@@ -30,8 +30,8 @@ def test_http_and_program_workloads_reach_the_nodes_of_an_agent(anyones):
     by_http = {"port": PORT, "path": "/", "post": "$key"}
     by_program = {"program": ["sh", "-c", "while read -r do key rest; do echo $key ok; done"]}
     streams = [
-        {"node": name, "stream": i, "phase": 0, **ask}
-        for i, (name, ask) in enumerate((("a", by_http), ("b", by_program)))
+        {"node": name, "stream": i, "phase": 0, **request}
+        for i, (name, request) in enumerate((("a", by_http), ("b", by_program)))
     ]
     how = {"prefix": PREFIX, "every": 0.02, "timeout": 5}
     anyones.ask("load", eye=True, load="it", at=time.monotonic(), streams=streams, **how)

@@ -46,8 +46,8 @@ def test_the_pytest_plugin_neither_imports_the_runner_nor_collects_scenarios_by_
     for name, text in files.items():
         (tmp_path / name).write_text(text)
 
-    def run(*words):
-        command = [sys.executable, "-m", "pytest", "-q", "-p", "seatrial.pytest_plugin", *words]
+    def run(*arguments):
+        command = [sys.executable, "-m", "pytest", "-q", "-p", "seatrial.pytest_plugin", *arguments]
         env = {**os.environ, "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1", "PYTEST_ADDOPTS": ""}
         return subprocess.check_output(command, cwd=tmp_path, env=env, text=True)
 

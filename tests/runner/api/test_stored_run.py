@@ -29,8 +29,8 @@ def run(tmp_path):
     return seatrial.open_run(tmp_path)
 
 
-def command(run, *words):
-    return CliRunner().invoke(app_with_commands(["facts"]), ["facts", str(run.folder), *words])
+def command(run, *arguments):
+    return CliRunner().invoke(app_with_commands(["facts"]), ["facts", str(run.folder), *arguments])
 
 
 def test_fact_table_carries_values_forward_except_while_a_node_is_unresponsive(run):
@@ -95,4 +95,4 @@ def test_untrusted_facts_are_escaped_in_terminal_and_csv_output_and_preserved_in
 
 
 def test_facts_command_exits_with_2_for_an_unknown_fact_or_two_output_formats(run):
-    assert [command(run, *words).exit_code for words in (["hieght"], ["--csv", "--json"])] == [2, 2]
+    assert [command(run, *arguments).exit_code for arguments in (["hieght"], ["--csv", "--json"])] == [2, 2]

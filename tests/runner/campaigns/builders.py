@@ -24,7 +24,7 @@ def _pair(series):
 
 def results(name, outcomes, *, undisturbed=False, recovered=(), first=1, **more):
     """Results of a series: ``+`` held, ``-`` violated, ``?`` inconclusive."""
-    words = {"+": "held", "-": "violated", "?": "inconclusive"}
+    verdicts = {"+": "held", "-": "violated", "?": "inconclusive"}
     out = []
     for number, mark in enumerate(outcomes, first):
         found = {"after split": Recovery(recovered[number - first], 15.0)} if recovered else {}
@@ -32,7 +32,7 @@ def results(name, outcomes, *, undisturbed=False, recovered=(), first=1, **more)
             Result(
                 GateTrial(name, number, undisturbed),
                 f"run-{number}",
-                words[mark],
+                verdicts[mark],
                 reasons=(f"because {mark}",),
                 recoveries=found,
                 sampled_s=0.5,

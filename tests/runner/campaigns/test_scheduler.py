@@ -61,10 +61,10 @@ def run(tmp_path, monkeypatch):
     monkeypatch.setattr(trial_processes, "child_command", lambda module: [sys.executable, "-c", code])
     monkeypatch.setattr(trial_pool, "LOCK_EXPIRY_S", HELD_S)
 
-    def call(asked, outcomes, **how):
+    def call(gate_spec, outcomes, **how):
         (tmp_path / "outcomes").write_text(json.dumps(outcomes))
-        folder = how.pop("folder", None) or GateFolder.create(tmp_path, asked)
-        scheduler = CampaignScheduler(asked, folder, parallel=how.pop("parallel", 1), **how)
+        folder = how.pop("folder", None) or GateFolder.create(tmp_path, gate_spec)
+        scheduler = CampaignScheduler(gate_spec, folder, parallel=how.pop("parallel", 1), **how)
         decision = scheduler.run()
         log = folder.path / "log"
         return decision, scheduler, log.read_text().splitlines() if log.exists() else []
@@ -125,8 +125,8 @@ def test_gate_stops_if_the_network_stays_unhealthy(run):
 
 def test_existing_network_is_reset_before_every_trial_except_the_first(run, tmp_path):
     (tmp_path / "reset").touch()
-    words = (sys.executable, "-c", "open('reset', 'a').write('x')")
-    definition = gate(running("a", 3), reset=Reset(words), folder=str(tmp_path))
+    argv = (sys.executable, "-c", "open('reset', 'a').write('x')")
+    definition = gate(running("a", 3), reset=Reset(argv), folder=str(tmp_path))
     assert run(definition, {"a": ["held"]})[0].answer == "launch"
     assert (tmp_path / "reset").read_text() == "xx"
 
@@ -163,8 +163,8 @@ def test_gate_fails_if_the_network_does_not_start_after_a_reset(run, failure):
 
 def test_network_used_by_an_earlier_trial_is_reset_when_the_gate_resumes(run, tmp_path):
     (tmp_path / "reset").touch()
-    words = (sys.executable, "-c", "open('reset', 'a').write('x')")
-    definition = gate(running("a", 2), reset=Reset(words), folder=str(tmp_path))
+    argv = (sys.executable, "-c", "open('reset', 'a').write('x')")
+    definition = gate(running("a", 2), reset=Reset(argv), folder=str(tmp_path))
     _, scheduler, _ = run(
         definition, {"a": ["held"]}, on_trial=lambda result: os.kill(os.getpid(), signal.SIGINT)
     )

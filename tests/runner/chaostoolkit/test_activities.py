@@ -33,10 +33,10 @@ def test_activities_run_concurrently(opened):
     since = time.monotonic()
     slow = [opened.ask("run", activity=sample_activity("wait", seconds=1), within_s=9) for _ in range(5)]
     quick = opened.ask("run", activity=sample_activity("answer"), within_s=9)
-    answers = [opened.hear() for _ in range(6)]
-    assert answers[0]["id"] == quick
-    assert {a["id"] for a in answers[1:]} == set(slow)
-    assert max(a["from"] for a in answers) < min(a["to"] for a in answers[1:]), "one waited for another"
+    responses = [opened.hear() for _ in range(6)]
+    assert responses[0]["id"] == quick
+    assert {a["id"] for a in responses[1:]} == set(slow)
+    assert max(a["from"] for a in responses) < min(a["to"] for a in responses[1:]), "one waited for another"
     assert time.monotonic() - since < 5
 
 
@@ -65,7 +65,7 @@ def test_failed_activity_reports_its_reason_and_the_next_one_runs(opened, activi
 
 
 @pytest.mark.parametrize(
-    ("kind", "words", "status", "why"),
+    ("kind", "arguments", "status", "why"),
     [
         ("action", ["-c", "exit 0"], "succeeded", ""),
         ("action", ["-c", "echo no such worker >&2; exit 3"], "failed", "status 3: no such worker"),
@@ -75,12 +75,12 @@ def test_failed_activity_reports_its_reason_and_the_next_one_runs(opened, activi
         ("probe", ["-c", "/etc/passwd; exit 126"], "failed", "ermission denied"),
     ],
 )
-def test_action_fails_if_its_process_exits_with_an_error(opened, kind, words, status, why):
-    provider = {"type": "process", "path": "sh", "arguments": words}
+def test_action_fails_if_its_process_exits_with_an_error(opened, kind, arguments, status, why):
+    provider = {"type": "process", "path": "sh", "arguments": arguments}
     done = opened.run({"name": "x", "type": kind, "provider": provider})
     assert done["status"] == status
     assert done["why"].endswith(why)
-    assert done["output"]["status"] == int(words[1].split()[-1]), "the status is still reported"
+    assert done["output"]["status"] == int(arguments[1].split()[-1]), "the status is still reported"
 
 
 def test_activity_that_resists_termination_is_killed_with_its_children_on_timeout(opened, tmp_path):
@@ -181,10 +181,10 @@ def test_tolerance_is_checked_against_the_output_of_each_run(opened):
     probe = {**sample_activity("answer", type="probe", value=5), "tolerance": [1, 5]}
     assert opened.run(probe)["met"] is True
     assert opened.run({**probe, "tolerance": [6, 9]})["met"] is False
-    asked = {"type": "probe", "name": "t", "provider": sample_activity("answer", x=0)["provider"]}
-    asked["provider"]["arguments"] = {}
+    tolerance = {"type": "probe", "name": "t", "provider": sample_activity("answer", x=0)["provider"]}
+    tolerance["provider"]["arguments"] = {}
     for value, met in ((0, False), (1, True)):
-        probe = {**sample_activity("answer", type="probe", value=value), "tolerance": asked}
+        probe = {**sample_activity("answer", type="probe", value=value), "tolerance": tolerance}
         assert opened.run(probe)["met"] is met
     failed = opened.run({**sample_activity("answer", type="probe"), "tolerance": [1, 5]})
     assert failed["met"] is None
@@ -248,7 +248,7 @@ def test_secrets_are_redacted_in_responses_and_the_log(program):
     worker = program()
     probe = {"type": "probe", "name": "p", "provider": sample_activity("show", text="${key}")["provider"]}
     assert worker.open(secrets={"door": {"key": secret, "pin": 90210}}, configuration={"p": probe}) == ""
-    answers = [
+    responses = [
         worker.run(sample_activity("show", text="${key}")),
         worker.run(sample_activity("fail", text="it was ${key}")),
         worker.run(sample_activity("answer", value={"${key}": ["${key}", 90210]})),
@@ -263,7 +263,7 @@ def test_secrets_are_redacted_in_responses_and_the_log(program):
         ),
     ]
     assert worker.end() == 0
-    for text in (str(answers), worker.log):
+    for text in (str(responses), worker.log):
         assert "***" in text
         assert "sesame" not in text
         assert "90210" not in text
@@ -274,8 +274,8 @@ def test_truncation_does_not_leak_part_of_a_secret(program):
     worker = program()
     secret = "correct-horse-battery-staple"
     assert worker.open(secrets={"door": {"key": secret}}) == ""
-    words = ["-c", 'printf "%s%0185d" "$0" 0 >&2; exit 3', "${key}"]
-    shell = {"type": "process", "path": "sh", "arguments": words}
+    arguments = ["-c", 'printf "%s%0185d" "$0" 0 >&2; exit 3', "${key}"]
+    shell = {"type": "process", "path": "sh", "arguments": arguments}
     done = worker.run({"name": "half", "type": "action", "provider": shell})
     assert done["why"].endswith("***" + 185 * "0")
     for before in range(440, 500, 10):
@@ -414,11 +414,11 @@ def test_activities_run_at_low_cpu_priority(opened):
     """With autogroup scheduling, a nice value counts only within its session, so the autogroup is reniced
     too.
     """
-    words = "cut -d' ' -f19 /proc/self/stat; cat /proc/self/autogroup 2>/dev/null || echo nice 10"
+    script = "cut -d' ' -f19 /proc/self/stat; cat /proc/self/autogroup 2>/dev/null || echo nice 10"
     shown = {
         "name": "n",
         "type": "action",
-        "provider": {"type": "process", "path": "sh", "arguments": ["-c", words]},
+        "provider": {"type": "process", "path": "sh", "arguments": ["-c", script]},
     }
     own, session = opened.run(shown)["output"]["stdout"].splitlines()
     assert own == "10"

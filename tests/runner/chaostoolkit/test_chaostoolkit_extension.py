@@ -17,9 +17,9 @@ CHAOS = Path(sys.executable).with_name("chaos")
 TOLERANCE = {"type": "regex", "target": "verdict", "pattern": "^(held|not due)$"}
 
 
-def chaos(folder, *words):
+def chaos(folder, *arguments):
     done = subprocess.run(
-        [CHAOS, *words], cwd=folder, text=True, capture_output=True, timeout=60, check=False
+        [CHAOS, *arguments], cwd=folder, text=True, capture_output=True, timeout=60, check=False
     )
     return done.returncode, done.stdout + done.stderr
 

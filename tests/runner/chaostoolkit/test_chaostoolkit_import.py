@@ -155,10 +155,10 @@ def test_malformed_experiment_gives_a_one_line_error(file, text, message):
     assert "\n" not in str(error.value)
 
 
-def all_paths(data, way=()):
+def all_paths(data, path=()):
     """Yield the path of every value in a document."""
     items = data.items() if isinstance(data, dict) else enumerate(data) if isinstance(data, list) else ()
-    return [w for key, value in items for w in [(*way, key), *all_paths(value, (*way, key))]]
+    return [w for key, value in items for w in [(*path, key), *all_paths(value, (*path, key))]]
 
 
 ODD = [
@@ -182,14 +182,14 @@ ODD = [
 
 @pytest.mark.parametrize("seed", range(8))
 def test_mutated_experiment_imports_or_fails_with_a_one_line_error(seed):
-    draw = Random(seed)
+    rng = Random(seed)
     refused = []
     for _ in range(50):
-        experiment = read(draw.choice(EXPERIMENTS))
-        for _ in range(draw.randint(1, 3)):
-            *way, last = draw.choice(all_paths(experiment))
-            inner = reduce(getitem, way, experiment)
-            inner[last] = deepcopy(draw.choice(ODD))
+        experiment = read(rng.choice(EXPERIMENTS))
+        for _ in range(rng.randint(1, 3)):
+            *path, last = rng.choice(all_paths(experiment))
+            inner = reduce(getitem, path, experiment)
+            inner[last] = deepcopy(rng.choice(ODD))
         try:
             import_(parse(json.dumps(experiment).encode(), "x.json"))  # it checks itself that the text loads
         except ExperimentError as error:

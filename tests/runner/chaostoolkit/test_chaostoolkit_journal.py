@@ -66,10 +66,10 @@ def fault(name, kind, start, end, **more):
     return {"name": name, "kind": kind, "intervals": [interval], "reason": "", **fields, **more}
 
 
-def verdict(word="held", code=0, after="held"):
+def verdict(verdict_name="held", code=0, after="held"):
     rows = [("before faults", "before", "faults", "held"), ("after split", "after", "split", after)]
     return {
-        "verdict": word,
+        "verdict": verdict_name,
         "exit_code": code,
         "expectations": [
             {"name": n, "phase": p, "of": of, "verdict": v, "reason": "because", "recovery_s": None}
@@ -131,7 +131,7 @@ def test_journal_keys_and_types_match_those_of_chaos_run(scenario, theirs):
 
 
 @pytest.mark.parametrize(
-    ("word", "code", "why", "status", "deviated"),
+    ("verdict_name", "code", "why", "status", "deviated"),
     [
         ("held", 0, "plan", "completed", False),
         ("violated", 1, "plan", "completed", True),
@@ -144,9 +144,9 @@ def test_journal_keys_and_types_match_those_of_chaos_run(scenario, theirs):
     ],
 )
 def test_verdict_determines_the_status_and_deviated_fields_of_the_journal(
-    scenario, word, code, why, status, deviated
+    scenario, verdict_name, code, why, status, deviated
 ):
-    result = journal(scenario, events(why), verdict(word, code))
+    result = journal(scenario, events(why), verdict(verdict_name, code))
     assert (result["status"], result["deviated"]) == (status, deviated)
 
 

@@ -24,7 +24,7 @@ def test_unreachable_alert_targets_do_not_change_the_verdict(call, engine, close
         monkeypatch.setenv(f"SEATRIAL_{kind.upper()}_URL", f"{closed_address}/a-secret")
     engine.runs = [("violated", 1)]
     targets = [*KINDS, f"pagerduty:{closed_address}", f"alertmanager:{closed_address},testnet=alpha"]
-    done = call("run", "good.yaml", "--json", *(word for t in targets for word in ("--export", t)))
+    done = call("run", "good.yaml", "--json", *(argument for t in targets for argument in ("--export", t)))
     assert done.exit_code == 1
     assert json.loads(done.stdout)["verdict"] == "violated"
     for target in targets[:-1]:  # Alertmanager is asked for nothing, as no fault came

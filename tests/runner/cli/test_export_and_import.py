@@ -42,16 +42,16 @@ def test_import_reports_the_unsupported_parts_of_an_experiment_on_stderr(call, f
 
 
 def test_import_notes_behaviour_that_differs_from_chaos_toolkit(call, folder):
-    asks = {"type": "probe", "name": "api", "provider": {"type": "http", "url": "http://x"}}
-    hypothesis = {"title": "x", "probes": [{**asks, "tolerance": 200}]}
-    both = {"title": "x", "steady-state-hypothesis": hypothesis, "method": [asks]}
+    probe = {"type": "probe", "name": "api", "provider": {"type": "http", "url": "http://x"}}
+    hypothesis = {"title": "x", "probes": [{**probe, "tolerance": 200}]}
+    both = {"title": "x", "steady-state-hypothesis": hypothesis, "method": [probe]}
     differences = ("within 10s", "'deviated'", "only logs the failure")
-    for experiment, words in ((both, differences), (EXPERIMENT, ())):
+    for experiment, fragments in ((both, differences), (EXPERIMENT, ())):
         (folder / "asks.json").write_text(json.dumps(experiment))
         done = call("import", "asks.json")
         notes = [line for line in done.stderr.splitlines() if line.startswith("note: ")]
-        assert len(notes) == len(words)
-        assert all(word in note for word, note in zip(words, notes, strict=True))
+        assert len(notes) == len(fragments)
+        assert all(fragment in note for fragment, note in zip(fragments, notes, strict=True))
         assert all(f"# Note: {note[6:]}"[:80] in done.stdout for note in notes)
         imported = json.loads(call("import", "asks.json", "--json").stdout)
         assert [f"note: {n}" for n in imported.get("notes", [])] == notes

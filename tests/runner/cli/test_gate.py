@@ -26,14 +26,14 @@ def run_gate(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("DOCKER_HOST", f"unix://{tmp_path}/nobody")
 
-    def call(*words, more="", driver=LOCAL):
+    def call(*arguments, more="", driver=LOCAL):
         (tmp_path / "crash.yaml").write_text(SCENARIO.replace("DRIVER", driver))
         (tmp_path / "gate.yaml").write_text(
             f"seatrial: 1\ngate: x\nscenarios: [{{file: crash.yaml}}]\n{more}"
         )
         capsys.readouterr()
         with pytest.raises(SystemExit) as ended:
-            main(["gate", "--json", *(words or ["gate.yaml"])])
+            main(["gate", "--json", *(arguments or ["gate.yaml"])])
         found = capsys.readouterr()
         return ended.value.code, json.loads(found.out), found.err
 

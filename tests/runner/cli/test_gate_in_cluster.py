@@ -128,10 +128,10 @@ def run(tmp_path, monkeypatch):
         definition = gate(*((name, times) for name, times in series))
         files = tuple(replace(s, file=str(tmp_path / f"{s.name}.yaml")) for s in definition.series)
         definition = replace(definition, series=files)
-        place = pod_pool.PodSettings(None, "seatrial", "an-image", count, privileged=True)
+        settings = pod_pool.PodSettings(None, "seatrial", "an-image", count, privileged=True)
         folder = GateFolder.create(tmp_path, definition)
         scheduler = CampaignScheduler(
-            definition, folder, parallel=count, trials=lambda: pod_pool.PodPool(place, heard), **how
+            definition, folder, parallel=count, trials=lambda: pod_pool.PodPool(settings, heard), **how
         )
         decision = scheduler.run()
         left = [thread for thread in threading.enumerate() if thread.name.startswith("pod ")]

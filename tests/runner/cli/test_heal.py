@@ -127,9 +127,9 @@ def test_heal_of_one_run_ignores_the_undo_records_of_a_later_run_on_the_same_net
         assert bool(state_directories.heal(state, folder / "runs" / name).left) == bool(code)
 
 
-@pytest.mark.parametrize("words", [["missing"], [".", "--network", "net.yaml"]])
-def test_heal_of_one_run_refuses_bad_input(call, agent, words):
-    assert call("heal", *words).exit_code == 2
+@pytest.mark.parametrize("arguments", [["missing"], [".", "--network", "net.yaml"]])
+def test_heal_of_one_run_refuses_bad_input(call, agent, arguments):
+    assert call("heal", *arguments).exit_code == 2
 
 
 def stat_of(pid):

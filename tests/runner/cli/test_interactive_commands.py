@@ -25,9 +25,9 @@ def live(folder):
     def put(event):
         message = event["message"]
         requests.append(message)
-        threading.Thread(target=answer, args=(message, event["reply"])).start()
+        threading.Thread(target=respond, args=(message, event["reply"])).start()
 
-    def answer(message, reply):
+    def respond(message, reply):
         if message["do"] == "exec" and message["node"] == "n9":
             reply({"error": "there is no node 'n9'"})
         elif message["do"] == "exec":
@@ -91,7 +91,7 @@ def test_inject_sends_the_step_and_prints_its_targets(call, live):
 
 
 @pytest.mark.parametrize(
-    "words",
+    "arguments",
     [
         ["kill={of: n1}", "for=5s", "--seed", "7"],
         ["--json", "{for: 10s, clock: {of: n2, offset: +30s}}", "--seed=7"],
@@ -99,21 +99,21 @@ def test_inject_sends_the_step_and_prints_its_targets(call, live):
         ["--run=runs/20261124-100000-pair", "when=height >= 5", "kill=n1"],
     ],
 )
-def test_inject_fast_path_sends_the_same_request_as_the_full_cli(call, live, capsys, words):
-    assert control_client.try_fast_inject(["inject", *words]) == 0
-    assert call("inject", *words).stdout == capsys.readouterr().out
+def test_inject_fast_path_sends_the_same_request_as_the_full_cli(call, live, capsys, arguments):
+    assert control_client.try_fast_inject(["inject", *arguments]) == 0
+    assert call("inject", *arguments).stdout == capsys.readouterr().out
     assert live[0] == live[1]
 
 
 @pytest.mark.parametrize(
-    "words",
+    "arguments",
     [
         *(["--help"], ["kill=n1", "-h"], ["kill=n1", "--", "for=1s"], ["kill=n1", "--seed"], []),
         *(["kill=n1", "--seed", "x"], ["kill=n1", "kill=n2"], ["kill"], ["=n1"], ["kill=n1", "--run", ""]),
     ],
 )
-def test_inject_fast_path_defers_unusual_arguments_to_the_full_cli(live, words):
-    assert control_client.try_fast_inject(["inject", *words]) is None
+def test_inject_fast_path_defers_unusual_arguments_to_the_full_cli(live, arguments):
+    assert control_client.try_fast_inject(["inject", *arguments]) is None
     assert live == []
 
 
@@ -130,9 +130,9 @@ def test_inject_imports_no_heavy_modules(folder, live):
     assert done.stdout == "injected injected-1: n1–n3\n\n", done.stderr
 
 
-@pytest.mark.parametrize("words", [["partition"], ["a: [", "b"], ["=x"]])
-def test_inject_with_a_malformed_step_exits_with_2(call, live, words):
-    done = call("inject", *words)
+@pytest.mark.parametrize("arguments", [["partition"], ["a: [", "b"], ["=x"]])
+def test_inject_with_a_malformed_step_exits_with_2(call, live, arguments):
+    done = call("inject", *arguments)
     assert done.exit_code == 2
     assert live == []
 

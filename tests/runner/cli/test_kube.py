@@ -15,10 +15,10 @@ from tests.runner.cli.valid_scenario import GOOD
 def test_rbac_command_prints_one_role_per_namespace_without_wildcards(call):
     done = call("kube", "plan-rights", "--namespace", "one", "--namespace", "two", "--agents", "chaos")
     manifests = list(yaml.safe_load_all(done.stdout))
-    places = [(o["kind"], o["metadata"].get("namespace", o["metadata"]["name"])) for o in manifests]
-    roles = [where for kind, where in places if kind == "Role"]
+    locations = [(o["kind"], o["metadata"].get("namespace", o["metadata"]["name"])) for o in manifests]
+    roles = [where for kind, where in locations if kind == "Role"]
     assert (done.exit_code, roles) == (0, ["chaos", "one", "two"])
-    assert places[:2] == [("Namespace", "chaos"), ("ServiceAccount", "chaos")]
+    assert locations[:2] == [("Namespace", "chaos"), ("ServiceAccount", "chaos")]
     rules = [rule for o in manifests if o["kind"].endswith("Role") for rule in o["rules"]]
     assert not any("*" in rule[key] for rule in rules for key in ("apiGroups", "resources", "verbs"))
 

@@ -137,8 +137,8 @@ def test_tilde_after_an_equals_sign_is_expanded(program, folder, monkeypatch):
 
 def test_tilde_is_not_expanded_in_the_arguments_of_an_exec_command(monkeypatch):
     monkeypatch.setenv("HOME", "/home/me")
-    words = ["exec", "--run=~/runs/1", "n1", "tar", "--file=~/x", "--", "ls", "--run=~/y"]
-    assert _expand_home(words) == ["exec", "--run=/home/me/runs/1", *words[2:]]
+    arguments = ["exec", "--run=~/runs/1", "n1", "tar", "--file=~/x", "--", "ls", "--run=~/y"]
+    assert _expand_home(arguments) == ["exec", "--run=/home/me/runs/1", *arguments[2:]]
 
 
 def test_unexpected_exception_prints_one_line_unless_debug_mode_is_on(program):
@@ -260,7 +260,7 @@ def test_user_modules_named_runner_or_faults_do_not_shadow_seatrial(tmp_path):
         "import os, sys, seatrial; seatrial.__version__; "
         "os.execv(sys.executable, [sys.executable, *sys.argv[1:]])"
     )
-    for words in (["-m", "seatrial"], ["-c", child, "-m", "runner.cli.main"]):
-        argv = [sys.executable, *words, "--version"]
+    for arguments in (["-m", "seatrial"], ["-c", child, "-m", "runner.cli.main"]):
+        argv = [sys.executable, *arguments, "--version"]
         done = subprocess.run(argv, cwd="/", env=env, capture_output=True, text=True, check=False)
         assert (done.returncode, done.stdout[:9]) == (0, "seatrial "), done

@@ -10,13 +10,14 @@ from runner.records.run_directory import DirectoryError
 
 
 @pytest.mark.parametrize(
-    ("word", "code"), [("held", 0), ("violated", 1), ("inconclusive", 3), ("inconclusive", 4), ("held", 5)]
+    ("verdict_name", "code"),
+    [("held", 0), ("violated", 1), ("inconclusive", 3), ("inconclusive", 4), ("held", 5)],
 )
-def test_run_prints_the_verdict_and_returns_its_exit_code(call, engine, word, code):
-    engine.runs = [(word, code)]
+def test_run_prints_the_verdict_and_returns_its_exit_code(call, engine, verdict_name, code):
+    engine.runs = [(verdict_name, code)]
     done = call("run", "good.yaml")
     assert done.exit_code == code
-    assert f"pair: {word.upper()}" in done.stdout
+    assert f"pair: {verdict_name.upper()}" in done.stdout
 
 
 def test_command_line_options_are_passed_to_the_engine(call, engine):

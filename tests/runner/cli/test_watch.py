@@ -10,7 +10,7 @@ GATE = "seatrial: 1\ngate: launch\nscenarios: [{file: good.yaml}]\n"
 
 
 @pytest.mark.parametrize(
-    ("words", "message"),
+    ("arguments", "message"),
     [
         (["good.yaml"], "starts its own network, but 'watch' needs an existing network"),
         (["gate.yaml"], "starts its own network"),
@@ -23,10 +23,10 @@ GATE = "seatrial: 1\ngate: launch\nscenarios: [{file: good.yaml}]\n"
         ),
     ],
 )
-def test_invalid_watch_input_is_rejected_with_the_fix(words, message, tmp_path, monkeypatch):
+def test_invalid_watch_input_is_rejected_with_the_fix(arguments, message, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     (tmp_path / "good.yaml").write_text(GOOD)
     (tmp_path / "gate.yaml").write_text(GATE)
-    done = CliRunner().invoke(app, ["watch", *words])
+    done = CliRunner().invoke(app, ["watch", *arguments])
     assert (done.exit_code, message in done.stderr) == (2, True), done.stderr
     assert not (tmp_path / "runs").exists()

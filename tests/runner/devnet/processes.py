@@ -105,10 +105,10 @@ class Nodes:
 
     def together(self, above: int = 0) -> bool:
         """Whether all have all peers, and a common finalized block above a height."""
-        answers = [self.ask(name) for name in self.names]
-        if not all(answers) or any(one["peers"] < len(self.names) - 1 for one in answers):
+        responses = [self.ask(name) for name in self.names]
+        if not all(responses) or any(one["peers"] < len(self.names) - 1 for one in responses):
             return False
-        common = set.intersection(*({tuple(point) for point in one["recent"]} for one in answers))
+        common = set.intersection(*({tuple(point) for point in one["recent"]} for one in responses))
         return max((height for height, _ in common), default=0) > above
 
     def __enter__(self) -> Nodes:

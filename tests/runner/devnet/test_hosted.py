@@ -24,8 +24,8 @@ def test_node_identifies_itself_by_the_name_that_resolves_to_a_local_address(mon
 
 
 def test_stale_dns_record_is_resolved_again(monkeypatch):
-    answers = iter(["192.0.2.1", "192.0.2.1", "127.0.0.7"])
-    monkeypatch.setattr(hosted, "address_of", lambda _: next(answers))
+    addresses = iter(["192.0.2.1", "192.0.2.1", "127.0.0.7"])
+    monkeypatch.setattr(hosted, "address_of", lambda _: next(addresses))
     monkeypatch.setattr(hosted, "PAUSE_S", 0.0)
     assert hosted.resolve_hosts(["a.chain"]) == ("a.chain", {"a.chain": "127.0.0.7"})
 

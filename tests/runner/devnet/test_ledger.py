@@ -35,7 +35,7 @@ def ledger() -> Ledger:
 def test_proposers_of_a_layer_are_distinct_valid_nodes(layer, nodes):
     chosen = proposers(layer, nodes)
     assert len(set(chosen)) == len(chosen) == min(PROPOSERS, nodes)
-    assert all(0 <= place < nodes for place in chosen)
+    assert all(0 <= index < nodes for index in chosen)
 
 
 def test_every_node_is_the_top_ranked_proposer_in_at_least_one_layer():

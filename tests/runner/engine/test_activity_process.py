@@ -26,23 +26,23 @@ class WorkerHarness:
         settings = {"folder": str(tmp_path)}
         self.program = ActivityProcess(settings, tmp_path / "activities.log", self._clock, self._events.put)
 
-    def until(self, answers: list[Any], count: int = 1, within_s: float = 20) -> None:
+    def until(self, responses: list[Any], count: int = 1, within_s: float = 20) -> None:
         """Process events until this many replies have arrived."""
         until = self._clock.now() + within_s
-        while len(answers) < count:
-            assert self._clock.now() < until, f"{answers} after {within_s} s"
+        while len(responses) < count:
+            assert self._clock.now() < until, f"{responses} after {within_s} s"
             try:
                 self.program.handle_event(self._events.get(timeout=0.05))
             except queue.Empty:
                 self.program.kill_if_overdue()
 
-    def run(self, *words: str, within_s: float = 10) -> list[Any]:
+    def run(self, *arguments: str, within_s: float = 10) -> list[Any]:
         """Request a command, and return the container for its reply."""
-        answers: list[Any] = []
-        provider = {"type": "process", "path": words[0], "arguments": list(words[1:])}
-        activity = {"name": words[0], "type": "action", "provider": provider}
-        self.program.ask("run", answers.append, within_s, activity=activity, within_s=within_s)
-        return answers
+        responses: list[Any] = []
+        provider = {"type": "process", "path": arguments[0], "arguments": list(arguments[1:])}
+        activity = {"name": arguments[0], "type": "action", "provider": provider}
+        self.program.ask("run", responses.append, within_s, activity=activity, within_s=within_s)
+        return responses
 
 
 @pytest.fixture
@@ -89,9 +89,9 @@ def test_crashing_worker_is_restarted_a_limited_number_of_times(worker, monkeypa
     monkeypatch.setattr(activity_process, "ARGV", [sys.executable, "-c", "raise SystemExit(7)"])
     reasons = []
     for _ in range(activity_process.MAX_STARTS + 1):
-        answers = worker.run("true")
-        worker.until(answers)
-        reasons.append(answers[0]["why"])
+        responses = worker.run("true")
+        worker.until(responses)
+        reasons.append(responses[0]["why"])
     assert "exited with code 7" in reasons[0]
     assert reasons[-1] == f"the activity worker process exited {activity_process.MAX_STARTS} times"
 
@@ -109,8 +109,8 @@ def test_sending_requests_never_blocks_on_the_worker(worker):
     worker.until(worker.run("true"))
     pid = pid_of(worker, [])
     os.kill(pid, signal.SIGSTOP)
-    answers = [worker.run("echo", "x" * 100_000) for _ in range(10)]
+    responses = [worker.run("echo", "x" * 100_000) for _ in range(10)]
     os.kill(pid, signal.SIGCONT)
-    for one in answers:
+    for one in responses:
         worker.until(one)
         assert one[0]["status"] == "succeeded"

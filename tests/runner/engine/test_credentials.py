@@ -21,8 +21,8 @@ network:
 """
 
 
-def scenario_with_query(more, way="http: /"):
-    loaded = load(TEXT.format(way=way, more=more))
+def scenario_with_query(more, source="http: /"):
+    loaded = load(TEXT.format(way=source, more=more))
     assert not loaded.problems
     return loaded.scenario
 
@@ -93,7 +93,7 @@ def test_secret_echoed_by_a_node_is_redacted(outcome, body):
 
 def test_query_command_receives_its_secrets_as_environment_variables(monkeypatch):
     monkeypatch.setenv("MINE", "from-outside")
-    scenario = scenario_with_query("env: {PASSWORD: {env: MINE}, LANG: C}", way="command: [tool, $name]")
+    scenario = scenario_with_query("env: {PASSWORD: {env: MINE}, LANG: C}", source="command: [tool, $name]")
     (one,) = build_queries(scenario, ("n1",))["n1"]
     assert isinstance(one, NodeQuery)
     entry = fetch_entry(one, 0.5, Path("/home"), "10.0.0.1", lambda text: text.replace("$name", "n1"))

@@ -16,9 +16,9 @@ def test_triggered_step_starts_when_its_condition_is_observed(monkeypatch, tmp_p
         monkeypatch, tmp_path, timeline=[{**SPLIT, "when": "height >= 9", "within": "60s"}]
     ) as run:
         assert run.end() == ("plan", "")
-        begun, healed = run.when("model")[:2]
-        assert 9 < begun < 9 + SEEN_WITHIN_S
-        assert healed == pytest.approx(begun + 5)
+        started, healed = run.when("model")[:2]
+        assert 9 < started < 9 + SEEN_WITHIN_S
+        assert healed == pytest.approx(started + 5)
         assert [(e["step"], e["met"]) for e in run.events("trigger")] == [("split", True)]
 
 
@@ -39,8 +39,8 @@ def test_fault_ends_as_soon_as_its_until_condition_is_observed(monkeypatch, tmp_
     split = {**SPLIT, "at": "1s", "for": "60s", "until": "components == 2"}
     with simulated_run(monkeypatch, tmp_path, timeline=[split]) as run:
         assert run.end() == ("plan", "")
-        begun, healed = run.when("model")[:2]
-        assert begun < healed < begun + SEEN_WITHIN_S + 1
+        started, healed = run.when("model")[:2]
+        assert started < healed < started + SEEN_WITHIN_S + 1
         assert "until: " in run.events("trigger")[0]["when"]
 
 

@@ -19,8 +19,16 @@ def step(trial="split", start=2.0, end=4.0, spans=None, targets=("v1", "v2", "v3
     )  # fmt: skip
 
 
-def model(asked, **fields):
-    return event("model", asked + 0.02, asked=asked, at=asked, done=asked + 0.01, state={}, **fields)
+def model(scheduled_at, **fields):
+    return event(
+        "model",
+        scheduled_at + 0.02,
+        asked=scheduled_at,
+        at=scheduled_at,
+        done=scheduled_at + 0.01,
+        state={},
+        **fields,
+    )
 
 
 VERDICT = {

@@ -59,14 +59,14 @@ def test_faults_are_annotated_on_the_panel_of_a_user_selected_metric():
 
 
 def test_panels_fit_the_grid_without_overlapping():
-    places = [
+    cells = [
         (x, y)
         for panel in DASHBOARD["panels"]
         for x in range(panel["gridPos"]["x"], panel["gridPos"]["x"] + panel["gridPos"]["w"])
         for y in range(panel["gridPos"]["y"], panel["gridPos"]["y"] + panel["gridPos"]["h"])
     ]
-    assert len(places) == len(set(places))
-    assert max(x for x, _ in places) < 24
+    assert len(cells) == len(set(cells))
+    assert max(x for x, _ in cells) < 24
 
 
 def schema_mismatches(known, actual, where="dashboard"):
@@ -116,16 +116,16 @@ def test_dashboard_shows_the_gate_decision_the_wait_status_and_faults_shorter_th
 ):
     page, pause = MetricsEndpoint("127.0.0.1", 0), threading.Event()
     page.send([run(), step()])
-    with prometheus(tmp_path, page.port) as ask:
-        while not ask("seatrial_fault_begun_total == 0"):
+    with prometheus(tmp_path, page.port) as run_query:
+        while not run_query("seatrial_fault_begun_total == 0"):
             pause.wait(0.1)
         waits = event("waiting", 6.0, why="quiet hours", until="2026-11-24T11:00:00+00:00")
         answer = event("gate", 7.0, gate="release", answer="do not launch", reasons=[])
         page.send([model(2.0), model(4.0), waits, answer])
-        while not (short := annotation_values(ask, "Short faults")):
+        while not (short := annotation_values(run_query, "Short faults")):
             pause.wait(0.1)
-        values = {title: panel_values(ask, title) for title in ("Gate", "Waiting", "Next trial")}
-        long = annotation_values(ask, "Faults")
+        values = {title: panel_values(run_query, title) for title in ("Gate", "Waiting", "Next trial")}
+        long = annotation_values(run_query, "Faults")
     page.close()
     assert set(short) == {"split"}
     assert long == {}

@@ -55,13 +55,13 @@ def test_events_dropped_by_a_full_queue_are_counted():
 
 
 def test_target_receives_all_events_once_and_in_order_after_an_outage():
-    answers = [RetryableError("busy", after_s=0), ConnectionRefusedError(111, "Connection refused"), None]
+    responses = [RetryableError("busy", after_s=0), ConnectionRefusedError(111, "Connection refused"), None]
 
-    def answer(events):
-        if answers and (error := answers.pop(0)):
+    def respond(events):
+        if responses and (error := responses.pop(0)):
             raise error
 
-    target = Target(answer)
+    target = Target(respond)
     delivery = Delivery("back", lambda: target)
     for event in numbered(5):
         delivery.put(event)
@@ -81,11 +81,11 @@ def test_failure_to_open_a_target_is_reported_with_its_name_and_cause():
 def test_permanent_errors_and_exporter_exceptions_are_not_retried():
     errors, pause = [PermanentError("no such field", count=1), KeyError("t")], threading.Event()
 
-    def answer(events):
+    def respond(events):
         if errors:
             raise errors.pop(0)
 
-    target = Target(answer)
+    target = Target(respond)
     delivery = Delivery("picky", lambda: target)
     delivery.put({"event": "progress"})
     while len(errors) > 1:
@@ -118,16 +118,16 @@ def test_exporter_is_called_again_after_the_delay_it_requested_even_if_no_event_
 
 def test_final_flush_is_retried_and_its_failure_is_reported():
     class Keeps(Target):
-        def __init__(self, *answers):
+        def __init__(self, *responses):
             super().__init__()
-            self.answers = list(answers)
+            self.answers = list(responses)
 
         def close(self):
             if self.answers:
                 raise self.answers.pop(0)
 
-    def left(*answers, within_s=30):
-        delivery = Delivery("it", lambda: Keeps(*answers))
+    def left(*responses, within_s=30):
+        delivery = Delivery("it", lambda: Keeps(*responses))
         delivery.put({"event": "progress"})
         return finish_all([delivery], within_s)
 

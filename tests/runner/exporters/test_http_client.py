@@ -27,11 +27,11 @@ def answering():
     with HTTPServer(("127.0.0.1", 0), Handler) as server:
         threading.Thread(target=server.serve_forever, daemon=True).start()
 
-        def answer(status, **headers):
+        def respond(status, **headers):
             response.update(status=status, headers={k.replace("_", "-"): v for k, v in headers.items()})
             return f"http://127.0.0.1:{server.server_port}/a-secret"
 
-        yield answer
+        yield respond
         server.shutdown()
 
 

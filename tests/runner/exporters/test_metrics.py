@@ -184,9 +184,11 @@ def test_prometheus_scrapes_the_metrics_endpoint(tmp_path):
     page = MetricsEndpoint("127.0.0.1", 0)
     page.send([run(scenario='a "b" \\ c\nd é', nodes=NODES), step(), model(2.0)])
     pause = threading.Event()
-    with prometheus(tmp_path, page.port) as ask:
+    with prometheus(tmp_path, page.port) as run_query:
         while not (
-            found := ask("seatrial_fault_in_force * on(instance) group_left(scenario) seatrial_run_info")
+            found := run_query(
+                "seatrial_fault_in_force * on(instance) group_left(scenario) seatrial_run_info"
+            )
         ):
             pause.wait(0.2)
     page.close()

@@ -207,9 +207,9 @@ def test_partial_rejections_and_http_errors_are_reported(server):
     body = {"partialSuccess": {"rejectedDataPoints": "3", "errorMessage": "too old"}}
     server.answers = [(200, {}, body)]
     assert sent(server, EVENTS[:1]) == ["1 of 1 events did not reach it: metrics: 3 rejected: too old"]
-    for status, word in ((401, "Unauthorized"), (500, "Internal Server Error")):
+    for status, reason in ((401, "Unauthorized"), (500, "Internal Server Error")):
         server.answers = [(status, {}, {})]
-        assert sent(server, EVENTS[:1]) == [f"1 of 1 events did not reach it: metrics: {status} {word}"]
+        assert sent(server, EVENTS[:1]) == [f"1 of 1 events did not reach it: metrics: {status} {reason}"]
 
 
 def test_standard_otel_environment_variables_are_honoured(server, monkeypatch):

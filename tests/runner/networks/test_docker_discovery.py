@@ -32,8 +32,8 @@ BOOT = container("chain-boot-1", "boot")
 OTHER = container("lonely")
 
 
-def discovered_names(*groups: Group, containers=(*MINERS, BOOT, OTHER), **place: str):
-    network = Network("docker", groups, place=place)
+def discovered_names(*groups: Group, containers=(*MINERS, BOOT, OTHER), **settings: str):
+    network = Network("docker", groups, place=settings)
     found = discovery.node_infos(network, discovery.discover(StubEngine(*containers), network))
     return [node.name for nodes in found.values() for node in nodes]
 
@@ -61,8 +61,8 @@ def test_node_names_are_full_container_names_without_a_project(find, names):
 
 
 def test_one_off_compose_container_is_not_a_node():
-    errand = container("chain-miner-run-1", "miner", labels={**MINERS[0].labels, ONE_OFF: "True"})
-    assert discovered_names(group(), containers=[*MINERS, errand], project="chain") == [
+    one_off = container("chain-miner-run-1", "miner", labels={**MINERS[0].labels, ONE_OFF: "True"})
+    assert discovered_names(group(), containers=[*MINERS, one_off], project="chain") == [
         "miner-1",
         "miner-2",
         "miner-10",

@@ -34,8 +34,8 @@ def folder(tmp_path):
     return tmp_path
 
 
-def files(folder, *words):
-    return [p.name for p in of_command("g", words, folder=str(folder), path=f"{folder}:/nowhere")]
+def files(folder, *argv):
+    return [p.name for p in of_command("g", argv, folder=str(folder), path=f"{folder}:/nowhere")]
 
 
 def test_command_fingerprint_covers_the_executable_and_its_script(folder):

@@ -48,7 +48,7 @@ def server():
             self.end_headers()
             self.wfile.write(data)
 
-        def log_message(self, *words):
+        def log_message(self, *arguments):
             pass
 
     http = ThreadingHTTPServer(("127.0.0.1", 0), Handler)
@@ -118,7 +118,7 @@ def test_redirects_are_not_followed_so_the_token_does_not_leak(server):
 
 
 @pytest.mark.parametrize(
-    ("answer", "how", "message"),
+    ("response", "how", "message"),
     [
         ((403, "Permission denied", {}), {}, r"\(Permission denied\): add token: {env: NAME}"),
         ((403, "ACL not found", {}), {"token": "x"}, "needs service:read and node:read"),
@@ -139,8 +139,8 @@ def test_redirects_are_not_followed_so_the_token_does_not_leak(server):
         ),
     ],
 )
-def test_denied_or_empty_response_gives_a_specific_error(server, answer, how, message):
-    server.answers = [answer]
+def test_denied_or_empty_response_gives_a_specific_error(server, response, how, message):
+    server.answers = [response]
     with pytest.raises(InventoryError, match=message):
         read_machines(server, **how)
 
@@ -198,8 +198,8 @@ def _await(url, within_s=30):
     end = time.monotonic() + within_s
     while time.monotonic() < end:
         try:
-            with urllib.request.urlopen(url, timeout=2) as answer:
-                if json.load(answer):
+            with urllib.request.urlopen(url, timeout=2) as response:
+                if json.load(response):
                     return
         except OSError:
             pass

@@ -244,8 +244,8 @@ def test_real_terraform_and_opentofu_output_is_parsed(tmp_path, program, monkeyp
         pytest.skip("get it by: micromamba create -p DIR -c conda-forge opentofu, with DIR/bin in PATH")
     monkeypatch.setenv("CHECKPOINT_DISABLE", "1")  # it would ask its makers for a newer version
     (tmp_path / "main.tf").write_text(CONFIGURATION)
-    for words in (["init", "-input=false"], ["apply", "-auto-approve", "-input=false"]):
-        subprocess.run([program, *words], cwd=tmp_path, check=True, capture_output=True)
+    for arguments in (["init", "-input=false"], ["apply", "-auto-approve", "-input=false"]):
+        subprocess.run([program, *arguments], cwd=tmp_path, check=True, capture_output=True)
     shown = subprocess.run([program, "show", "-json"], cwd=tmp_path, check=True, capture_output=True)
     (tmp_path / "state.json").write_bytes(shown.stdout)
     how = state_source(resources=["terraform_data.node"], address="output.ip", name="output.name")

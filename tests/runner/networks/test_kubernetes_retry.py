@@ -28,8 +28,8 @@ def serving(tmp_path, monkeypatch) -> Iterator[Server]:
     """
     servers = []
 
-    def start(*answers: tuple[int, str | None]) -> tuple[Cluster, list[str]]:
-        left, requests = list(answers), []
+    def start(*responses: tuple[int, str | None]) -> tuple[Cluster, list[str]]:
+        left, requests = list(responses), []
 
         class Handler(BaseHTTPRequestHandler):
             def answer(self) -> None:

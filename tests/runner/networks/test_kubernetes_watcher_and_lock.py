@@ -162,7 +162,7 @@ def test_retried_agent_start_waits_for_the_existing_job(tmp_path: Path):
 
 
 def test_chaos_mesh_labels_fit_63_characters_for_any_scenario_name():
-    created, requests, begun = [], [], Event()
+    created, requests, began = [], [], Event()
 
     class Strict:
         def create(self, kind, body, namespace):
@@ -177,10 +177,10 @@ def test_chaos_mesh_labels_fit_63_characters_for_any_scenario_name():
             pass
 
     mesh = ChaosMesh(Strict(), "net", run=f"20260101-000000-{'x' * 80}.abcdef", lasts_s=1.0, pod_of=str)
-    mesh.on_begun = lambda event: begun.set()
+    mesh.on_begun = lambda event: began.set()
     cuts = {"blocks": [["a"], ["b"]], "cut": [[0, 1]]}
     mesh.take([{"key": "k", "at": 0.0, "state": {"cuts": cuts}}, {"key": "l", "at": 0.0, "state": {}}])
-    assert begun.wait(10)
+    assert began.wait(10)
     mesh.end()
     assert created
     assert max(map(len, created + requests)) <= 63

@@ -37,10 +37,10 @@ def peers_of(result, seed=1):
 )
 def test_generated_topologies_are_connected_and_determined_by_the_seed(topology, edges, degrees, is_random):
     result = loaded(topology)
-    drawn = [peers_of(result, seed) for seed in range(10)]
-    assert drawn[0] == peers_of(result, 0)
-    assert (drawn[0] != drawn[1]) is is_random
-    for peers in drawn:
+    peers_by_seed = [peers_of(result, seed) for seed in range(10)]
+    assert peers_by_seed[0] == peers_of(result, 0)
+    assert (peers_by_seed[0] != peers_by_seed[1]) is is_random
+    for peers in peers_by_seed:
         graph = nx.Graph(peers)
         assert (len(graph), graph.size(), nx.is_connected(graph)) == (12, edges, True)
         assert all(set(peers[node]) == set(graph[node]) for node in graph)

@@ -81,8 +81,8 @@ def test_negation_of_a_missing_field_yields_no_fact():
 def test_json_rpc_facts_are_read_from_the_result_field():
     observer = rpc("eth_getBlock", ["latest", False], 8545, {"head": ["number", "hash"]})
     assert observer.request["post"]["params"] == ["latest", False]
-    answer = {"jsonrpc": "2.0", "id": 1, "result": {"number": "0x1f", "hash": "0xab"}}
-    assert observer.reading(json.dumps(answer)).facts == {"head": [31, "0xab"]}
+    response = {"jsonrpc": "2.0", "id": 1, "result": {"number": "0x1f", "hash": "0xab"}}
+    assert observer.reading(json.dumps(response)).facts == {"head": [31, "0xab"]}
     old = {"error": None, "id": 1, "result": {"number": 1, "hash": "a"}}
     assert observer.reading(json.dumps(old)).facts == {"head": [1, "a"]}
 

@@ -68,8 +68,8 @@ def test_facts_are_still_read_from_the_fields_that_an_error_response_contains():
 
 @pytest.mark.parametrize("name", presets())
 def test_no_preset_derives_a_fact_from_an_error(name):
-    for ask, error in product(preset(name).queries, ERRORS):
-        assert http("/", 1, ask.facts).reading(json.dumps(error), 5).facts == {}
+    for query, error in product(preset(name).queries, ERRORS):
+        assert http("/", 1, query.facts).reading(json.dumps(error), 5).facts == {}
 
 
 @pytest.mark.parametrize(

@@ -86,7 +86,7 @@ ANSWER = {
 
 
 @pytest.mark.parametrize(
-    ("place", "value"),
+    ("json_path", "value"),
     [
         ("a.b c.d", 5),
         ("x.y/z", 6),
@@ -103,15 +103,15 @@ ANSWER = {
         ("$height", 41),
     ],
 )
-def test_json_path_accepts_dotted_keys_indexes_and_jmespath(place, value):
-    assert find(ANSWER, place, 41) == value
+def test_json_path_accepts_dotted_keys_indexes_and_jmespath(json_path, value):
+    assert find(ANSWER, json_path, 41) == value
 
 
 def test_jmespath_negation_or_equality_of_a_missing_field_is_none():
-    for place, value in {"!syncing": True, "!syncing && n > `1`": True, "!(n > `1`)": False}.items():
-        assert find({"syncing": False, "n": 5}, place) is value
-    for place in ("!syncing", "!syncing && n > `1`", "n > `1` && !sync.ing", "!!syncing"):
-        assert find({"error": "closed", "n": 5}, place) is None
+    for json_path, value in {"!syncing": True, "!syncing && n > `1`": True, "!(n > `1`)": False}.items():
+        assert find({"syncing": False, "n": 5}, json_path) is value
+    for json_path in ("!syncing", "!syncing && n > `1`", "n > `1` && !sync.ing", "!!syncing"):
+        assert find({"error": "closed", "n": 5}, json_path) is None
     assert find({}, "leader != null") is False
     assert find({"error": "closed"}, "leader == id") is None
     assert find({"id": "a"}, "leader == id") is None

@@ -89,8 +89,8 @@ def test_validation_warns_about_an_action_in_a_recovery_window_but_not_about_a_p
     split = step("split", "partition", "halves", "2s", "5s")
     (warning,) = plan(split, drain(), expectations=[after]).warnings
     assert "'drain' starts inside it" in warning
-    asks = step("ask", "activity", {**RUN, "type": "probe"}, "10s")
-    assert plan(split, asks, expectations=[after]).warnings == ()
+    probe = step("ask", "activity", {**RUN, "type": "probe"}, "10s")
+    assert plan(split, probe, expectations=[after]).warnings == ()
 
 
 def test_dependency_cycle_between_activities_is_rejected():
@@ -117,9 +117,9 @@ def test_steps_that_depend_on_an_activity_are_rendered_at_their_latest_time():
     late = worst_case_plan(planned)
     assert times(late) == {"drain": (0.0, 25.0), "second": (30.0, 55.0)}
     assert [(w.opens_s, w.closes_s) for w in occurrence_windows(late, after)] == [(55.0, 65.0)]
-    drawn = text(planned).partition("\ntimeline\n")[2].splitlines()
-    assert "shown at their latest" in drawn[0]
-    assert [line.split()[0] for line in drawn[2:5]] == ["drain", "second", after.name.split()[0]]
+    rendered = text(planned).partition("\ntimeline\n")[2].splitlines()
+    assert "shown at their latest" in rendered[0]
+    assert [line.split()[0] for line in rendered[2:5]] == ["drain", "second", after.name.split()[0]]
     assert ">~second<" in svg(planned)
     assert "shown at their latest" not in text(plan(drain(), kill("20s")))
 

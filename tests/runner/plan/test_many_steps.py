@@ -81,12 +81,12 @@ def everything(table, first_s, last_s):
 
 
 @given(st.lists(TIMES, max_size=40), TIMES, st.booleans())
-def test_interval_index_returns_exactly_the_overlapping_intervals(times, asked, endless):
+def test_interval_index_returns_exactly_the_overlapping_intervals(times, query_range, endless):
     table: IntervalIndex[int] = IntervalIndex()
     ends = [first + last if last < 75 else float("inf") for first, last in times]
     for number, ((first, _), end) in enumerate(zip(times, ends, strict=True)):
         table.add(first / 8, end / 8, number)
-    low, high = asked[0] / 8, float("inf") if endless else (asked[0] + asked[1]) / 8
+    low, high = query_range[0] / 8, float("inf") if endless else (query_range[0] + query_range[1]) / 8
     overlapping = [n for n, (first, _) in enumerate(times) if first / 8 <= high and ends[n] / 8 >= low]
     assert table.within(low, high) == overlapping
 

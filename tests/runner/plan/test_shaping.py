@@ -203,7 +203,7 @@ EVERYTHING = [
 
 def test_plan_text_shows_every_fault_parameter():
     output = " ".join(text(linked(*EVERYTHING), 100).split())
-    for words in (
+    for expected in (
         "between {zone: eu} and {zone: us}: delay 40ms, jitter 4ms, loss 0.1% one way (8 links)",
         "bad: link between: [{zone: eu}, n2], delay: 50ms, jitter: 5ms, loss: 2%, rate: 10mbit, "
         "duplicate: 3%, reorder: 25%, corrupt: 2.5% from 10s",
@@ -218,7 +218,7 @@ def test_plan_text_shows_every_fault_parameter():
         "2 with DNS failures",
         "6 degraded links",
     ):
-        assert words in output
+        assert expected in output
 
 
 def test_plan_text_shows_the_parameters_of_unscheduled_steps():

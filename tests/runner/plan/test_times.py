@@ -43,7 +43,7 @@ def test_start_times_do_not_drift_with_the_durations_of_other_steps():
 
 
 @pytest.mark.parametrize(
-    ("moment", "genesis", "expected"),
+    ("time_text", "genesis", "expected"),
     [
         ("next epoch", -50, 10),
         ("next epoch", -60, 0),
@@ -56,8 +56,8 @@ def test_start_times_do_not_drift_with_the_durations_of_other_steps():
         ("next epoch", 30, 30),
     ],
 )
-def test_protocol_time_expressions_resolve_to_boundaries_from_genesis(moment, genesis, expected):
-    assert resolve_protocol_time(parse_moment(moment), {"layer": 15, "epoch": 60}, genesis) == expected
+def test_protocol_time_expressions_resolve_to_boundaries_from_genesis(time_text, genesis, expected):
+    assert resolve_protocol_time(parse_moment(time_text), {"layer": 15, "epoch": 60}, genesis) == expected
 
 
 def spans(one, name=None):
@@ -184,13 +184,14 @@ def test_end_of_one_fault_and_simultaneous_start_of_another_are_merged_into_one_
         max_size=6,
     )
 )
-def test_network_model_reflects_exactly_the_active_faults(drawn):
+def test_network_model_reflects_exactly_the_active_faults(schedule):
     steps = [
-        step(f"s{i}", kind, f"n{i + 1}", f"{at}s", f"{length}s") for i, (at, length, kind) in enumerate(drawn)
+        step(f"s{i}", kind, f"n{i + 1}", f"{at}s", f"{length}s")
+        for i, (at, length, kind) in enumerate(schedule)
     ]
     one = plan(*steps, limits=FREE)
     for change in changes(one):
-        on = {f"n{i + 1}" for i, (at, length, _) in enumerate(drawn) if at <= change.at_s < at + length}
+        on = {f"n{i + 1}" for i, (at, length, _) in enumerate(schedule) if at <= change.at_s < at + length}
         data = change.model.describe()
         alone = {c for b in change.model.components(change.model.nodes) if len(b) == 1 for c in b}
         assert set(data.get("status", {})) | {n for n in alone if "cuts" in data} == on

@@ -96,7 +96,7 @@ def test_corrupt_line_is_reported_with_its_line_number(tmp_path):
 
 
 @pytest.mark.parametrize(
-    ("text", "words"),
+    ("text", "message"),
     [
         ("", "the journal is empty"),
         ("hello\n", "j:1: not a journal: the line is not JSON"),
@@ -109,11 +109,11 @@ def test_corrupt_line_is_reported_with_its_line_number(tmp_path):
         ('{"t": "x", "event": "run", "schema": 0}\n', "no time 't'"),
     ],
 )
-def test_file_that_is_not_a_journal_is_rejected_with_a_specific_error(tmp_path, text, words):
+def test_file_that_is_not_a_journal_is_rejected_with_a_specific_error(tmp_path, text, message):
     (tmp_path / "j").write_text(text)
     with pytest.raises(JournalError) as error:
         list(Reader(tmp_path / "j").events())
-    assert words in str(error.value)
+    assert message in str(error.value)
 
 
 def test_unwritable_or_unreadable_path_raises_a_journal_error(tmp_path):

@@ -74,9 +74,9 @@ def test_every_stored_run_renders_a_report_with_its_reasons_and_faults(stored, n
     scenario, events, verdict = stored(name)
     page = render_run_report(scenario, events, verdict, f"runs/{name}")
     assert len(page) < 1_000_000
-    words = unescape(page)
-    assert all(reason in words for reason in verdict["reasons"])
-    assert all(f["name"] in words for f in verdict["faults"])
+    text = unescape(page)
+    assert all(reason in text for reason in verdict["reasons"])
+    assert all(f["name"] in text for f in verdict["faults"])
     data = data_of(page)
     assert data["times"] == sorted(data["times"])
     assert len(data["names"]) == len(next(e for e in events if e["event"] == "run")["nodes"])
@@ -198,14 +198,14 @@ def test_gate_report_links_to_its_trial_reports():
 def loaded():
     """Render the report of a run with lost writes and timed-out requests."""
 
-    def answer(node, due):
+    def respond(node, due):
         if 15 <= due < 20:
             return "unknown", HOSTILE
         return ("refused", "status 400") if 20 <= due < 25 else ("ok", 40.0 if due > 25 else 4.0)
 
     journal = Journal(World(names(4)), until=40.0).split(15, 25, [["n1", "n2"], ["n3", "n4"]])
     stored = {"stored": lambda reader, node, number, due: reader != "n3" or number != 7}
-    events = Load(names(4), until=38.0, answer=answer, **stored).write(journal).events()
+    events = Load(names(4), until=38.0, answer=respond, **stored).write(journal).events()
     given = scenario(expect("always", "nothing_lost"))
     verdict = json.loads(judge(given, events).to_text())
     return render_run_report(given, events, verdict, "runs/x"), verdict
@@ -213,7 +213,7 @@ def loaded():
 
 def test_report_shows_workload_statistics(loaded):
     page, verdict = loaded
-    words = unescape(page)
+    text = unescape(page)
     assert verdict["workload"]["payments"]["lost"] == 4
     for message in (
         "1150",
@@ -222,7 +222,7 @@ def test_report_shows_workload_statistics(loaded):
         "before: 3.9 ms",
         "250 × status 400",
     ):
-        assert message in words, message
+        assert message in text, message
     assert not any(tag == "img" for tag, _ in Tags(page).found)
 
 

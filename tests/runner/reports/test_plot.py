@@ -17,50 +17,50 @@ NEVER, RING = "l3 5.4h-6z", 'r="1.9"'
 def drawn(*groups):
     """Return the SVG document and its text."""
     svg = plot({"groups": groups})
-    words = [e.text for e in ElementTree.fromstring(svg).iter("{http://www.w3.org/2000/svg}text")]
-    return svg, [w for w in words if w]
+    labels = [e.text for e in ElementTree.fromstring(svg).iter("{http://www.w3.org/2000/svg}text")]
+    return svg, [w for w in labels if w]
 
 
 def test_plot_shows_every_trial_including_those_that_never_recovered():
-    svg, words = drawn(group({"lasting": "10s"}), group({"lasting": "30s"}, (4.0, None, None)))
+    svg, labels = drawn(group({"lasting": "10s"}), group({"lasting": "30s"}, (4.0, None, None)))
     assert (svg.count(RING), svg.count(NEVER), svg.count(">×2<")) == (4, 1, 1)
-    assert "> 15" in words
+    assert "> 15" in labels
     assert "Wilson" in svg
-    assert {"recovery after split (s)", "lasting (s)", "10", "30", "trials that held (%)"} <= set(words)
-    note = " ".join(words[-4:])
+    assert {"recovery after split (s)", "lasting (s)", "10", "30", "trials that held (%)"} <= set(labels)
+    note = " ".join(labels[-4:])
     assert "3 trials for each value" in note
     assert "Sampling interval: 0.5 s" in note
 
 
 def test_plot_labels_unrecovered_trials_as_never_if_their_deadlines_differ():
-    words = drawn(group({"a": "1"}, (None, 2.0)), group({"a": "2"}, (None, 9.0), within=30.0))[1]
-    assert "never" in words
+    labels = drawn(group({"a": "1"}, (None, 2.0)), group({"a": "2"}, (None, 9.0), within=30.0))[1]
+    assert "never" in labels
 
 
 def test_plot_shows_the_second_parameter_as_series_and_the_third_as_panels():
     cells = product(("10s", "20s", "40s"), ("10%", "30%"), ("halves", "ring"))
-    svg, words = drawn(*(group({"lasting": a, "small": b, "where": c}) for a, b, c in cells))
-    assert words[:2] == ["small = 10%", "small = 30%"]
-    assert [w for w in words if w.startswith("where")] == ["where = halves", "where = ring"]
+    svg, labels = drawn(*(group({"lasting": a, "small": b, "where": c}) for a, b, c in cells))
+    assert labels[:2] == ["small = 10%", "small = 30%"]
+    assert [w for w in labels if w.startswith("where")] == ["where = halves", "where = ring"]
     assert svg.count(RING) == 12 * 3
     assert svg.count("stroke-dasharray") > 1, "series are distinguishable in greyscale"
 
 
 def test_several_scenarios_are_plotted_side_by_side():
-    words = drawn(group(), group(scenario="crash", each=(1.0,)))[1]
-    assert {"split: after split", "crash: after split"} <= set(words)
+    labels = drawn(group(), group(scenario="crash", each=(1.0,)))[1]
+    assert {"split: after split", "crash: after split"} <= set(labels)
 
 
 def test_plot_shows_the_percentage_of_held_trials_if_there_are_no_recovery_times():
-    words = drawn(group({"few": "1"}, recoveries={}), group({"few": "2"}, recoveries={}))[1]
-    assert "trials that held (%)" in words
+    labels = drawn(group({"few": "1"}, recoveries={}), group({"few": "2"}, recoveries={}))[1]
+    assert "trials that held (%)" in labels
     assert "There are no trials to show." in drawn()[1]
 
 
 def test_parameter_names_and_values_are_escaped():
-    svg, words = drawn(group({"<script>": "1"}), group({"<script>": "</text><script>x"}))
+    svg, labels = drawn(group({"<script>": "1"}), group({"<script>": "</text><script>x"}))
     assert "<script" not in svg
-    assert "<script>" in words
+    assert "<script>" in labels
 
 
 def test_plot_references_no_external_resources():

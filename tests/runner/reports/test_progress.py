@@ -85,14 +85,14 @@ def test_activity_start_and_end_are_reported():
     from tests.runner.reports.example_run import model, step
 
     start = event(0.0, "run", scenario={"name": "x"}, seed=1, nodes=[{"name": "n1"}])
-    begun = step(ZERO, "drain", "activity", [], 5.0, 5.0, ["activity"])
+    step_event = step(ZERO, "drain", "activity", [], 5.0, 5.0, ["activity"])
     over = step(ZERO + 8, "drain", "activity", [], 5.0, 8.0, ["activity"])
     fields = {"trial": "drain", "name": "d", "of": "step", "from": ZERO + 5, "output": None, "why": "no"}
     lines = progress_lines(
         [
             start,
             event(ZERO, "steady", zero=ZERO),
-            begun,
+            step_event,
             model(5.0, {}, "x"),
             event(ZERO + 8, "activity", status="failed", **fields),
             over,
@@ -108,10 +108,10 @@ def test_activity_start_and_end_are_reported():
 
 
 def test_probe_is_reported_only_when_its_result_changes():
-    answers = [(True, 200), (True, 200), (False, 503), (False, 503), (None, 0), (True, 200)]
+    responses = [(True, 200), (True, 200), (False, 503), (False, 503), (None, 0), (True, 200)]
     probes = [
         event(float(t), "probe", key="a-1", name="api", met=met, output={"status": n}, why="x", **{"from": t})
-        for t, (met, n) in enumerate(answers)
+        for t, (met, n) in enumerate(responses)
     ]
     assert [line.split("  ", 1)[1].strip() for line in map(str.strip, progress_lines(probes))] == [
         "api is not within its tolerance: status 503",
@@ -190,10 +190,10 @@ def test_randomly_chosen_fault_values_are_shown_with_units(run):
     from tests.runner.reports.example_run import model, step
 
     poor = step(ZERO, "poor", "starve", ["n2", "n5"], 26.0, 40.0, ["starved"])
-    drawn = {"cpu": {"n2": 0.1, "n5": 0.25}, "memory": {"n2": 2**29, "n5": 2**29}, "disk": {"n2": 2**20}}
+    limits = {"cpu": {"n2": 0.1, "n5": 0.25}, "memory": {"n2": 2**29, "n5": 2**29}, "disk": {"n2": 2**20}}
     wrong = step(ZERO, "wrong", "clock", ["n1"], 26.0, 40.0, ["clock"])
     events = [e for e in run if e["event"] in ("run", "steady")]
-    events += [{**poor, "draws": drawn}, {**wrong, "draws": {"offset": {"n1": 30.0}, "drift": {"n1": -5}}}]
+    events += [{**poor, "draws": limits}, {**wrong, "draws": {"offset": {"n1": 30.0}, "drift": {"n1": -5}}}]
     events.append(model(26.0, {"limits": {"n2": {"cpu": 0.1}}}, "v"))
     output = "\n".join(progress_lines(events))
     assert "poor: starve n2 n5, cpu 10% to 25%, memory 512MiB, disk 1MiB/s" in output

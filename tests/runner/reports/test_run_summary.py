@@ -132,11 +132,11 @@ def test_activity_is_listed_with_a_dash_in_the_targets_column(held):
     assert line.split()[:3] == ["drain", "(activity)", "–"]
 
 
-@pytest.mark.parametrize(("healed", "word"), [(True, "failed"), (None, "unfinished")])
-def test_failed_or_unfinished_activity_is_not_shown_as_active_or_healed(held, healed, word):
+@pytest.mark.parametrize(("healed", "expected"), [(True, "failed"), (None, "unfinished")])
+def test_failed_or_unfinished_activity_is_not_shown_as_active_or_healed(held, healed, expected):
     held["faults"][0].update(name="drain", kind="activity", targets=[], effective=None, healed=healed)
     (line,) = [line for line in summary(held, directory="r").splitlines() if "drain (" in line]
-    assert line.split()[2:-2] == ["–", *word.split(), "–"]
+    assert line.split()[2:-2] == ["–", *expected.split(), "–"]
 
 
 LOAD = {

@@ -19,12 +19,12 @@ def scenario(*, step: str = "", expect: str = "", network: str = NETWORK, more: 
 
 def marked(text: str) -> tuple[str, list[tuple[int, int]]]:
     """Return the text without its ``«`` marks, and the line and column of each mark."""
-    places = []
+    positions = []
     plain = ""
     for part in re.split("(«)", text):
         if part == "«":
             lines = plain.split("\n")
-            places.append((len(lines), len(lines[-1]) + 1))
+            positions.append((len(lines), len(lines[-1]) + 1))
         else:
             plain += part
-    return plain, places
+    return plain, positions

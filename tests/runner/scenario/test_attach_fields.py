@@ -34,7 +34,7 @@ def test_group_without_a_run_command_cannot_be_restarted():
 
 
 @pytest.mark.parametrize(
-    ("nodes", "words"),
+    ("nodes", "message"),
     [
         ("{count: 2}", "'find'"),
         ("{count: 2, find: {netns: lab}}", "the same for all 2 nodes"),
@@ -46,8 +46,8 @@ def test_group_without_a_run_command_cannot_be_restarted():
         ("{find: {netns: lab}, restarts: always}", "supervisor"),
     ],
 )
-def test_invalid_settings_for_attached_nodes_are_rejected(nodes, words):
-    assert any(words in text for text in problem_messages(nodes)), problem_messages(nodes)
+def test_invalid_settings_for_attached_nodes_are_rejected(nodes, message):
+    assert any(message in text for text in problem_messages(nodes)), problem_messages(nodes)
 
 
 def test_setup_is_rejected_for_an_attached_network():

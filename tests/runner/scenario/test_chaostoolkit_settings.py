@@ -152,10 +152,10 @@ def cases():
 @pytest.mark.parametrize("name", cases())
 def test_invalid_chaos_toolkit_setting_is_reported_with_its_message_line_and_column(name):
     text, message = cases()[name]
-    plain, places = marked(text)
+    plain, positions = marked(text)
     loaded = load(plain, file="x.yaml")
     assert loaded.scenario is None
-    assert [(p.line, p.column) for p in loaded.problems] == places, "\n".join(map(str, loaded.problems))
+    assert [(p.line, p.column) for p in loaded.problems] == positions, "\n".join(map(str, loaded.problems))
     assert message in loaded.problems[0].message
 
 
@@ -290,7 +290,7 @@ def test_activity_timeout_is_derived_from_its_type_and_settings(activity, second
 
 
 @pytest.mark.parametrize(
-    ("provider", "words"),
+    ("provider", "expected"),
     [
         (
             {"type": "python", "module": "a.b", "func": "c", "arguments": {"x": 1, "y": "z"}},
@@ -303,5 +303,5 @@ def test_activity_timeout_is_derived_from_its_type_and_settings(activity, second
         ({"type": "process", "path": "x" * 500}, "x" * 97 + "..."),
     ],
 )
-def test_activity_description_summarises_its_provider(provider, words):
-    assert describe_activity({"provider": provider}) == words
+def test_activity_description_summarises_its_provider(provider, expected):
+    assert describe_activity({"provider": provider}) == expected

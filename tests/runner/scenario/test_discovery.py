@@ -114,7 +114,7 @@ def test_node_with_the_same_name_as_a_group_is_an_error():
 
 
 @pytest.mark.parametrize(
-    ("marks", "words"),
+    ("marks", "message"),
     [
         ({"labels": {}, "annotations": {"a/b": "3"}}, "x.yaml:9:70: v1 has no label 'zone'"),
         ({"labels": {"zone": "eu"}}, "x.yaml:9:92: v1 has no annotation 'a/b' to read its stake from"),
@@ -122,13 +122,13 @@ def test_node_with_the_same_name_as_a_group_is_an_error():
         ({"labels": {"zone": "eu"}, "annotations": {"a/b": "0"}}, "is '0', which is not a valid stake"),
     ],
 )
-def test_missing_or_invalid_zone_or_stake_metadata_is_an_error(marks, words):
+def test_missing_or_invalid_zone_or_stake_metadata_is_an_error(marks, message):
     def survey(network, *, folder):
         return {"miners": (discovered_node(network.groups[0], "v1", **marks),), "boot": BOOT}
 
     loaded = load(TEXT, file="x.yaml", survey=survey)
     assert loaded.scenario is None
-    assert words in problem_texts(loaded)[0]
+    assert message in problem_texts(loaded)[0]
 
 
 def test_zone_and_stake_are_read_from_labels_and_annotations():

@@ -58,7 +58,9 @@ def test_explain_prints_the_preset_file(preset):
 def test_every_preset_loads_with_usable_queries():
     for name, one in observe.all_presets().items():
         assert one.queries, name
-        assert all(ask.ports or ask.command or ask.log or ask.is_derived for ask in one.queries), name
+        assert all(query.ports or query.command or query.log or query.is_derived for query in one.queries), (
+            name
+        )
 
 
 def test_post_body_keeps_its_types_and_round_trips():
@@ -127,9 +129,9 @@ def test_observer_command_is_listed_as_an_external_program():
 
 
 def test_block_queried_by_height_is_recognised_as_a_block_fact():
-    (ask,) = asks("{rpc: getblockhash, params: [$height], ports: {r: 1}, facts: {head: [$height, .]}}")
-    assert ask.facts == {"head": ["$height", "."]}
-    assert observe.points_in([ask]) == {"head"}
+    (query,) = asks("{rpc: getblockhash, params: [$height], ports: {r: 1}, facts: {head: [$height, .]}}")
+    assert query.facts == {"head": ["$height", "."]}
+    assert observe.points_in([query]) == {"head"}
 
 
 DOCS = Path(__file__).resolve().parents[3] / "docs"

@@ -55,8 +55,8 @@ def plan(step):
     ],
 )
 def test_invalid_operation_gives_one_error_at_its_position(step, operations):
-    plain, places = marked(text(step, operations))
-    assert [(problem.line, problem.column) for problem in load(plain).problems] == places
+    plain, positions = marked(text(step, operations))
+    assert [(problem.line, problem.column) for problem in load(plain).problems] == positions
 
 
 def test_only_the_commands_that_a_step_uses_need_permission():

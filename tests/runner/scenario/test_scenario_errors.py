@@ -487,11 +487,11 @@ def cases() -> dict[str, tuple[str, str]]:
 @pytest.mark.parametrize("name", cases())
 def test_invalid_scenario_is_reported_with_its_message_line_and_column(name):
     text, message = cases()[name]
-    plain, places = marked(text)
+    plain, positions = marked(text)
     loaded = load(plain, file="x.yaml")
     assert loaded.scenario is None
     found = [(p.line, p.column) for p in loaded.problems]
-    assert found == places, "\n".join(map(str, loaded.problems))
+    assert found == positions, "\n".join(map(str, loaded.problems))
     assert message in loaded.problems[0].message
 
 

@@ -38,10 +38,10 @@ def test_overrides_of_the_preset_port_and_login_apply_to_both_write_and_read_bac
 
 
 def test_preset_that_uses_a_saved_value_requires_the_setup_step():
-    text, places = marked(scenario(more="workload: {send: «geth}\n"))
+    text, positions = marked(scenario(more="workload: {send: «geth}\n"))
     (problem,) = load(text).problems
     assert "'setup' step with 'save: account'" in problem.message
-    assert places == [(problem.line, problem.column)]
+    assert positions == [(problem.line, problem.column)]
     network = "{driver: local, nodes: {count: 4, use: devnet}, setup: {run: [id], of: nodes, save: account}}"
     assert load(f"seatrial: 1\nnetwork: {network}\nworkload: geth\n").problems == []
 
@@ -109,10 +109,10 @@ def test_workload_command_is_listed_as_an_external_program():
     ],
 )
 def test_invalid_workload_gives_one_error_at_its_position(written, message):
-    text, places = marked(scenario(more=f"workload: {written}\n"))
+    text, positions = marked(scenario(more=f"workload: {written}\n"))
     (problem,) = load(text).problems
     assert message in problem.message
-    assert places in ([], [(problem.line, problem.column)])
+    assert positions in ([], [(problem.line, problem.column)])
 
 
 BY_KEY = "{name: kv, send: {http: /$key, ports: {rpc: 1}}, find: {http: /$key, ports: {rpc: 1}}}"
@@ -136,10 +136,10 @@ SPLIT = "{at: 10s, for: 20s, partition: halves, name: split}"
 )
 def test_unevaluable_workload_predicate_is_rejected_at_load_time(written, expectation, message):
     more = f"workload: {written}\n" if written else ""
-    text, places = marked(scenario(more=more, step=SPLIT, expect=expectation))
+    text, positions = marked(scenario(more=more, step=SPLIT, expect=expectation))
     (problem,) = load(text).problems
     assert message in problem.message
-    assert places == [(problem.line, problem.column)]
+    assert positions == [(problem.line, problem.column)]
 
 
 @pytest.mark.parametrize(
@@ -152,10 +152,10 @@ def test_unevaluable_workload_predicate_is_rejected_at_load_time(written, expect
     ],
 )
 def test_end_of_run_predicates_are_rejected_as_live_conditions(more):
-    text, places = marked(scenario(more=f"workload: transactions\n{more}\n"))
+    text, positions = marked(scenario(more=f"workload: transactions\n{more}\n"))
     (problem,) = load(text).problems
     assert "or 'before'; use 'serves'" in problem.message
-    assert places == [(problem.line, problem.column)]
+    assert positions == [(problem.line, problem.column)]
     for name in ("included", "nothing_lost", "nothing_twice"):
         text = text.replace(name, "serves")
     assert load(text).problems == []
@@ -179,12 +179,12 @@ def with_value(path, value):
 
 
 @pytest.mark.parametrize(
-    ("written", "place", "text"),
+    ("written", "json_path", "text"),
     [("$word", (), "$word"), ("'a[0].b == v$number'", ("a", 0, "b"), "v$number"), ("$key=1", (), "$key=1")],
 )
-def test_expected_read_back_value_is_parsed_into_a_json_path_and_text(written, place, text):
+def test_expected_read_back_value_is_parsed_into_a_json_path_and_text(written, json_path, text):
     value = loads(with_value("/$key", written))[0].find.value
-    assert (value.json_path, value.text) == (place, text)
+    assert (value.json_path, value.text) == (json_path, text)
 
 
 @pytest.mark.parametrize(
@@ -192,9 +192,9 @@ def test_expected_read_back_value_is_parsed_into_a_json_path_and_text(written, p
     [("/$key", "data.value"), ("/$key", "a != $word"), ("/$key", "$word.$name"), ("/$height", "$word")],
 )
 def test_invalid_expected_value_of_a_read_back_gives_one_error_with_its_line_and_column(path, value):
-    text, places = marked(scenario(more=f"workload: {with_value(path, '«' + value)}\n"))
+    text, positions = marked(scenario(more=f"workload: {with_value(path, '«' + value)}\n"))
     (problem,) = load(text).problems
-    assert ("'value'" in problem.message, places) == (True, [(problem.line, problem.column)])
+    assert ("'value'" in problem.message, positions) == (True, [(problem.line, problem.column)])
 
 
 @pytest.mark.parametrize("value", ["0", "1", "1.0", "false", "true", "null", "done"])

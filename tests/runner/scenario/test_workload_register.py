@@ -38,7 +38,7 @@ def test_scenario_with_register_and_unique_key_workloads_accepts_the_predicates_
 
 
 @pytest.mark.parametrize(
-    ("workload", "that", "word"),
+    ("workload", "that", "message"),
     [
         ("etcd", "linearizable", "register workload"),
         ("etcd-register", "nothing_lost", "unique keys"),
@@ -56,6 +56,6 @@ def test_scenario_with_register_and_unique_key_workloads_accepts_the_predicates_
         ("{send: etcd-register, register: {keys: 0}}", "no_crash", ">= 1"),
     ],
 )
-def test_invalid_register_workload_gives_one_specific_error(workload, that, word):
+def test_invalid_register_workload_gives_one_specific_error(workload, that, message):
     [problem] = loaded(workload, that).problems
-    assert word in str(problem)
+    assert message in str(problem)

@@ -14,10 +14,10 @@ from tests.networks.conftest import needs
 def history(text):
     """Parse ``0-1 write a; 2-3 cas a b unknown; 4-5 read b``. A read of ``-`` found the register empty."""
     operations = []
-    for span, kind, *words in map(str.split, text.split(";")):
-        expected = words.pop(0) if kind == "cas" else None
-        value = None if words[0] == "-" else words[0]
-        operations.append(Operation(*map(int, span.split("-")), kind, "k", value, expected, *words[1:]))
+    for span, kind, *operands in map(str.split, text.split(";")):
+        expected = operands.pop(0) if kind == "cas" else None
+        value = None if operands[0] == "-" else operands[0]
+        operations.append(Operation(*map(int, span.split("-")), kind, "k", value, expected, *operands[1:]))
     return operations
 
 

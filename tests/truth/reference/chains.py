@@ -155,13 +155,13 @@ def prefix_intact(scope: Scope, check: Check, tick: int) -> Truth:
     # Nothing shows an intact prefix before the window's first lookup has returned.
     until = min(scope.script.last, max(tick, scope.first + LOOKUP))
 
-    def since(name: str, begun: int) -> Truth:
-        old = _chain(scope, name, "finalized", begun)
-        recent = (_chain(scope, name, "finalized", k) for k in range(max(begun, tick - delay), until + 1))
+    def since(name: str, anchor: int) -> Truth:
+        old = _chain(scope, name, "finalized", anchor)
+        recent = (_chain(scope, name, "finalized", k) for k in range(max(anchor, tick - delay), until + 1))
         return unanimous(chain[: len(old)] == old for chain in recent)
 
     def one(name: str) -> Truth:
-        intact = conjoin([since(name, begun) for begun in anchors])
+        intact = conjoin([since(name, anchor) for anchor in anchors])
         # The prefix may also reach to a later fault that began before the window.
         later = [k for k in starts if anchors[-1] < k < scope.first]
         return intact if intact != TRUE or all(since(name, k) == TRUE for k in later) else BORDERLINE

@@ -16,8 +16,8 @@ pytestmark = pytest.mark.skipif(
 
 
 def key(file, passphrase=""):
-    words = ["ssh-keygen", "-q", "-t", "ed25519", "-N", passphrase, "-C", "", "-f", str(file)]
-    subprocess.run(words, check=True)
+    argv = ["ssh-keygen", "-q", "-t", "ed25519", "-N", passphrase, "-C", "", "-f", str(file)]
+    subprocess.run(argv, check=True)
     return file
 
 
@@ -47,13 +47,13 @@ def test_signer_is_named_only_if_an_allowed_signers_file_lists_the_key(run, sign
 
 def test_unsigned_manifest_or_unlisted_signer_fails_verification(run, signers, verify, tmp_path):
     evidence.write_manifest(run)
-    words = (run, "--no-judge", "--signers", signers)
-    assert verify(*words) == (
+    arguments = (run, "--no-judge", "--signers", signers)
+    assert verify(*arguments) == (
         1,
         ["evidence.json.sig: missing: the manifest is not signed", "not verified: 1 finding"],
     )
     evidence.write_manifest(run, key(tmp_path / "other"))
-    code, output = verify(*words)
+    code, output = verify(*arguments)
     assert code == 1
     assert f"which {signers} does not allow" in output[0]
 

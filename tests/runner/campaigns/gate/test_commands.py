@@ -24,10 +24,10 @@ class User:
         text = f"seatrial: 1\ngate: g\nscenarios: [{{file: s.yaml, times: {times}}}]\npass: {{{rules}}}\n"
         (self.project.path / "g.yaml").write_text(text + more)
 
-    def __call__(self, *words, trials=("held",)):
+    def __call__(self, *arguments, trials=("held",)):
         self.project.script = itertools.chain(trials, itertools.repeat(trials[-1])).__next__
         with pytest.raises(SystemExit) as ended:
-            main(list(map(str, words)))
+            main(list(map(str, arguments)))
         self.output = "".join(self._capsys.readouterr())
         return ended.value.code
 
@@ -87,10 +87,10 @@ def test_gate_result_file_can_serve_as_the_baseline_without_its_trial_folders(us
     kept = tmp_path / "cache" / "20200101-000000-g"
     kept.mkdir(parents=True)
     shutil.copy(user.folder / "gate.json", kept)
-    words = ["gate", "g.yaml", "--baseline", "last", "--out", "cache"]
-    assert user(*words, trials=["slow"]) == 1
+    arguments = ["gate", "g.yaml", "--baseline", "last", "--out", "cache"]
+    assert user(*arguments, trials=["slow"]) == 1
     (kept / "gate.json").write_text("{")
-    assert user(*words, trials=["slow"]) == 2, "a damaged baseline is not skipped"
+    assert user(*arguments, trials=["slow"]) == 2, "a damaged baseline is not skipped"
 
 
 @pytest.mark.parametrize("name", ["node", "node.toml", "s.yaml"])

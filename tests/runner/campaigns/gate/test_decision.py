@@ -16,8 +16,8 @@ def failed_rules(decision):
     return [rule.name for rule in decision.rules if rule.status == "failed"]
 
 
-def still(asked, done, running=()):
-    return remaining_trials(asked, decide(asked, done).tallies, done, running)
+def still(gate_spec, done, running=()):
+    return remaining_trials(gate_spec, decide(gate_spec, done).tallies, done, running)
 
 
 @pytest.mark.parametrize(

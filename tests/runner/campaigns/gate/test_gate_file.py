@@ -82,7 +82,7 @@ def gate(scenarios="[{file: split.yaml}]", more=""):
 
 
 @pytest.mark.parametrize(
-    ("text", "place", "message"),
+    ("text", "position", "message"),
     [
         ("", (1, 1), "a gate file must be a mapping"),
         ("seatrial: 1\ngate: x\n", (1, 1), "'scenarios' is missing"),
@@ -113,13 +113,13 @@ def gate(scenarios="[{file: split.yaml}]", more=""):
         (gate("[{file: split.yaml, times: 20000}]"), (3, 39), "must be <= 10000"),
     ],
 )
-def test_errors_are_reported_with_line_and_column(read, text, place, message):
+def test_errors_are_reported_with_line_and_column(read, text, position, message):
     found = read(text)
     assert found.gate is None
     first = found.problems[0]
     assert message in first.message
     assert first.file.endswith(".yaml")
-    assert (first.line, first.column) == place
+    assert (first.line, first.column) == position
 
 
 def test_gate_warns_if_a_scenario_injects_no_fault_or_omits_a_predicate_of_the_never_rule(read):

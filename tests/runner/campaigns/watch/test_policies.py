@@ -29,7 +29,7 @@ def past(outcome="held", *, at=NOON, took_s=60.0, series="a", unhealthy=False, r
 
 
 @pytest.mark.parametrize(
-    ("moment", "begins"),
+    ("now", "begins"),
     [
         ("2026-12-24 21:00", "2026-12-24 21:00"),
         ("2026-12-24 21:30", "2026-12-25 06:00"),  # an hour has no place any more
@@ -39,8 +39,8 @@ def past(outcome="held", *, at=NOON, took_s=60.0, series="a", unhealthy=False, r
         ("2026-10-24 23:00", "2026-10-25 06:00"),  # … and one more
     ],
 )
-def test_quiet_hours_use_local_time(moment, begins):
-    assert NIGHT.next_window(berlin(moment), 3600).begins == berlin(begins)
+def test_quiet_hours_use_local_time(now, begins):
+    assert NIGHT.next_window(berlin(now), 3600).begins == berlin(begins)
 
 
 def test_daylight_saving_time_shifts_quiet_hours_in_utc():

@@ -18,11 +18,11 @@ def run(monkeypatch, tmp_path):
 
 def test_injected_step_starts_immediately_and_is_confirmed_when_active(run):
     joined = run.ask(10.0, "inject", step=CUT)
-    begun = run.ask(10.0, "begun", step="cut")
+    replies = run.ask(10.0, "begun", step="cut")
     healed = run.ask(15.0, "heal")
     assert run.end() == ("plan", "")
     assert [(t, reply["trial"], reply["targets"]) for t, reply in joined] == [(10.0, "cut", ["n1"])]
-    ((at, reply),) = begun
+    ((at, reply),) = replies
     assert at == pytest.approx(10 + SINGLE_HOST_LEAD_S, abs=0.01)
     assert reply["targets"] == ["n1"]
     ((at, reply),) = healed
@@ -78,10 +78,10 @@ def test_expect_request_returns_the_time_at_which_its_window_closes(run):
 
 def test_externally_controlled_run_begins_and_finishes_on_request(monkeypatch, tmp_path):
     with simulated_run(monkeypatch, tmp_path, led=True, timeline=[{**SPLIT, "at": "1s"}]) as run:
-        begun = run.ask(20.0, "begin")
+        replies = run.ask(20.0, "begin")
         run.ask(50.0, "finish")
         assert run.end() == ("plan", "")
-        assert begun[0][0] == pytest.approx(20.0, abs=0.6)
+        assert replies[0][0] == pytest.approx(20.0, abs=0.6)
         (zero,) = run.when("steady")
         assert zero == pytest.approx(20.0, abs=0.1)
         assert run.when("model")[:2] == [zero + 1, zero + 6]

@@ -81,12 +81,12 @@ def test_changed_credentials_are_reloaded_after_a_401(observed, tmp_path):
 
 
 def test_query_parameter_is_updated_when_a_slow_query_reports_a_new_value_for_its_fact(tmp_path):
-    asks = [
+    queries = [
         {"http": "/", "ports": {"r": 1}, "facts": {"height": "h"}},
         {"http": "/epoch", "ports": {"r": 1}, "every": "10s", "facts": {"epoch": "e"}},
         {"http": "/count/$fact.epoch", "ports": {"r": 1}, "facts": {"count": "c"}},
     ]
-    network = {"driver": "local", "nodes": {"count": 1, "run": ["x"]}, "observe": asks}
+    network = {"driver": "local", "nodes": {"count": 1, "run": ["x"]}, "observe": queries}
     scenario = load({"seatrial": 1, "network": network}, file=str(tmp_path / "s.yaml")).scenario
     driver, observation, clock = Driver(scenario.network), Observation(scenario, ("n1",)), count()
     observation.begin(driver, swept=False)

@@ -67,8 +67,8 @@ def test_fact_expression_can_use_the_nodes_own_name():
 
 def test_polling_interval_can_use_protocol_time_units():
     text = "seatrial: 1\nnetwork: {driver: local, units: {epoch: 3s}, nodes: {run: [x]}, observe: ASK}\n"
-    for way in ("http: /, ports: {r: 1}, facts: {a: b}", "use: cometbft"):
-        loaded = load(text.replace("ASK", f"{{{way}, every: 2 epochs}}"))
+    for source in ("http: /, ports: {r: 1}, facts: {a: b}", "use: cometbft"):
+        loaded = load(text.replace("ASK", f"{{{source}, every: 2 epochs}}"))
         assert not loaded.problems
         assert {one.every_s for one in build_queries(loaded.scenario, ("n1",))["n1"] if one.is_polled} == {
             6.0

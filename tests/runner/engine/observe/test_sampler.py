@@ -226,8 +226,8 @@ def test_age_fact_is_measured_from_the_timestamp_that_the_node_reports():
 def about_heights():
     """A node that reports its height and is queried for blocks."""
     block = {"rpc": "getblock", "params": ["0x$height"], "facts": {"head": ["$height", "hash"]}}
-    ask = [{"http": "/", "facts": {"height": "height"}}, block]
-    network = {"driver": "local", "nodes": {"run": ["x"], "ports": {"rpc": 80}}, "observe": ask}
+    query = [{"http": "/", "facts": {"height": "height"}}, block]
+    network = {"driver": "local", "nodes": {"run": ["x"], "ports": {"rpc": 80}}, "observe": query}
     return Sampler(("n1",), build_queries(load({"seatrial": 1, "network": network}).scenario, ("n1",)))
 
 
@@ -281,8 +281,8 @@ def test_log_facts_expire_when_the_process_that_logged_them_ends():
 
 
 def test_timed_out_query_command_leaves_responsiveness_unknown():
-    ask = {"command": ["redis-cli", "info"], "facts": {"role": "role"}}
-    network = {"driver": "local", "nodes": {"run": ["x"]}, "observe": ask}
+    query = {"command": ["redis-cli", "info"], "facts": {"role": "role"}}
+    network = {"driver": "local", "nodes": {"run": ["x"]}, "observe": query}
     built = build_queries(load({"seatrial": 1, "network": network}).scenario, ("n1",))
     sampler = Sampler(("n1",), built)
     take(sampler, sample_of([True], n1={"role": "master"}))
@@ -291,12 +291,12 @@ def test_timed_out_query_command_leaves_responsiveness_unknown():
 
 
 def test_derived_fact_can_combine_facts_from_two_queries():
-    asks = [
+    queries = [
         {"http": "/status", "facts": {"id": "id"}},
         {"http": "/round", "facts": {"leader": "leader"}},
         {"facts": {"leads": "leader == id"}},
     ]
-    network = {"driver": "local", "nodes": {"run": ["x"], "ports": {"rpc": 80}}, "observe": asks}
+    network = {"driver": "local", "nodes": {"run": ["x"], "ports": {"rpc": 80}}, "observe": queries}
     sampler = Sampler(("n1",), build_queries(load({"seatrial": 1, "network": network}).scenario, ("n1",)))
     out = take(sampler, sample_of([True, True], n1={"id": "7f"}, n1_1={"leader": "7f"}))["nodes"]["n1"]
     assert out["facts"] == {"id": "7f", "leader": "7f", "leads": True}
@@ -329,8 +329,8 @@ def test_peer_graph_is_journalled_when_reachability_changes_and_in_each_periodic
     assert take(sampler, unchanged, t=62.0, beats=parted)["graph"]["sockets"] == [["n1", "n2"]]
 
 
-def observing(*asks):
-    network = {"driver": "local", "nodes": {"run": ["x"], "ports": {"rpc": 80}}, "observe": list(asks)}
+def observing(*queries):
+    network = {"driver": "local", "nodes": {"run": ["x"], "ports": {"rpc": 80}}, "observe": list(queries)}
     return Sampler(("n1",), build_queries(load({"seatrial": 1, "network": network}).scenario, ("n1",)))
 
 
@@ -379,9 +379,9 @@ def test_derived_fact_treats_a_failed_query_as_unknown_rather_than_null():
 
 
 @pytest.mark.parametrize("limit", ["too large", "status 429"])
-@pytest.mark.parametrize("ask", [FAST, {**FAST, "rpc": "status"}])
-def test_oversized_or_rate_limited_response_leaves_responsiveness_unknown(ask, limit):
-    entry = take(observing(ask), sample_of([limit]))["nodes"]["n1"]
+@pytest.mark.parametrize("query", [FAST, {**FAST, "rpc": "status"}])
+def test_oversized_or_rate_limited_response_leaves_responsiveness_unknown(query, limit):
+    entry = take(observing(query), sample_of([limit]))["nodes"]["n1"]
     assert entry["answers"] is None
     assert limit in entry["why"]
 

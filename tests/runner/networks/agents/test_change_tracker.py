@@ -19,23 +19,23 @@ def began_event(at, *, generation=1, problems=()):
 
 
 def test_change_is_reported_once_after_the_last_host_confirms_it():
-    begun = ChangeTracker()
-    begun.record_sent(1, HOSTS)
-    begun.record_began("east", began_event(5.2, problems=["it was slow"]))
-    assert begun.pop_confirmed(HOSTS, set()) == []
-    begun.record_began("west", began_event(5.1))
-    (event,) = begun.pop_confirmed(HOSTS, set())
+    tracker = ChangeTracker()
+    tracker.record_sent(1, HOSTS)
+    tracker.record_began("east", began_event(5.2, problems=["it was slow"]))
+    assert tracker.pop_confirmed(HOSTS, set()) == []
+    tracker.record_began("west", began_event(5.1))
+    (event,) = tracker.pop_confirmed(HOSTS, set())
     assert (event["at"], event["done"]) == (5.1, 5.2 + 0.1)
     assert event["problems"] == ["east: it was slow"]
     assert event["hosts"].keys() == HOSTS
-    assert begun.pop_confirmed(HOSTS, set()) == []
+    assert tracker.pop_confirmed(HOSTS, set()) == []
 
 
 def test_unreachable_or_uninvolved_host_does_not_delay_confirmation():
-    begun = ChangeTracker()
-    begun.record_sent(1, HOSTS)
-    begun.record_sent(2, ["east"])
-    begun.record_began("east", began_event(5.0))
-    begun.record_began("east", began_event(6.0, generation=2))
-    assert [e["at"] for e in begun.pop_confirmed(HOSTS, set())] == [6.0]
-    assert [e["at"] for e in begun.pop_confirmed(HOSTS, {"west"})] == [5.0]
+    tracker = ChangeTracker()
+    tracker.record_sent(1, HOSTS)
+    tracker.record_sent(2, ["east"])
+    tracker.record_began("east", began_event(5.0))
+    tracker.record_began("east", began_event(6.0, generation=2))
+    assert [e["at"] for e in tracker.pop_confirmed(HOSTS, set())] == [6.0]
+    assert [e["at"] for e in tracker.pop_confirmed(HOSTS, {"west"})] == [5.0]

@@ -26,9 +26,9 @@ OLD = [
 
 def unpacked(python: str, folder: Path) -> subprocess.Popen[bytes]:
     """Run the command that unpacks, and leave its input open."""
-    _, *words, _, length = deployment.unpack()
+    _, *arguments, _, length = deployment.unpack()
     pipe = subprocess.PIPE
-    process = subprocess.Popen([python, *words, str(folder), length], stdin=pipe, stderr=pipe)
+    process = subprocess.Popen([python, *arguments, str(folder), length], stdin=pipe, stderr=pipe)
     assert process.stdin
     try:
         process.stdin.write(deployment.archive())
@@ -55,10 +55,10 @@ def test_archive_unpacks_idempotently_to_a_working_agent(tmp_path: Path) -> None
         process = unpacked(sys.executable, tmp_path / "code")
         assert (process.returncode, stderr_of(process)) == (0, "")
     assert os.listdir(tmp_path) == ["code"]
-    words = [
+    arguments = [
         w.replace(deployment.folder(), str(tmp_path / "code")) for w in deployment.heal(str(tmp_path / "x"))
     ]
-    done = subprocess.run([sys.executable, *words[1:]], capture_output=True, check=True)
+    done = subprocess.run([sys.executable, *arguments[1:]], capture_output=True, check=True)
     assert json.loads(done.stdout) == {"undone": [], "left": [], "holder": None}
 
 
@@ -76,9 +76,9 @@ def test_outdated_python_in_a_container_gives_a_one_line_error(tmp_path: Path) -
 # --- on a host
 
 
-def run_piped(words: Sequence[str], python: str = sys.executable) -> subprocess.CompletedProcess[bytes]:
+def run_piped(argv: Sequence[str], python: str = sys.executable) -> subprocess.CompletedProcess[bytes]:
     """Run the agent's command as a login shell would. Its input stays open after the initial data."""
-    command = shlex.join([python, *deployment.bootstrap_command(words)[1:]])
+    command = shlex.join([python, *deployment.bootstrap_command(argv)[1:]])
     env = {**os.environ, "SUDO_UID": "0"}  # keep the current user
     return subprocess.run(
         ["sh", "-c", command], input=deployment.bootstrap_payload(), capture_output=True, env=env
@@ -122,8 +122,8 @@ def pid_of(folder: Path) -> int:
 
 
 def guard(state: Path, python: str = sys.executable, **times: float) -> subprocess.Popen[bytes]:
-    words: Sequence[str] = deployment.guard(str(state), **times)
-    return subprocess.Popen([python, *words[1:]])
+    argv: Sequence[str] = deployment.guard(str(state), **times)
+    return subprocess.Popen([python, *argv[1:]])
 
 
 @pytest.mark.parametrize("python", [sys.executable, *OLD[:1]])

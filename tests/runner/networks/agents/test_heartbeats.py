@@ -57,7 +57,7 @@ def test_brief_heartbeat_loss_and_recovery_are_reported_in_order():
 def test_each_port_probe_type_is_tracked_separately():
     heartbeats = Heartbeats()
     heartbeats.sending("east", 0.5, 9.0)
-    for way in ("tcp to", "udp to"):
-        event = {**beat(False, 2.0), "event": "port_beat", "port": "p2p", "way": way}
+    for probe_kind in ("tcp to", "udp to"):
+        event = {**beat(False, 2.0), "event": "port_beat", "port": "p2p", "way": probe_kind}
         assert transitions(heartbeats.beat("east", event)) == [(False, 2.0)]
     assert transitions(heartbeats.beat("east", beat(False, 2.0))) == [(False, 2.0)]

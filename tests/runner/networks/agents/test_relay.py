@@ -35,10 +35,10 @@ class Daemon:
                 self.heard.append(request)
                 if request["do"] == "ack":
                     continue
-                answer = {"id": request["id"], "ok": {**self.identity, "generation": 4}}
+                response = {"id": request["id"], "ok": {**self.identity, "generation": 4}}
                 if self.refuses:
-                    answer = {"id": request["id"], "error": self.refuses, "kind": "held"}
-                replies = [answer, *([] if greeted else self.again)]
+                    response = {"id": request["id"], "error": self.refuses, "kind": "held"}
+                replies = [response, *([] if greeted else self.again)]
                 greeted = True
                 os.write(out, b"".join(json.dumps(m).encode() + b"\n" for m in replies))
         if out in self.ends:

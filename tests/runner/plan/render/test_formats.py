@@ -50,9 +50,9 @@ def test_plan_text_matches_the_snapshot(snapshot):
 
 
 def test_plan_svg_is_well_formed_and_matches_the_snapshot(snapshot):
-    drawn = svg(everything())
-    xml.dom.minidom.parseString(drawn)
-    assert drawn == snapshot
+    rendered = svg(everything())
+    xml.dom.minidom.parseString(rendered)
+    assert rendered == snapshot
 
 
 def test_plan_json_round_trips_and_matches_the_snapshot(snapshot):

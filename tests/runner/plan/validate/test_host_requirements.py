@@ -97,7 +97,7 @@ def problem_texts(kind, written, **lacking):
 
 
 @pytest.mark.parametrize(
-    ("kind", "written", "lacking", "words"),
+    ("kind", "written", "lacking", "fragments"),
     [
         ("partition", "halves", {"nft": "denied"}, ["host2 cannot cut links: nft: denied", "nf_tables"]),
         (
@@ -127,9 +127,9 @@ def problem_texts(kind, written, **lacking):
     ],
     ids=str,
 )
-def test_missing_capability_error_names_the_host_reason_and_fix(kind, written, lacking, words):
+def test_missing_capability_error_names_the_host_reason_and_fix(kind, written, lacking, fragments):
     [text] = problem_texts(kind, written, **lacking)
-    assert all(word in text for word in words), text
+    assert all(fragment in text for fragment in fragments), text
 
 
 def test_either_tc_or_nfqueue_is_sufficient_for_shaping():

@@ -18,8 +18,8 @@ expect:
 """
 
 
-def warned(that, place="l"):
-    loaded = load(TEXT.format(that=that, place=place))
+def warned(that, json_path="l"):
+    loaded = load(TEXT.format(that=that, place=json_path))
     assert not loaded.problems
     return list(make(loaded.scenario, describe_nodes(loaded.scenario.network), 1).warnings)
 
@@ -54,5 +54,5 @@ def test_validation_does_not_warn_if_an_expectation_uses_an_observable_fact(that
 
 
 def test_validation_warns_about_an_invalid_json_path_in_an_observer():
-    (one,) = warned("{progress: height}", place="'peers['")
+    (one,) = warned("{progress: height}", json_path="'peers['")
     assert "'peers[' is neither a dotted JSON path nor valid JMESPath" in one
