@@ -118,9 +118,15 @@ class Search(TrialRunner):
         """Return why the search cannot pass even if most trials held, or ""."""
         if self.unresolved:
             return self.unresolved[0]
-        never_verified = [kind for kind, row in self.coverage.faults.items() if not row.verified]
-        if never_verified and not self.space.defaults:
+        if self.space.defaults:  # the user requested no particular fault
+            return ""
+        if never_verified := [kind for kind, row in self.coverage.faults.items() if not row.verified]:
             return f"requested faults were never verified: {', '.join(never_verified)}"
+        if never_injected := sorted(self.space.kinds() - self.coverage.faults.keys()):
+            return (
+                f"requested faults were never injected: {', '.join(never_injected)}; "
+                "raise --budget, or remove them from --faults"
+            )
         return ""
 
     def speculative_kinds(self) -> tuple[str, ...]:

@@ -180,7 +180,7 @@ class SearchSpace:
         """
         picks = []
         for key, value in template.items():
-            for options in choices_in(value):
+            for options in choices_in({key: value}):  # the whole step may be a choice
                 weights = [1 / (self._seconds(option) or 1) for option in options] if key == "for" else None
                 (pick,) = rng.choices(range(len(options)), weights)
                 picks.append(pick)
@@ -326,6 +326,10 @@ class SearchSpace:
     def kind(self, step: GeneratedStep) -> str:
         """Return the name of a step's fault."""
         return kind_of(self.written(step))
+
+    def kinds(self) -> set[str]:
+        """Return the names of all faults in the templates. A template may be a choice of whole steps."""
+        return {kind_of(step) for template in self.templates for step in template.get(ANY, [template])}
 
     def name(self, step: GeneratedStep) -> str:
         """Return a step's name in the timeline."""

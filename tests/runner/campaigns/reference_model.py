@@ -7,6 +7,7 @@ once for each of its writes and each way to fail there.
 """
 
 import itertools
+import json
 import math
 import random
 import shutil
@@ -14,6 +15,7 @@ import sys
 import tempfile
 from collections import Counter
 from contextlib import suppress
+from dataclasses import asdict
 from fractions import Fraction
 from pathlib import Path
 
@@ -33,6 +35,7 @@ from runner.campaigns.sweep import Sweep, SweepFolder
 from runner.campaigns.sweep_setup import require_same_inputs
 from runner.campaigns.trial_identity import of_scenario
 from runner.records.run_directory import DirectoryError, RunDirectory
+from runner.records.verdict import FaultVerdict, Interval
 from tests.runner.campaigns.scripted_project import FILES, KINDS, Project, ScriptedTrials
 
 FAILURES = ("gate killed", "all killed", "disk full")
@@ -170,6 +173,18 @@ class SweepHistory(GateHistory):
         return code
 
 
+class KillTrials(ScriptedTrials):
+    """Scripted trials that report one verified kill, because a search must inject its faults to pass."""
+
+    def _end(self, trial, truth, run, *arguments):
+        ended = super()._end(trial, truth, run, *arguments)
+        if truth.stored and truth.kind != "down":
+            kill = FaultVerdict("crash", "kill", ("n3",), (Interval(0, 0),), effective=True, healed=True)
+            verdict = json.loads(run.verdict.read_text())
+            run.verdict.write_text(json.dumps({**verdict, "faults": [asdict(kill)]}))
+        return ended
+
+
 class SearchHistory(GateHistory):
     """A search records every trial, resets between trials, and exits 0 only if most held and none failed."""
 
@@ -181,7 +196,7 @@ class SearchHistory(GateHistory):
         space = SearchSpace([{"for": {"any": ["1s", "2s", "3s"]}, "kill": {"pick": 1}}], 1)
         search = Search(
             self._project.scenario(), space, path, 1, self._rng.randint(1, 2),
-            reset=Reset(("reset",)) if resets else None, processes=lambda: ScriptedTrials(self._project),
+            reset=Reset(("reset",)) if resets else None, processes=lambda: KillTrials(self._project),
         )  # fmt: skip
         try:
             search.run(most=3, within_s=None)

@@ -6,6 +6,7 @@ from dataclasses import replace
 
 import pytest
 
+from runner.api.searches import SearchResult
 from runner.campaigns.explore.findings import Coverage, FaultCoverage
 from runner.campaigns.explore.search import Search
 from runner.campaigns.explore.search_space import GeneratedStep, SearchSpace
@@ -16,6 +17,8 @@ from runner.judge.outcome import UNVERIFIED
 from runner.predicates.available import MORE_CPU
 from runner.records.verdict import ExpectationVerdict, FaultVerdict, Interval, Verdict
 from runner.scenario import load
+from tests.runner.campaigns.reference_model import KillTrials
+from tests.runner.campaigns.scripted_project import Project
 from tests.runner.campaigns.test_explore import KILL, MISSING, Scripted, kinds, queued
 
 PAUSE = {"for": "1s", "pause": {"pick": 1}}
@@ -78,6 +81,25 @@ def test_a_search_cannot_pass_on_unverified_faults(tmp_path, stalls, gap):
     search = modelled(tmp_path, SearchSpace([KILL, FSYNC]), stalls=stalls)
     assert search.run(most=4, within_s=None) is None
     assert search.evidence_gap() == gap
+
+
+@pytest.mark.parametrize(
+    ("space", "code"),
+    [
+        (SearchSpace([KILL, PAUSE], 1), 3),
+        (SearchSpace([{"any": [KILL, PAUSE]}], 1), 3),
+        (SearchSpace([{"any": [KILL, {**KILL, "for": "9s"}]}], 1), 0),
+        (SearchSpace([KILL, PAUSE], 1, defaults=frozenset({0, 1})), 0),
+    ],
+)
+def test_a_search_passes_only_if_it_injected_every_requested_kind_of_fault(tmp_path, space, code):
+    project = Project(tmp_path, lambda: "held")
+    (tmp_path / "trials").mkdir()
+    search = Search(project.scenario(), space, tmp_path, 1, processes=lambda: KillTrials(project))
+    search.run(most=1, within_s=None)
+    result = SearchResult(search)
+    assert result.exit_code == code, str(result)
+    assert ("requested faults were never injected: pause;" in str(result)) == (code == 3)
 
 
 def test_search_reports_missing_evidence_if_a_trial_had_an_outage_under_cpu_pressure(tmp_path):
