@@ -1,4 +1,5 @@
 # Three servers of the release $version. The Raft multiplier is the one that HashiCorp recommends for production.
+# Autopilot must not remove stopped servers, because 'quorum' assumes three voters.
 driver: local
 quorum: 1/2
 observe:
@@ -8,5 +9,5 @@ nodes:
   count: 3
   run: [consul-$version, agent, -server, -bootstrap-expect=3, -node=$name, -bind=$address, -data-dir=$data,
         -retry-join=$n1.address, -retry-join=$n2.address, -retry-join=$n3.address, -retry-interval=2s, -dns-port=-1,
-        -hcl, disable_update_check=true, -hcl, 'performance{raft_multiplier=1}']
+        -hcl, disable_update_check=true, -hcl, 'performance{raft_multiplier=1}', -hcl, 'autopilot{cleanup_dead_servers=false}']
   ready: {port: 8500}

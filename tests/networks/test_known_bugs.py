@@ -56,9 +56,13 @@ FIXED = {
 """Scenario → a release that has the upstream fix."""
 
 
-def run(trial, name, program, *options):
+def require_program(program):
     if not shutil.which(program, path=path()):
         pytest.skip(f"{program} is not installed: see docs/known-bugs.md")
+
+
+def run(trial, name, program, *options):
+    require_program(program)
     file = ROOT / "scenarios" / "known-bugs" / f"{name}.yaml"
     live = trial(file, "--json", "--brief", "--allow-exec", *options)
     ended = live.end(200)
@@ -83,4 +87,27 @@ def test_scenario_of_a_known_bug_holds_on_a_fixed_release(trial, name):
         ended, _ = run(trial, name, FIXED[name], "--param", f"version={FIXED[name].rpartition('-')[2]}")
         if ended.code != exit_codes.ABORTED:  # a new NATS cluster sometimes fails to create its stream
             break
+    assert ended.code == 0, str(ended)
+
+
+def test_consul_keeps_its_declared_quorum_after_a_long_outage_of_one_server(trial, tmp_path):
+    """If autopilot removed n1 from the voters, n1 and n3 would have no quorum while n2 is down."""
+    require_program("consul-1.7.3")
+    shutil.copy(ROOT / "scenarios" / "known-bugs" / "consul.yaml", tmp_path)
+    file = tmp_path / "successive-kills.yaml"
+    file.write_text("""
+seatrial: 1
+parameters: {version: 1.7.3}
+network: consul.yaml
+workload:
+  send: {http: /v1/kv/$key, method: PUT, body: $word, ports: {api: 8500}}
+  rate: 5/s
+timeline:
+  - {at: 2s, for: 25s, kill: n1}
+  - {at: 30s, for: 25s, kill: n2}
+expect:
+  - {before: faults, that: {is: leader, share: exactly 1}}
+  - {always: {available: {within: 20s}}}
+""")
+    ended = trial(file, "--json").end(200)
     assert ended.code == 0, str(ended)
