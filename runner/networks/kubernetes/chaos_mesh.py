@@ -47,6 +47,46 @@ def require_chaos_mesh(cluster: Cluster, namespace: str) -> None:
         ) from None
 
 
+class ChaosResources:
+    """Lists and deletes the NetworkChaos resources of a namespace."""
+
+    def __init__(self, cluster: Cluster, namespace: str) -> None:
+        self._cluster, self._namespace = cluster, namespace
+
+    def matching(self, labels: str) -> dict[str, Json]:
+        """Return the resources that match a label selector, by name."""
+        items, _ = self._cluster.list(NETWORK_CHAOS, self._namespace, labels)
+        return {str(item["metadata"]["name"]): item for item in items}
+
+    def names(self, labels: str) -> set[str]:
+        """Return the names of the resources that match a label selector."""
+        return set(self.matching(labels))
+
+    def remove(self, names: Collection[str], within_s: float) -> list[str]:
+        """Delete resources and return those that remain after ``within_s``. Raises ApiError."""
+        deadline = time.monotonic() + within_s
+        deleted: set[str] = set()
+        remaining = set(names)
+        while remaining:
+            with contextlib.suppress(Unreachable):
+                for name in remaining - deleted:
+                    self._cluster.delete(NETWORK_CHAOS, name, self._namespace)
+                    deleted.add(name)
+                remaining &= self.names(RUN)
+            if not remaining or time.monotonic() > deadline:
+                break
+            time.sleep(POLL_S)
+        return sorted(remaining)
+
+    def remove_all(self, names: Collection[str]) -> None:
+        """Delete resources, and raise NetworkError if any still exist after ``LEFT_AFTER_S``."""
+        if remaining := self.remove(names, LEFT_AFTER_S):
+            raise NetworkError(
+                f"Chaos Mesh did not finish deleting NetworkChaos {join_names(remaining)} in "
+                f"namespace '{self._namespace}'"
+            )
+
+
 class ChaosMesh:
     """A run's NetworkChaos resources in a namespace, reconciled by a background thread.
 
@@ -63,6 +103,7 @@ class ChaosMesh:
         pod_of: Callable[[str], str],
     ) -> None:
         self._cluster, self._namespace, self._pod_of = cluster, namespace, pod_of
+        self._resources = ChaosResources(cluster, namespace)
         self._label = label_of(run)
         # Each resource expires on its own after this time, in case the runner dies.
         self._duration = f"{LONGEST_S if lasts_s is None else lasts_s + SPARE_S:.0f}s"
@@ -73,9 +114,9 @@ class ChaosMesh:
         self._ended = False
         self.on_begun: OnEvent
         """The callback for each change's ``began`` event, called from the background thread."""
-        self.former = self._resource_names(RUN)
+        self.former = self._resources.names(RUN)
         """Resources left by earlier runs, which must be dead because this run has the lock."""
-        self._remove_all(self.former)
+        self._resources.remove_all(self.former)
         self._thread = threading.Thread(target=self._apply_changes, name="chaos-mesh", daemon=True)
         self._thread.start()
 
@@ -91,15 +132,7 @@ class ChaosMesh:
             self._ended = True
             self._changed.notify()
         self._thread.join()
-        self._remove_all(self._resource_names(f"{RUN}={self._label}"))
-
-    def _remove_all(self, names: Collection[str]) -> None:
-        """Delete resources, and raise NetworkError if any still exist after ``LEFT_AFTER_S``."""
-        if remaining := self._remove(names, LEFT_AFTER_S):
-            raise NetworkError(
-                f"Chaos Mesh did not finish deleting NetworkChaos {join_names(remaining)} in "
-                f"namespace '{self._namespace}'"
-            )
+        self._resources.remove_all(self._resources.names(f"{RUN}={self._label}"))
 
     # -- the thread
 
@@ -165,7 +198,7 @@ class ChaosMesh:
 
     def _delete_obsolete(self, names: Collection[str]) -> list[str]:
         """Delete resources and forget them; return a problem if some still exist after a short wait."""
-        remaining = self._remove(names, GONE_WITHIN_S)
+        remaining = self._resources.remove(names, GONE_WITHIN_S)
         self._created = {spec_json: name for spec_json, name in self._created.items() if name not in names}
         if remaining:
             return [f"Chaos Mesh has not finished deleting NetworkChaos {join_names(remaining)} yet"]
@@ -193,7 +226,7 @@ class ChaosMesh:
         resources = {}
         while names:
             with contextlib.suppress(Unreachable):
-                resources = self._list_resources(f"{RUN}={self._label}")
+                resources = self._resources.matching(f"{RUN}={self._label}")
             pending = sorted(
                 name for name in names if not chaos_mesh_specs.is_injected(resources.get(name, {}))
             )
@@ -208,31 +241,6 @@ class ChaosMesh:
                 ]
             time.sleep(POLL_S)
         return []
-
-    # -- resources
-
-    def _list_resources(self, labels: str) -> dict[str, Json]:
-        items, _ = self._cluster.list(NETWORK_CHAOS, self._namespace, labels)
-        return {str(item["metadata"]["name"]): item for item in items}
-
-    def _resource_names(self, labels: str) -> set[str]:
-        return set(self._list_resources(labels))
-
-    def _remove(self, names: Collection[str], within_s: float) -> list[str]:
-        """Delete resources and return those that remain after ``within_s``. Raises ApiError."""
-        deadline = time.monotonic() + within_s
-        deleted: set[str] = set()
-        remaining = set(names)
-        while remaining:
-            with contextlib.suppress(Unreachable):
-                for name in remaining - deleted:
-                    self._cluster.delete(NETWORK_CHAOS, name, self._namespace)
-                    deleted.add(name)
-                remaining &= self._resource_names(RUN)
-            if not remaining or time.monotonic() > deadline:
-                break
-            time.sleep(POLL_S)
-        return sorted(remaining)
 
 
 class MeshFleet(Fleet):

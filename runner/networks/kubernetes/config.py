@@ -54,10 +54,10 @@ class Pods(DiscoveredGroup):
     pod lacks the label for ``zone`` or ``stake``, the label of its host is used, such as
     ``topology.kubernetes.io/zone``.
 
-    A Deployment's nodes are named ``NAME-1``, ``NAME-2``, … in order of age, and a DaemonSet's after their
-    hosts. Other pods keep their names, and a replacement pod inherits the node's name. Container output is
-    the node's log, also after restarts. A ``hostNetwork`` pod must declare ``ports``, and partitions block
-    only those; each host may have one such node.
+    A Deployment's nodes are named ``NAME-1``, ``NAME-2``, … in order of age, and a DaemonSet's likewise in
+    order of host name. Other pods keep their names, and a replacement pod inherits the node's name. Container
+    output is the node's log, also after restarts. A ``hostNetwork`` pod must declare ``ports``, and
+    partitions block only those; each host may have one such node.
     """
 
     one, example, starred = "pod", "{statefulset: validator}", "pod"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from dataclasses import replace
 from types import SimpleNamespace
 
 import pytest
@@ -12,9 +13,10 @@ from runner.networks.base import Held, NetworkError
 from runner.networks.description import Group, Network
 from runner.networks.docker import discovery as containers
 from runner.networks.docker.engine import Container
-from runner.networks.kubernetes import discovery, healing
-from runner.networks.kubernetes.agent_pods import state_of
+from runner.networks.kubernetes import chaos_mesh, discovery, healing
+from runner.networks.kubernetes.agent_pods import RUN, state_of
 from runner.networks.kubernetes.api_client import JOBS, LEASES, NAMESPACES, PODS, ApiError, Cluster
+from runner.networks.kubernetes.chaos_mesh import NETWORK_CHAOS
 from runner.networks.kubernetes.driver import KubernetesDriver
 from runner.networks.kubernetes.pods import read
 
@@ -79,6 +81,7 @@ class FakeCluster:
 
     def __init__(self, *pods: dict, renewed: str | None = None) -> None:
         self.pods, self.agents, self.deleted = list(pods), [], []
+        self.chaos, self.chaos_error, self.finalizes = {}, None, True  # ``chaos`` maps names to labels
         held = {"holderIdentity": "run one of me", "leaseDurationSeconds": 45, "renewTime": renewed}
         self.lease = {"metadata": {"resourceVersion": "7"}, "spec": held} if renewed else None
 
@@ -93,13 +96,21 @@ class FakeCluster:
         return self.lease
 
     def list(self, kind, namespace, labels=""):
+        if kind is NETWORK_CHAOS:
+            if self.chaos_error:
+                raise self.chaos_error
+            names = [name for name, own in self.chaos.items() if not labels or labels in own]
+            return [{"metadata": {"name": name}} for name in names], "1"
         return (self.agents if labels else self.pods), "1"
 
     def delete(self, kind, name, namespace, **_):
         self.deleted.append((kind, name))
+        if kind is NETWORK_CHAOS and self.finalizes:
+            del self.chaos[name]
 
 
 NETWORK = Network("kubernetes", (Group("g", (), find={"statefulset": "n"}),), place={"namespace": "net"})
+MESHED = replace(NETWORK, place={**NETWORK.place, "mechanism": "chaos-mesh"})
 
 
 def test_killed_pods_in_a_locked_namespace_are_attributed_to_the_lock_holder():
@@ -187,7 +198,68 @@ def test_heal_skips_a_run_that_renews_its_lock_but_has_no_agents_yet(cluster, mo
 
 
 def test_heal_skips_a_run_whose_client_is_connected(cluster):
+    cluster.chaos = {"cut": {RUN: "one"}}
     cluster.heal_report["holder"] = {**DEAD, "pid": 9, "client": True}
     reports = dict(healing.heal(NETWORK))
     assert reports["h1"].holder["run"] == DEAD["run"]
     assert (list(reports), cluster.deleted) == (["h1"], [])
+
+
+def test_heal_touches_only_the_pods_that_a_group_selects(cluster):
+    cluster.pods = [pod(name, ended_with=137) for name in ("a-0", "b-0", "database-0")]
+    cluster.pods.append(pod("cache-0", ended_with=137, emptydir=True))
+    groups = tuple(Group(name, (), find={"pod": f"{name}-*"}) for name in "ab")
+    report = dict(healing.heal(replace(NETWORK, groups=groups)))["namespace net"]
+    assert [name for kind, name in cluster.deleted if kind is PODS] == ["a-0", "b-0"]
+    assert "cache-0" not in str(report)
+
+
+@pytest.mark.parametrize("network", [MESHED, NETWORK], ids=["with mechanism", "without"])
+def test_heal_deletes_only_seatrials_network_chaos_before_it_releases_the_lock(cluster, network):
+    cluster.chaos = {"cut": {RUN: "one"}, "foreign": {}}
+    reports = dict(healing.heal(network))
+    assert list(cluster.chaos) == ["foreign"]
+    assert reports["Chaos Mesh in namespace net"] == state_directories.HealResult(("NetworkChaos cut",))
+    assert cluster.deleted.index((NETWORK_CHAOS, "cut")) < cluster.deleted.index((LEASES, "seatrial"))
+
+
+def test_heal_keeps_the_lock_while_network_chaos_remains(cluster, monkeypatch):
+    monkeypatch.setattr(chaos_mesh, "LEFT_AFTER_S", 0.0)
+    cluster.chaos, cluster.finalizes = {"cut": {RUN: "one"}}, False
+    (left,) = dict(healing.heal(MESHED))["Chaos Mesh in namespace net"].left
+    assert "did not finish deleting NetworkChaos cut" in left
+    assert (LEASES, "seatrial") not in cluster.deleted
+
+
+def test_heal_deletes_network_chaos_even_if_a_host_cannot_be_healed(cluster):
+    cluster.chaos, cluster.heal_report = {"cut": {RUN: "one"}}, None
+    assert dict(healing.heal(MESHED))["h1"].left
+    assert cluster.deleted == [(NETWORK_CHAOS, "cut")]
+
+
+def test_heal_keeps_the_network_chaos_of_a_run_that_takes_the_lock_meanwhile(cluster):
+    steps = healing.heal(MESHED)
+    next(steps)
+    cluster.lease = {"metadata": {"resourceVersion": "8"}, "spec": {"holderIdentity": "run two of you"}}
+    cluster.chaos = {"cut": {RUN: "two"}}
+    assert dict(steps)["Chaos Mesh in namespace net"].left
+    assert cluster.deleted == []
+
+
+@pytest.mark.parametrize(
+    ("network", "status", "is_healed"),
+    [
+        (NETWORK, 404, True),
+        (NETWORK, 403, True),
+        (MESHED, 404, True),
+        (MESHED, 403, False),
+        (MESHED, 500, False),
+    ],
+)
+def test_heal_needs_access_to_chaos_mesh_only_if_it_is_used_and_installed(
+    cluster, network, status, is_healed
+):
+    cluster.chaos_error = ApiError("refused", status)
+    reports = dict(healing.heal(network))
+    assert all(not report.left for report in reports.values()) == is_healed
+    assert ((LEASES, "seatrial") in cluster.deleted) == is_healed
