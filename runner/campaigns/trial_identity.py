@@ -65,16 +65,18 @@ class Identity:
     programs: tuple[Program, ...] = ()
     variables: Mapping[str, str] | None = None
     """Hashes of the shell variables that the deployment uses and that were set; None if not recorded."""
+    plugins: Mapping[str, str] = field(default_factory=dict, compare=False)
+    """Hashes of the plug-ins, for comparing different scenarios. Only ``settings`` stores them in JSON."""
 
     def release(self) -> str:
         """Return the node programs with short hashes."""
         return ", ".join(sorted(set(map(str, self.programs))))
 
     def contents(self) -> frozenset[str]:
-        """Return the hashes of all programs, input files and shell variables."""
+        """Return the hashes of all programs, input files, shell variables and plug-ins."""
         files = (file.digest for file in (self.files or {}).values() if not file.is_output)
         programs = (program.sha256 or program.name for program in self.programs)
-        return frozenset({*files, *programs, *(self.variables or {}).values()})
+        return frozenset({*files, *programs, *(self.variables or {}).values(), *self.plugins.values()})
 
     def is_interpreter_only(self) -> bool:
         """Return whether all known programs of the nodes are interpreters, such as Python or a shell.
@@ -90,6 +92,7 @@ class Identity:
     def to_json(self) -> dict[str, Any]:
         """Return the identity as plain data."""
         data = {**asdict(self), "programs": [asdict(program) for program in self.programs]}
+        del data["plugins"]
         if self.variables is None:
             del data["variables"]
         return data
@@ -109,14 +112,14 @@ def of_run(folder: Path) -> Identity:
     """
     run = RunDirectory(folder)
     scenario_text = read_file(run.scenario, shown="", problems=[]) or b""
-    settings, scenario_folder = _parsed(scenario_text)
+    settings, scenario_folder, plugins = _parsed(scenario_text)
     files = variables = None
     # Runs of earlier versions have no ``inputs.json``.
     with suppress(OSError, ValueError, KeyError, TypeError):
         data = json.loads(run.inputs.read_bytes())
         files = _relative([InputFile(**f) for f in data["files"]], scenario_folder)
         variables = _variables(data)
-    return Identity(settings, files, _programs(run), variables)
+    return Identity(settings, files, _programs(run), variables, plugins)
 
 
 def _variables(data: Mapping[str, Any]) -> dict[str, str] | None:
@@ -126,11 +129,10 @@ def _variables(data: Mapping[str, Any]) -> dict[str, str] | None:
 
 def of_scenario(scenario: Scenario) -> Identity:
     """Return the identity that a trial would have now, without the programs, which only a run reports."""
-    settings, scenario_folder = _settings(without_secrets(scenario.resolved))
+    settings, scenario_folder, plugins = _settings(without_secrets(scenario.resolved))
     hashes = InputHashes(scenario)
-    return Identity(
-        settings, _relative(list(hashes.files.values()), scenario_folder), variables=hashes.variables
-    )
+    files = _relative(list(hashes.files.values()), scenario_folder)
+    return Identity(settings, files, variables=hashes.variables, plugins=plugins)
 
 
 def with_outputs(identity: Identity, trials: Sequence[Identity]) -> Identity:
@@ -224,11 +226,14 @@ def conflicts(one: Identity, other: Identity) -> list[str]:
     """Describe the differences which show that two trials did not run with the same software or files.
 
     The trials may run different scenarios, so their settings may differ, and each may have inputs of its own.
-    But a program, file or shell variable that both use must be the same in both.
+    But a program, file, shell variable or plug-in that both use must be the same in both.
     """
+    changed_plugins = [
+        label for label, sha256 in one.plugins.items() if other.plugins.get(label, sha256) != sha256
+    ]
     one_setup, other_setup = _settings_under(one, "network.setup"), _settings_under(other, "network.setup")
     if one_setup and other_setup and one_setup != other_setup:
-        return []  # different set-up steps may build different programs at one path
+        return changed_plugins  # different set-up steps may build different programs at one path
     one_programs, other_programs = _comparable_programs(one, other)
     # Compare only the files and the shell variables that both trials have.
     one_files = {file.path: file for file in (one.files or {}).values()}
@@ -240,7 +245,7 @@ def conflicts(one: Identity, other: Identity) -> list[str]:
         *_diff_files(one_files, other_files),
         *_diff_variables(one_variables, other_variables),
     )
-    return [text for text, _ in changes]
+    return [text for text, _ in changes] + changed_plugins
 
 
 def _comparable_programs(one: Identity, other: Identity) -> tuple[Sequence[Program], Sequence[Program]]:
@@ -377,14 +382,14 @@ def _relative(files: Sequence[InputFile], home: str) -> dict[str, InputFile]:
 
 
 @lru_cache(maxsize=32)
-def _parsed(text: bytes) -> tuple[Mapping[str, str], str]:
-    """Parse a stored scenario, and return its settings and the folder of its original file."""
+def _parsed(text: bytes) -> tuple[Mapping[str, str], str, Mapping[str, str]]:
+    """Parse a stored scenario, and return its settings, its original folder and its plug-ins' hashes."""
     data = yaml_parser.read(text, "scenario.yaml").data
-    return _settings(data) if isinstance(data, dict) else ({}, "")
+    return _settings(data) if isinstance(data, dict) else ({}, "", {})
 
 
-def _settings(document: Mapping[str, Any]) -> tuple[Mapping[str, str], str]:
-    """Return a resolved scenario's values by dotted path, and the folder of the scenario file.
+def _settings(document: Mapping[str, Any]) -> tuple[Mapping[str, str], str, Mapping[str, str]]:
+    """Return a resolved scenario's values by dotted path, its file's folder and its plug-ins' hashes.
 
     The values include the parameters and plug-ins, but not labels such as the name. Values that may be
     credentials are hashed.
@@ -393,7 +398,8 @@ def _settings(document: Mapping[str, Any]) -> tuple[Mapping[str, str], str]:
     origin = document[RESOLVED] if isinstance(document.get(RESOLVED), Mapping) else {}
     home = os.path.normpath(str(origin["home"])) if origin.get("home") else ""
     settings = {k: v for k, v in document.items() if k not in _LABELS}
-    for plugin in PluginUsage(origin).stored_plugins():
+    plugins = PluginUsage(origin)
+    for plugin in plugins.stored_plugins():
         settings[f"{plugin.kind} {plugin.name}"] = f"{plugin.source} {plugin.sha256}"
     leaves = _leaves({**settings, "parameters": recorded_values(origin) or {}}, path="")
     # Make paths relative, so that the settings do not depend on where the project is checked out.
@@ -401,7 +407,7 @@ def _settings(document: Mapping[str, Any]) -> tuple[Mapping[str, str], str]:
     for path, text in leaves:
         portable_text = text.replace(f"{home}/", "./") if home else text
         values[path] = _masked(portable_text)
-    return values, home
+    return values, home, plugins.stored_hashes()
 
 
 def _masked(value: str) -> str:

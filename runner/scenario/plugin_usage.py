@@ -6,6 +6,7 @@ The resolved scenario records them, with the text of each file, so that a stored
 from __future__ import annotations
 
 import hashlib
+import os
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
@@ -13,6 +14,9 @@ from typing import Any
 from faults.plugins import Plugin, PluginError
 from faults.registry import Registry
 from runner.limits import MAX_PLUGIN_FILE_BYTES
+
+_FILE = "file"
+"""The source of a plug-in that is the user's own file, rather than part of a package."""
 
 
 class PluginUsage:
@@ -26,8 +30,8 @@ class PluginUsage:
             for row in (rows if isinstance(rows, list) else ())
             if isinstance(row, dict) and all(isinstance(row.get(key), str) for key in Plugin._fields)
         }
-        # Each plug-in in use → the text of its file, or None if it is installed code.
-        self._used: dict[Plugin, str | None] = {}
+        # Each plug-in in use → the ``text`` and ``path`` of its file; empty if it is installed code.
+        self._used: dict[Plugin, dict[str, str]] = {}
         self.warnings: list[str] = []
         self.is_resolved = bool(origin)
         """Whether the scenario is a run's stored copy, which must open with the presets that it names."""
@@ -35,6 +39,18 @@ class PluginUsage:
     def stored_plugins(self) -> list[Plugin]:
         """Return the plug-ins that the resolved scenario lists."""
         return [Plugin(*(row[key] for key in Plugin._fields)) for row in self._stored.values()]
+
+    def stored_hashes(self) -> dict[str, str]:
+        """Return the hash of each stored plug-in, under a label that identifies it in any scenario.
+
+        A file is labelled with its absolute path, because two folders can each have their own ``checks.py``.
+        Earlier versions did not store that path, so their files are omitted.
+        """
+        return {
+            f"{kind} {row.get('path', name)}": row["sha256"]
+            for (kind, name), row in self._stored.items()
+            if "path" in row or row["source"] != _FILE
+        }
 
     def stored(self, kind: str, name: str) -> Plugin | None:
         """Return the resolved scenario's record of a plug-in, if any."""
@@ -57,7 +73,7 @@ class PluginUsage:
         """
         if plugin is None or plugin in self._used:
             return
-        self._used[plugin] = None
+        self._used[plugin] = {}
         if (stored := self.stored(plugin.kind, plugin.name)) and stored != plugin:
             change = "whose code has changed" if stored.source == plugin.source else f"not {plugin.source}"
             self.warnings.append(f"the run used {plugin.kind} '{plugin.name}' from {stored.source}, {change}")
@@ -67,9 +83,9 @@ class PluginUsage:
         row = self._stored.get((kind, name), {})
         if not isinstance(text := row.get("text"), str):
             return None
-        return self._add_text(kind, name, row["source"], text)
+        return self._add_text(kind, name, row["source"], text, str(row.get("path", "")))
 
-    def read(self, kind: str, name: str, path: Path, source: str = "file") -> str:
+    def read(self, kind: str, name: str, path: Path, source: str = _FILE) -> str:
         """Return a file's text, preferring the stored copy, and record its use. Raises PluginError."""
         from runner.input_files import decode, read_bytes
 
@@ -83,12 +99,12 @@ class PluginUsage:
             raise PluginError(f"'{name}' cannot be read: {error.strerror}") from None
         except UnicodeDecodeError:
             raise PluginError(f"'{name}' cannot be read: save it as UTF-8") from None
-        return self._add_text(kind, name, source, text)
+        return self._add_text(kind, name, source, text, os.path.abspath(path) if source == _FILE else "")
 
-    def _add_text(self, kind: str, name: str, source: str, text: str) -> str:
-        """Record the use of a file, with its hash and text, and return the text."""
+    def _add_text(self, kind: str, name: str, source: str, text: str, path: str) -> str:
+        """Record the use of a file, with its hash, text and path (if any), and return the text."""
         sha256 = hashlib.sha256(text.encode(errors="replace")).hexdigest()
-        self._used[Plugin(kind, name, source, sha256)] = text
+        self._used[Plugin(kind, name, source, sha256)] = {"text": text} | ({"path": path} if path else {})
         return text
 
     def used(self) -> tuple[Plugin, ...]:
@@ -97,8 +113,5 @@ class PluginUsage:
 
     def metadata(self) -> dict[str, Any]:
         """Return the keys to add to the metadata of the resolved scenario."""
-        rows = [
-            plugin._asdict() | ({} if self._used[plugin] is None else {"text": self._used[plugin]})
-            for plugin in self.used()
-        ]
+        rows = [plugin._asdict() | self._used[plugin] for plugin in self.used()]
         return {"plugins": rows} if rows else {}

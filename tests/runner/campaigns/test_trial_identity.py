@@ -184,3 +184,47 @@ def test_shell_variables_are_compared_if_both_trials_recorded_them():
     assert not differences(Identity(), first)
     for identity in (first, unset, Identity()):
         assert Identity.from_json(identity.to_json()) == identity
+
+
+PLUG_IN_FILES = {
+    "checks.py": """from seatrial import NodeCheck
+class Tall(NodeCheck, name="tall"):
+    facts = ("height",)
+    def check(self, facts): return facts["height"] > 0  # v1
+""",
+    "chain.yaml": "about: v1\nobserve: [{http: /status, ports: {api: 80}, facts: {height: height}}]\n",
+    "net.yaml": "driver: local\nnodes: {count: 3, run: [sleep, '9']}\nobserve: chain.yaml\n",
+}
+
+
+def trial_with_plug_ins(project, folder, edited=""):
+    """Return the identity of a trial whose plug-in files are in ``folder``, with one of them ``edited``."""
+    (project / folder).mkdir(exist_ok=True)
+    for name, text in PLUG_IN_FILES.items():
+        (project / folder / name).write_text(text.replace("v1", "v2") if name == edited else text)
+    text = FILES["s.yaml"].replace("net.yaml", f"{folder}/net.yaml")
+    (project / "s.yaml").write_text(f"{text}predicates: {folder}/checks.py\n")
+    return replace(trial(project), programs=(Program("nodes", "/bin/node-program", "a"),))
+
+
+@pytest.mark.parametrize(
+    ("folder", "edited", "launches"),
+    [
+        ("shared", "", True),
+        ("shared", "checks.py", False),
+        ("shared", "chain.yaml", False),
+        ("other", "checks.py", True),
+        ("other", "chain.yaml", True),
+    ],
+)
+def test_gate_does_not_launch_if_a_shared_plug_in_changes_between_two_scenarios(
+    project, folder, edited, launches
+):
+    identities = trial_with_plug_ins(project, "shared"), trial_with_plug_ins(project, folder, edited)
+    trials = [
+        replace(result, identity=identity)
+        for name, identity in zip("ab", identities, strict=True)
+        for result in results(name, "+")
+    ]
+    decision = decide(gate("a", "b"), trials)
+    assert (decision.answer == "launch") == launches, decision.reasons
