@@ -100,11 +100,14 @@ class _Run:
         self._is_healing |= kind == "heal"
         self.ended |= kind in ("end", "verdict")
         if kind == "verdict":
+            # A measurement can show a fault to be still in effect, although the agents reported no leftovers.
+            if not self._unhealed:
+                yield from self._healing_notices(event, _unhealed_faults(event))
             yield self._verdict_notice(event)
         elif "t" in event:
             yield from self._fault_notices(event)
         if kind == "healed":
-            yield from self._healing_notices(event)
+            yield from self._healing_notices(event, [str(text) for text in event.get("left") or ()])
 
     def notice(self, event: Event, what: str, text: str, **about: Any) -> Notice:
         """Build a notice about this run, with the event's timestamp.
@@ -183,14 +186,12 @@ class _Run:
         text = f"{occurrence.name} ({occurrence.kind}) {verbs[kind]} {describe_targets(attributes)}"
         return self.notice(event, kind, text, **attributes)
 
-    def _healing_notices(self, event: Event) -> Iterator[Notice]:
+    def _healing_notices(self, event: Event, unhealed: list[str]) -> Iterator[Notice]:
         """Yield a notice if the final heal left faults behind, or if a later attempt has removed them all.
 
-        ``event`` is a ``healed`` event, whose field ``left`` describes the remaining faults. The same list is
-        not announced twice in a row.
+        ``unhealed`` describes the remaining faults. The same list is not announced twice in a row.
         """
-        previous = self._unhealed
-        self._unhealed = [str(text) for text in event.get("left") or ()]
+        previous, self._unhealed = self._unhealed, unhealed
         if self._unhealed and self._unhealed != previous:
             text = (
                 f"some faults could not be undone (run 'seatrial heal' to retry): {'; '.join(self._unhealed)}"
@@ -203,6 +204,15 @@ class _Run:
         verdict, reasons = str(event["verdict"]), [str(reason) for reason in event["reasons"]]
         text = f"{verdict}: {'; '.join(reasons)}"
         return self.notice(event, "verdict", text, verdict=verdict, reasons=reasons)
+
+
+def _unhealed_faults(verdict: Event) -> list[str]:
+    """Describe the faults that a verdict shows to have outlasted their heal."""
+    return [
+        f"{fault['name']}: {fault.get('reason') or 'not healed'}"
+        for fault in verdict.get("faults") or ()
+        if fault.get("healed") is False
+    ]
 
 
 def _campaign_notice(event: Event) -> Notice:

@@ -346,3 +346,11 @@ def test_misconfigured_target_is_rejected_up_front_without_leaking_secrets(targe
         exporter_of(target)
     assert remedy in str(raised.value)
     assert "secret" not in str(raised.value).replace("is a secret", "")
+
+
+@pytest.mark.parametrize("left", [[], ["a rule on v1"]])
+def test_fault_measured_as_not_healed_causes_one_notification_whatever_the_agents_report(left):
+    verdict = {**VERDICT, "faults": [{"name": "split", "healed": False, "reason": "v1 cannot reach v2"}]}
+    notices = noticed(run(), event("healed", 5.0, left=left), verdict)
+    assert [n.event for n in notices] == ["run-began", "left-behind", "verdict"]
+    assert notices[1].about["left"] == (left or ["split: v1 cannot reach v2"])
