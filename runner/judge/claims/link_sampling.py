@@ -10,7 +10,7 @@ import math
 import random
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
-from itertools import product
+from itertools import islice, product
 from typing import Any
 
 from faults.fault import Hit
@@ -23,6 +23,8 @@ Pair = tuple[str, str]
 PAIRS_PER_LINK = 2
 MAX_PAIRS = 16
 """The maximum number of pairs measured per fault. Beyond it, each link gets fewer pairs."""
+MAX_SEARCHED_PAIRS = 20_000
+"""The maximum number of pairs of one link that are searched for two nodes on the same host."""
 MAX_BASELINE_PAIRS = 48
 """Pairs measured before the first fault, for all faults together."""
 PACKETS = 400
@@ -82,8 +84,14 @@ def chosen_pairs(
         links_with_pairs = sum(1 for chosen in pairs_by_link.values() if chosen)
         if links_with_pairs == MAX_PAIRS:
             break
-        rng = random.Random(f"{seed} measure {sorted_blocks[i]} {sorted_blocks[j]}")
-        pairs_by_link[i, j] = _sample_pairs(sorted_blocks[i], sorted_blocks[j], rng, is_usable)
+        senders, receivers = sorted_blocks[i], sorted_blocks[j]
+        rng = random.Random(f"{seed} measure {senders} {receivers}")
+        pairs_by_link[i, j] = _sample_pairs(senders, receivers, rng, is_usable)
+        if not pairs_by_link[i, j] and own.link(senders[0], receivers[-1]):
+            # The fault affects this link, but random choices easily miss the few pairs that share a host.
+            candidates = islice(product(senders, receivers), MAX_SEARCHED_PAIRS)
+            usable_pairs = (pair for pair in candidates if is_usable(*pair))
+            pairs_by_link[i, j] = list(islice(usable_pairs, PAIRS_PER_LINK))
     pairs = [pair for chosen in pairs_by_link.values() for pair in chosen]
     if len(pairs) <= MAX_PAIRS:
         return pairs

@@ -151,3 +151,11 @@ def test_probe_tolerance_grows_for_low_bandwidth_and_is_capped_for_total_loss():
     assert (slack > 0.2, row > 5) == (True, True)
     _, most = allowed(link_tolerances([halves(LinkCondition(loss=1.0))], NAMES), "n1", "n11")
     assert most == 200
+
+
+def test_the_only_pair_that_shares_a_host_is_measured_with_every_seed():
+    def together(sender, receiver):
+        return {sender, receiver} == {"n7", "n15"}
+
+    for seed in range(50):
+        assert chosen_pairs(halves(), halves(), seed, together) == [("n7", "n15")]
