@@ -318,8 +318,8 @@ class _Builder:
         if _BOOL.match(text):
             return text[0] in "tT"
         if _INT.match(text):
-            if len(text) > MAX_DIGITS:
-                self.problem(position, "the number is too large")
+            if len(text.lstrip("+-")) > MAX_DIGITS:
+                self.problem(position, f"the number is too large: use at most {MAX_DIGITS} digits")
                 return 0
             return int(text, 0) if text[:2] in ("0o", "0x") else int(text)
         if _FLOAT.match(text):

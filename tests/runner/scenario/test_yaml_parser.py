@@ -36,7 +36,7 @@ def problem_texts(text, **options):
         ("a: @x\n", "x.yaml:1:4: invalid YAML: this character cannot begin a value"),
         ("a: [x #, y]\nb: 1\n", "x.yaml:2:1: invalid YAML"),
         ("a: \0\n", "x.yaml:1:4: the file contains a non-printable character (U+0000)"),
-        ("seed: 99999999999999999999\n", "x.yaml:1:7: the number is too large"),
+        ("seed: 99999999999999999999\n", "x.yaml:1:7: the number is too large: use at most 18 digits"),
         ("? [a]\n: b\n", "x.yaml:1:3: a key must be plain text"),
     ],
 )
