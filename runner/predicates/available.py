@@ -43,9 +43,9 @@ class Available(Predicate, name="available", short="within"):
     unimpaired, a request of each workload is acknowledged and ``fact`` rises
     at least once in every ``within``.
 
-    The ``within`` timer restarts whenever a fault begins, changes or ends. Any fault on a node impairs it,
-    and a node whose disk was wiped or damaged stays impaired. Only the nodes that the quorum reaches count as
-    serving.
+    The ``within`` timer restarts whenever a fault begins, changes or ends. Any fault but an upgrade impairs
+    its node, and a node whose disk was wiped or damaged stays impaired. Only the nodes that the quorum
+    reaches count as serving.
 
     With a register workload, only writes count as service.
 

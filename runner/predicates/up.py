@@ -16,7 +16,7 @@ class Up(NodePredicate, name="up"):
     """Checks that the targets run and respond, and have passed their ``ready`` check since they started.
 
     A node that does not respond for longer than the time resolution (2 s) is not up. Neither is a node that a
-    fault has stopped or that is still starting, if the target fields name it.
+    fault has stopped or that is still starting, if any target field, even ``but``, selects it.
     """
 
     requires_activity = True

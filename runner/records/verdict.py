@@ -78,7 +78,7 @@ class ExpectationVerdict:
     bound_distance: BoundDistance | None = None
     """How far the worst observed value was from the threshold."""
     nodes: Mapping[str, NodeVerdict] = field(default_factory=dict)
-    """The result for each node."""
+    """The result for each node. A collective condition, such as ``serves``, gives all nodes its result."""
     of: str = ""
     """The occurrence of a step that the expectation refers to, or ``faults``."""
     stages: Mapping[str, float | None] = field(default_factory=dict)

@@ -180,8 +180,8 @@ class SendFields(RequestFields):
 class ReadFields(RequestFields):
     """A request that reads a write by its ``$key``, at all nodes or at those named by ``at``.
 
-    Each write is read at up to 8 nodes, round-robin. Nodes that are stopped or have no quorum need not
-    respond, but a stale response still counts. A reader on a different host from the writer learns the
+    Each write is read at up to 8 nodes per host, round-robin. Nodes that are stopped or have no quorum need
+    not respond, but a stale response still counts. A reader on a different host from the writer learns the
     writer's latest key only once a second, so it can miss data that is stale for less than 2 s.
     """
 
