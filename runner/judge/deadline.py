@@ -30,7 +30,7 @@ def resolve_deadline(window: Window, track: Track) -> Resolution:
     """
     frame = window.frame
     samples = _corrected_for_poll_times(track.sample_results, frame)
-    if forbidden := _forbidden_event(track, samples):
+    if forbidden := track.counterexample or _forbidden_event(track, samples):
         return _violated(f"{_when(frame, forbidden.t)}: {forbidden.finding.reason}", forbidden)
     # The last sample may lie beyond the window's end, if an undecided recovery was followed further.
     watched_until = max(window.end, samples[-1].t) if samples else window.end

@@ -15,6 +15,7 @@ from runner.predicates.logic import applicable, conjunction, negation
 from runner.predicates.node_predicate import NodePredicate
 from runner.predicates.predicate import Answer, Finding, Predicate
 from runner.predicates.reported import graph_needs
+from runner.predicates.share import parse_share
 from runner.predicates.view import View
 from runner.predicates.visibility import resolution_s
 from runner.predicates.where import over_selections
@@ -191,6 +192,28 @@ def is_irreversible(that: That) -> bool:
         isinstance(leaf, Named) and leaf.predicate.afterwards for leaf in leaves(that)
     )
     return is_cumulative(that) and not is_decided_afterwards and not awaits_witness(that)
+
+
+def refuting_nodes(that: That, finding: Finding, view: View) -> set[str]:
+    """Return the nodes whose safety failures make ``finding`` a violation for good; empty if it may recover.
+
+    Some conditions can fail in both ways. Under ``prefix_intact``, a wiped node may still catch up, but a
+    replaced block is a counterexample. The counterexamples alone must be too many for the ``share``.
+    """
+    is_observed_failure = finding.answer is Answer.VIOLATED and finding.silent_since is None
+    if not (is_observed_failure and isinstance(that, Named) and _is_per_layer(check := that.predicate)):
+        return set()
+    failing = {node for node, (answer, _) in finding.nodes.items() if answer is Answer.VIOLATED}
+    nodes: set[str] = set()
+    for part in _parts(view, check, check.needs()):
+        layer_check = _in_head_units(part.view, check)
+        candidates = failing.intersection(part.view.running() if part.only is None else part.only)
+        nodes.update(node for node in candidates if layer_check.has_counterexample(part.view, node))
+    if not nodes:
+        return nodes
+    share, total = parse_share(vars(check).get("share", "all")), len(finding.nodes)
+    could_hold = True in soundness.possible_results(share, 0, unknown=total - len(nodes), total=total)
+    return set() if could_hold else nodes
 
 
 def counts_events(expression: That) -> bool:

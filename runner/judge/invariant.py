@@ -27,6 +27,8 @@ def resolve_invariant(window: Window, track: Track) -> Resolution:
     untolerated = _untolerated(window, samples)
     if violations := [sample for sample in untolerated if sample.answer is Answer.VIOLATED]:
         return _violation(window, track, violations)
+    if failure := track.counterexample:  # however brief, it is not tolerated
+        return Resolution(Answer.VIOLATED, _timed_reason(window, failure), failed_at=failure.t)
     if frame.cut_short:
         return window.incomplete()
     if untolerated:

@@ -138,6 +138,7 @@ def _recovery_verdict(
     true_since = hold.start  # None unless the condition became true in time and stayed true
     latest_reasons = node_results.last  # each result that occurred → its latest reason
     had_forbidden_event = node_results.answer is Answer.VIOLATED and _had_forbidden_event(window, node)
+    had_forbidden_event |= any(node in track.refuted_by for track in window.member_tracks)
 
     is_long_enough = hold.complete or window_recovered_at is not None
     if true_since is not None and is_long_enough and not had_forbidden_event:

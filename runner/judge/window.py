@@ -23,6 +23,7 @@ from runner.judge.expressions import (
     is_irreversible,
     progress_due,
     progress_limits,
+    refuting_nodes,
     required_nodes,
 )
 from runner.judge.frame import Frame as Frame
@@ -48,6 +49,10 @@ class Track:
     sample_results: list[SampleResult] = field(default_factory=list)
     last: Finding | None = None
     first_violated: float | None = None
+    counterexample: SampleResult | None = None
+    """The first safety failure of a condition that can otherwise recover. Nothing excuses it."""
+    refuted_by: set[str] = field(default_factory=set)
+    """The nodes that had such a failure."""
     withdrawn: Finding | None = None
     """Set if the samples held provisionally, and the window closed before that was confirmed."""
     error: str = ""
@@ -98,6 +103,9 @@ class Track:
         self.error = self.error or self.last.error
         if not self.cumulative:
             rules.append(self.sample_results, view.now.t, self.last)
+            if nodes := refuting_nodes(self.that, self.last, view):
+                self.counterexample = self.counterexample or self.sample_results[-1]
+                self.refuted_by |= nodes
         elif self.last.answer is Answer.VIOLATED and self.first_violated is None:
             self.first_violated = view.now.t
         return self.last

@@ -124,6 +124,13 @@ class Predicate(Values):
         """Return True if a cheap check rules out a violation. False proves nothing."""
         return False
 
+    def has_counterexample(self, view: View, node: str) -> bool:
+        """Return whether a node's current mismatch is a safety failure, which no recovery makes up for.
+
+        Only a ``per_layer`` predicate is asked. A cumulative one need not answer, as it remembers failures.
+        """
+        return False
+
     def is_per_layer(self) -> bool:
         """Return whether the predicate is split by layer. This may depend on the fields."""
         return self.per_layer

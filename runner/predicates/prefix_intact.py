@@ -37,6 +37,9 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
     The target's last finalized block from before the fault is read again inside the window. This needs a
     query by ``$height``, or lists of recent blocks that overlap. In ``always``, the check covers the blocks
     finalized before each fault, from the start of that fault on.
+
+    A lost or replaced block is a violation even if it is restored later, unless ``fact`` is ``head``. But a
+    restarted or wiped node may catch up until the deadline.
     """
 
     per_layer: ClassVar[bool] = True
@@ -101,6 +104,29 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
             coverage=(Coverage("nodes with a pre-fault block read again", len(confirmed), minimum=0),),
             remedy=f"query {self.fact} by $height in 'observe', so that old blocks can be read again",
         )
+
+    def has_counterexample(self, view: View, node: str) -> bool:
+        """Return whether a node has replaced a finalized block, or lost one other than by restarting."""
+        ledger = view.memory.ledgers.get(self.fact)
+        # Head blocks are not final, so a node may leave their branch and return to it.
+        if self.fact == "head" or ledger is None or node not in ledger.latest:
+            return False
+        fault_times = self._fault_starts(view)
+        if self._replaced_block(ledger, node, fault_times):
+            return True
+        height = view.memory.number(self.fact, node, view.now.t)
+        height_before = self._anchor(replace(view, begun=fault_times[-1]), node)
+        if height is None or height_before is None or height >= height_before:
+            return False
+        return not self._is_catching_up(view, node, height_before)
+
+    def _is_catching_up(self, view: View, node: str, height: float) -> bool:
+        """Return whether a node has restarted, and has not been seen to reach ``height`` since."""
+        restarts = view.memory.restarts.get(node)
+        if not restarts:
+            return False
+        reports = view.memory.values(self.fact, node, restarts[-1])
+        return all(value < height for t, value in reports if t > restarts[-1] and not isinstance(value, str))
 
     def _fault_starts(self, view: View) -> list[float]:
         """Return the start times of the faults before which the finalized blocks must be kept, in order.
