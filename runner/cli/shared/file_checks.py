@@ -40,7 +40,7 @@ def check_files(
         file_problems, file_warnings, size = _check_gate(file, network)
         problems += file_problems
         warnings += [{"file": str(file), "text": text} for text in file_warnings]
-        if size:
+        if not file_problems:
             sizes[str(file)] = size
     if json:
         rows = [asdict(problem) for problem in problems]
