@@ -49,9 +49,9 @@ class Track:
     sample_results: list[SampleResult] = field(default_factory=list)
     last: Finding | None = None
     first_violated: float | None = None
-    counterexample: SampleResult | None = None
+    counterexample: SampleResult | None = field(default=None, init=False)
     """The first safety failure of a condition that can otherwise recover. Nothing excuses it."""
-    refuted_by: set[str] = field(default_factory=set)
+    refuted_by: set[str] = field(default_factory=set, init=False)
     """The nodes that had such a failure."""
     withdrawn: Finding | None = None
     """Set if the samples held provisionally, and the window closed before that was confirmed."""
