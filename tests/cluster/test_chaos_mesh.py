@@ -23,10 +23,11 @@ import pytest
 from faults.model import LinkCondition, NetworkModel
 from runner.devnet.image import NAME as IMAGE
 from runner.networks.kubernetes import api_client as api
-from runner.networks.kubernetes import chaos_mesh_specs
+from runner.networks.kubernetes import chaos_mesh_specs, healing
 from runner.networks.kubernetes.agent_pods import RUN
 from runner.networks.kubernetes.chaos_mesh import NETWORK_CHAOS
 from runner.networks.kubernetes.discovery import ALLOW
+from runner.scenario import load
 from tests.cluster import layout, lifecycle
 
 if TYPE_CHECKING:
@@ -240,6 +241,20 @@ def test_unresponsive_chaos_mesh_makes_the_run_inconclusive_without_leftovers(de
     assert (code, fault["effective"]) == (3, False), (verdict, output)
     assert "Chaos Mesh did not report the injection of NetworkChaos" in fault["reason"]
     assert defined.resources() == []
+
+
+def test_heal_deletes_the_chaos_mesh_resources_of_a_dead_run(defined):
+    model = NetworkModel(("v-0", "v-1")).with_cut(["v-1"], ["v-0"])
+    [spec] = chaos_mesh_specs.specs(
+        model.describe(), lambda nodes: {"pods": {defined.namespace: list(nodes)}}
+    )
+    defined.ask(spec, run="a-dead-one")
+    text = TRIAL.format(
+        lasts="10s", context=defined.cluster.context, namespace=defined.namespace, image=IMAGE
+    )
+    results = dict(healing.heal(load(text).scenario.network))
+    assert defined.resources() == []
+    assert not any(result.left for result in results.values())
 
 
 def test_chaos_mesh_partition_is_verified_by_the_monitor_process(defined, cluster):
