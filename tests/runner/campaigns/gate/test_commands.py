@@ -225,7 +225,6 @@ def test_summary_of_a_passed_gate_names_the_scenarios_that_do_not_check_a_predic
 def test_check_does_not_call_a_gate_ok_if_one_of_its_scenarios_cannot_be_planned(user):
     assert user("check", "g.yaml") == 0
     assert "g.yaml: ok" in user.output
-    lose_quorum = "set: {limits: {}, timeline: [{at: 1s, for: 2s, kill: all}], expect: [{always: no_crash}]}"
-    put(user.project.path / "g.yaml", "times: 5", f"times: 5, {lose_quorum}")
+    put(user.project.path / "s.yaml", "kill: n3", "kill: {pick: 2}")  # loses the quorum
     assert user("check", "g.yaml") == 2
     assert "g.yaml: ok" not in user.output
