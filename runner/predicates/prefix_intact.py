@@ -38,8 +38,10 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
     query by ``$height``, or lists of recent blocks that overlap. In ``always``, the check covers the blocks
     finalized before each fault, from the start of that fault on.
 
-    A lost or replaced block is a violation even if it is restored later, unless ``fact`` is ``head``. But a
-    restarted or wiped node may catch up until the deadline.
+    A lower height or a replaced block is a violation even if it is restored later, unless ``fact`` is
+    ``head``. But a restarted or wiped node may catch up: until the deadline, or indefinitely if a later fault
+    restarted it. A node that no longer returns an old block passes if it shares a later block with a node
+    that does.
     """
 
     per_layer: ClassVar[bool] = True
