@@ -39,11 +39,12 @@ def resolve_deadline(window: Window, track: Track) -> Resolution:
     counted_samples = rules.without_excused_gaps(samples, [span], window.expectation.missing, frame.sample_s)
     hold = follow(frame.new_hold(), counted_samples)
     if hold.complete and hold.start is not None:
-        # The recovery lasted. The first three checks return unknown if a gap or a later fault could have
-        # hidden a failure, and otherwise None.
+        # The recovery lasted. The first four checks return unknown if a gap, an average or a later fault
+        # could have hidden a failure, and otherwise None.
         return (
             _not_seen_to_last(frame, counted_samples, hold.start)
             or _events_missed(frame, track)
+            or _hidden_by_average(frame, counted_samples)
             or _masked_by_later_fault(window, hold.start)
             or _recovered(window, track, counted_samples, hold)
         )
@@ -170,6 +171,24 @@ def _not_seen_to_last(frame: Frame, samples: Sequence[SampleResult], start: floa
         )
         if next_met_at > deadline + frame.sample_s:
             return unknown(f"met {_when(frame, start)}, but not seen to last: {gap.reason}", gap.remedy)
+    return None
+
+
+def _hidden_by_average(frame: Frame, samples: Sequence[SampleResult]) -> Resolution | None:
+    """Return unknown if an average hid a failure that would otherwise be a relapse; None if it hid none.
+
+    For example, at one request per second, four slow seconds do not move the median latency. Such a failure
+    matters if it is longer than the resolution, and has not ended by the deadline.
+    """
+    deadline, excused_from = frame.limit, frame.disturbed
+    for sample in samples:
+        if sample.finding.failing_period is None:
+            continue
+        start, end = sample.finding.failing_period
+        # Requests may be further apart than samples, so the failure lasts until the sample that reports it.
+        if sample.t > deadline and exceeds_resolution(min(end, excused_from) - start, frame.sample_s):
+            text = f"no request was served in time for {end - start:.1f} s, from {_when(frame, start)}"
+            return unknown(f"{text}, but too few were sent to decide", "increase the workload's 'rate'")
     return None
 
 

@@ -57,6 +57,8 @@ class Finding(NamedTuple):
     """For a rate: the start of the period over which it was measured."""
     is_average: bool = False
     """Whether the result averages a period that ends now, so that a new failure shows only later."""
+    failing_period: tuple[float, float] | None = None
+    """For an average: the start and end of an ongoing, total failure, which the average may not show yet."""
 
 
 # It was a dataclass in commit 655a1e8, so predicates may pass it to ``dataclasses.replace``.

@@ -16,7 +16,13 @@ def negation(found: Finding) -> Finding:
     answer = _OPPOSITE[found.answer]
     # Reset the fields that apply only to the original condition, such as the distance from its bound.
     return found._replace(
-        answer=answer, distance=None, nodes=nodes, per_node=False, confirmed=None, measured_from=None
+        answer=answer,
+        distance=None,
+        nodes=nodes,
+        per_node=False,
+        confirmed=None,
+        measured_from=None,
+        failing_period=None,
     )
 
 
@@ -51,6 +57,7 @@ def conjunction(parts: Sequence[Finding]) -> Finding:
         confirmed=min(progress_confirmed_times, default=None),
         measured_from=max(rate_period_starts, default=None),
         is_average=any(part.is_average for part in parts),
+        failing_period=min((part.failing_period for part in parts if part.failing_period), default=None),
         error=next((part.error for part in parts if part.error), ""),
         # A poll time dates the result only if all the worst findings have one.
         polled=max(poll_times) if len(poll_times) == len(worst) else None,

@@ -22,10 +22,11 @@ from faults.fields import (
 )
 from runner.predicates.evidence import Coverage, Evidence, Gap
 from runner.predicates.request_baseline import ExpectedService, expected_service, measure_baseline, total
-from runner.predicates.service_start import failed_after_serving, service_start
+from runner.predicates.service_start import failed_after_serving, failing_period, service_start
 from runner.predicates.share import PercentField, names
 from runner.predicates.targets import refuse_pick
 from runner.predicates.view import View
+from runner.predicates.visibility import RESOLUTION_S
 from runner.predicates.workload import MIN_REQUESTS, RECENT_S, WorkloadPredicate, in_percent, recent_s
 from runner.predicates.workload_coverage import CHECK_AGENT, CHECK_SEND, sending_remedy
 from runner.workload.history import Baseline, Stream, Tally, WorkloadHistory, tally
@@ -44,6 +45,8 @@ NOISE_MS = 10.0
 """An increase in latency that is always allowed."""
 _ROUNDING_TOLERANCE = 1e-9
 """Keeps floating-point error from failing a success rate that is met exactly."""
+MIN_SLOW_REQUESTS = 3
+"""The fewest responses from which a single node is reported as slow."""
 SILENT_S = 3.0
 """The longest time without a report from a running workload."""
 CHECK_FAILOVER = "only other nodes accepted requests; to check that a replica takes over, expect 'available'"
@@ -87,7 +90,8 @@ LatencyField = Annotated[
 class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
     """Checks availability: the targets serve requests about as well as they did before the first fault.
 
-    It evaluates the last second, or the last ten requests if those take longer.
+    It evaluates the last second, or the last ten requests plus one per target if those take longer. The
+    targets' requests are pooled, so select a single node to check it by itself.
 
     The result is unknown if a crashed client, a late load generator or CPU pressure above 80% can explain a
     failure. If the host was busy before the faults, a relative ``latency`` may be undecidable; use a
@@ -121,7 +125,8 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
         since = load.started_at
         if view.phase != "before":
             since = max(load.started_at, view.since, view.onset or 0.0)
-        start = max(since, now - recent_s(load, len(recipients)))
+        averaged_s = recent_s(load, len(recipients))
+        start = max(since, now - averaged_s)
         # A span is a node's requests with the period to evaluate, which begins after its last downtime.
         spans = {node: (load.streams[node], max(start, _resumed_at(view, node)), now) for node in recipients}
         recent_by_node = {node: tally([span]) for node, span in spans.items()}
@@ -144,9 +149,15 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
         if gap := self._busy_host_gap(evidence, recent, expected, baseline, cpu_pressure, view):
             return gap
 
+        limit_ms = self._limit_ms(expected.latencies.median_ms, view)
+        if evidence.summary and view.phase != "before":
+            evidence = replace(evidence, caveats=_averaging_caveats(averaged_s, recent_by_node, limit_ms))
+
         # After a fault, also determine when the service resumed, so that the recovery is dated correctly.
         if view.phase == "after":
-            limit_ms = self._limit_ms(expected.latencies.median_ms, view)
+            if averaged_s > RESOLUTION_S:  # the average can hide a relapse
+                read_only = {node for node, usual in baseline.by_node.items() if usual.success_rate == 0}
+                evidence = replace(evidence, failing_period=failing_period(spans, limit_ms, read_only))
             resumed = service_start(spans.values(), limit_ms)
             if evidence.summary:  # a summary means a pass
                 evidence = replace(evidence, measured_from=resumed, is_average=True)
@@ -341,6 +352,21 @@ def evaluation_time(load: WorkloadHistory, nodes: Iterable[str], view: View) -> 
     if load.run_has_finished and now > load.stopped:
         return max(load.stopped, now - SILENT_S)
     return now
+
+
+def _averaging_caveats(averaged_s: float, by_node: Mapping[str, Tally], limit_ms: float) -> tuple[str, ...]:
+    """Describe what a pass may hide, because it averages ``averaged_s`` seconds and several nodes."""
+    caveats = []
+    if averaged_s > RESOLUTION_S:
+        caveats.append(f"at this 'rate', 'serves' averages {averaged_s:.1f} s and can miss shorter failures")
+    slow_nodes = [
+        node
+        for node, requests in by_node.items()
+        if requests.acknowledged >= MIN_SLOW_REQUESTS and (requests.quantile_ms(FASTEST) or 0.0) > limit_ms
+    ]
+    if slow_nodes:
+        caveats.append(f"'latency' limits the median of all targets, and {names(slow_nodes)} exceeded it")
+    return tuple(caveats)
 
 
 def _failing_nodes_note(by_node: Mapping[str, Tally]) -> str:

@@ -1,11 +1,12 @@
-"""When nodes began to serve a workload's requests, which dates a recovery of ``serves``."""
+"""When nodes began or ceased to serve a workload's requests, which dates a recovery of ``serves``."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Container, Iterable, Mapping
 from itertools import pairwise
+from math import inf
 
-from runner.workload.history import ACKNOWLEDGED, Stream, latency_ms
+from runner.workload.history import ACKNOWLEDGED, ERROR, REFUSED, UNKNOWN, Stream, latency_ms
 
 
 def service_start(spans: Iterable[tuple[Stream, float, float]], limit_ms: float) -> float:
@@ -28,6 +29,28 @@ def failed_after_serving(spans: Iterable[tuple[Stream, float, float]], limit_ms:
         if any(earlier and not later for earlier, later in pairwise(served)):
             return True
     return False
+
+
+def failing_period(
+    spans: Mapping[str, tuple[Stream, float, float]], limit_ms: float, read_only: Container[str]
+) -> tuple[float, float] | None:
+    """Return the times of the first and last failed request since any node last served one; None if none.
+
+    A request also fails if it takes longer than ``limit_ms``. Failures at ``read_only`` nodes are expected,
+    and do not count. ``spans`` has each node's requests, with the start and end of the period to examine.
+    """
+    last_served_at = -inf
+    failure_times = []
+    for node, (stream, start, end) in spans.items():
+        first = stream.from_(start)
+        for number, outcome in enumerate(stream.outcomes[first : stream.from_(end)], first):
+            was_sent = outcome >= ACKNOWLEDGED or outcome in (REFUSED, UNKNOWN, ERROR)
+            if _is_served(outcome, limit_ms):
+                last_served_at = max(last_served_at, stream.due(number))
+            elif was_sent and node not in read_only:
+                failure_times.append(stream.due(number))
+    ongoing = [t for t in failure_times if t > last_served_at]
+    return (min(ongoing), max(ongoing)) if ongoing else None
 
 
 def _node_service_start(stream: Stream, start: float, end: float, limit_ms: float) -> float:

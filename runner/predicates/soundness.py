@@ -68,6 +68,7 @@ def decide(evidence: Evidence, view: View, needs: Needs) -> Finding:
         causes=evidence.causes,
         measured_from=evidence.measured_from,
         is_average=evidence.is_average,
+        failing_period=evidence.failing_period,
     )
     return _allowing_for_lost_host(finding, view, needs) if view.now.lost else finding
 

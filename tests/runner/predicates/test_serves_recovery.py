@@ -20,7 +20,8 @@ def recovery(answer, *, rate, that="serves", within="8s", hold="12s"):
     load = Load(list(NODES), until=68.0, rate=rate)
     load.answer = lambda node, due: OK if due < 25 else answer(node, due - HEALED_AT)
     load.write(journal)
-    expectation = expect("after", that, of="split", within=within, hold=hold)
+    conditions = that if isinstance(that, list) else [that]
+    expectation = expect("after", *conditions, of="split", within=within, hold=hold)
     [result] = judge(scenario(expectation), journal.events()).expectations
     return result
 
@@ -124,3 +125,34 @@ def test_second_outage_between_two_samples_restarts_the_hold():
     result = recovery(answer, rate=50.0)
     assert result.verdict == "held", result.reason
     assert result.recovery_s >= 3.35
+
+
+@pytest.mark.parametrize("that", ["serves", ["connected", "serves"]], ids=["alone", "in a list"])
+@pytest.mark.parametrize(
+    ("rate", "slow_from", "slow_until"), [(1.0, 15.5, 99), (1.5, 16.5, 99), (1.0, 14, 18), (2.0, 12, 15)]
+)
+def test_slowdown_after_the_deadline_does_not_hold_even_if_the_median_hides_it(
+    rate, slow_from, slow_until, that
+):
+    def answer(node, t):
+        return FAILURES["slow"] if slow_from < t <= slow_until else OK
+
+    settings = {"rate": rate, "that": that, "within": f"{min(slow_until - 1, 19)}s", "hold": "1s"}
+    assert recovery(lambda node, t: OK, **settings).verdict == "held"
+    assert recovery(answer, **settings).verdict != "held"
+
+
+@pytest.mark.parametrize(("slow_from", "slow_until"), [(10, 13), (18.5, 20)], ids=["ends in time", "brief"])
+def test_slowdown_that_is_brief_or_ends_before_the_deadline_holds(slow_from, slow_until):
+    def answer(node, t):
+        return FAILURES["slow"] if slow_from < t <= slow_until else OK
+
+    assert recovery(answer, rate=2.0, within="18s", hold="3s").verdict == "held"
+
+
+def test_held_result_has_a_caveat_if_its_average_is_coarse_or_hides_a_slow_node():
+    assert not recovery(lambda node, t: OK, rate=50.0).caveats
+    [coarse] = recovery(lambda node, t: OK, rate=2.0).caveats
+    assert "6.5 s" in coarse
+    [slow_node] = recovery(lambda node, t: FAILURES["slow"] if node == "n2" else OK, rate=50.0).caveats
+    assert "n2" in slow_node
