@@ -222,17 +222,19 @@ def changes_since(recorded: Identity, scenario: Scenario) -> list[str]:
     return differences(recorded, now)
 
 
-def conflicts(one: Identity, other: Identity) -> list[str]:
+def conflicts(one: Identity, other: Identity, *, same_build: bool = False) -> list[str]:
     """Describe the differences which show that two trials did not run with the same software or files.
 
     The trials may run different scenarios, so their settings may differ, and each may have inputs of its own.
     But a program, file, shell variable or plug-in that both use must be the same in both.
+
+    ``same_build`` means that their set-up steps build the same programs, even if those steps differ.
     """
     changed_plugins = [
         label for label, sha256 in one.plugins.items() if other.plugins.get(label, sha256) != sha256
     ]
     one_setup, other_setup = _settings_under(one, "network.setup"), _settings_under(other, "network.setup")
-    if one_setup and other_setup and one_setup != other_setup:
+    if one_setup and other_setup and one_setup != other_setup and not same_build:
         return changed_plugins  # different set-up steps may build different programs at one path
     one_programs, other_programs = _comparable_programs(one, other)
     # Compare only the files and the shell variables that both trials have.

@@ -7,7 +7,7 @@ from collections.abc import Collection
 from dataclasses import dataclass
 from pathlib import Path
 
-from runner.campaigns.explore.trials import stored_verdict
+from runner.campaigns.explore.trials import COMPLETED, stored_verdict
 from runner.campaigns.gate.folder import TRIALS
 from runner.campaigns.history import read_history
 from runner.judge.early_result import is_proved
@@ -75,7 +75,7 @@ def read_tally(folder: Path, gap: str = "", speculative: Collection[str] = ()) -
     survived = sum(
         survived_most_faults(stored_verdict(folder / TRIALS / result.run), speculative)
         for result in inconclusive_results
-        if result.ended in ("plan", "decided")  # the timeline was finished, or the result was known early
+        if result.ended in COMPLETED
     )
     passed = outcomes["held"] + survived
     inconclusive = outcomes["inconclusive"] - survived

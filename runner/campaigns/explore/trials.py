@@ -35,6 +35,8 @@ from runner.scenario.model import Scenario
 
 UNREPLICATED_S = 0.5
 """A fault may also lose the writes that were acknowledged this long before it."""
+COMPLETED = ("plan", "decided")
+"""How a trial ends if its timeline was finished, or its result was known early."""
 
 
 class Interrupted(Exception):
@@ -247,7 +249,8 @@ class TrialRunner:
 
         The first trial that recorded its programs becomes the reference.
         """
-        if self._inputs and (changed := conflicts(self._inputs, result.identity)):
+        # Only the steps that age the volumes differ between the trials' set-ups, and they build nothing.
+        if self._inputs and (changed := conflicts(self._inputs, result.identity, same_build=True)):
             raise SearchError(f"inputs changed during the search: {short_list(changed)}", ABORTED)
         if not self._inputs or not self._inputs.programs:
             self._inputs = result.identity
@@ -263,12 +266,13 @@ class TrialRunner:
         verdict = stored_verdict(self.folder / TRIALS / result.run)
         faults = _started_faults(verdict)
         is_conclusive = result.counts
-        if is_conclusive:
+        # An inconclusive trial that ran to its end can count towards a pass too.
+        if is_conclusive or result.ended in COMPLETED:
             self._check_inputs(result)
         elif ended.code in (BAD_INPUT, ABORTED) and not faults:  # it gave up before the first fault
             if unsupported := self._unsupported(schedule, ended.unsupported):
                 return Trial(schedule, executed_schedule=(), result=result, unsupported=unsupported)
-            # ``_inputs`` is None until a trial is conclusive, so the network may be unable to start at all.
+            # ``_inputs`` is None until a trial has finished, so the network may be unable to start at all.
             if self._inputs is None and not result.began:
                 raise SearchError(result.reasons[0], ended.code)
         executed = self._executed_steps(schedule, faults, is_conclusive=is_conclusive)

@@ -62,6 +62,7 @@ def call(project, monkeypatch, capsys):
         (["down"], 3, "most trials were inconclusive: down"),
         (["held", "unobserved"], 3, "(1 held, 2 inconclusive)"),
         (["held", "rebuild", "held"], 4, "inputs changed during the search: node program"),
+        (["held", "held", "rebuild", "unobserved"], 4, "inputs changed during the search: node program"),
         (["fork", "interrupted"], 4, f"{search.FOUND} in that folder has a failing schedule"),
         (["fork"], 1, "3 of 3"),
     ],

@@ -228,3 +228,12 @@ def test_gate_does_not_launch_if_a_shared_plug_in_changes_between_two_scenarios(
     ]
     decision = decide(gate("a", "b"), trials)
     assert (decision.answer == "launch") == launches, decision.reasons
+
+
+def test_trials_with_different_setup_steps_are_compared_only_if_they_build_the_same_programs():
+    first, second = (
+        Identity({"network.setup.0.run": step}, programs=(Program("nodes", "node", sha256),))
+        for step, sha256 in (("make", "a"), ("make; sync", "b"))
+    )
+    assert not conflicts(first, second)
+    assert conflicts(first, second, same_build=True) == ["node program (node a → node b)"]
