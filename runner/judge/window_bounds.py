@@ -328,7 +328,8 @@ def _completion_times(index: JournalIndex, proof: Proof, planned_end: float) -> 
     A recovery window must not open before these times. For example, a ``kill`` is removed at 10 s, but its
     node runs again only at 12 s. Likewise, an activity has to finish, and an upgrade has to take effect.
     """
-    # The intervals that ended with the step. The others are lasting changes, such as an upgrade.
+    # Each interval is a period in which the fault was active. Only a lasting change, such as an upgrade, has
+    # not ended by ``planned_end``.
     finished = [
         interval for interval in proof.intervals if interval.end is not None and interval.end <= planned_end
     ]
@@ -355,7 +356,7 @@ def _completion_times(index: JournalIndex, proof: Proof, planned_end: float) -> 
     if targets and "running" not in statuses:
         healed_times = []  # Do not wait for nodes that other faults keep down or paused.
     applied_times: list[float | None] = []
-    if "version" in awaited_claims:
+    if "version" in awaited_claims:  # ``effective`` is the time at which the new version was seen
         applied_times = [interval.effective for interval in proof.intervals if interval not in finished]
     return [t for t in (*healed_times, *applied_times) if t is not None]
 

@@ -350,9 +350,8 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
     ) -> tuple[float, float]:
         """Limit the period over which a node's rise is measured. Return (earliest start, greatest length).
 
-        The caller measures from the later of two times: the earliest start, and the greatest length before
-        now. For example, (20, 6) means that the measurement starts at 20 s when it is 23 s, and at 24 s when
-        it is 30 s. An infinite value sets no limit.
+        The period ends now. For example, (20, 6) means the last 6 s, but nothing before 20 s. An infinite
+        value sets no limit.
 
         ``required_speed`` is in units per second, or 0 if none is required. ``max_pause_s`` is the longest
         time that the fact may go without a rise.
@@ -368,7 +367,7 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
             earliest = view.since  # the opening of the window
         else:
             earliest = -inf
-        # Measure a speed inside the window. If it opened less than a stall time ago, go back that far.
+        # Measure a speed since the window last opened (a flap reopens it), or for at least a stall time.
         if required_speed and view.phase in ("during", "always"):
             earliest = max(earliest, min(view.span_start, view.now.t - timing.stall_s))
         # With an unknown interval, any earlier rise is enough to start the faults or to fire a trigger.

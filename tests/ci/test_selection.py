@@ -43,7 +43,7 @@ def test_a_new_scenario_without_a_test_is_reported_as_unmatched(collected, tmp_p
     assert len(unmatched(by_scenario(tmp_path).values(), collected)) == 1
 
 
-def test_every_full_only_and_slow_files_pattern_matches_a_test(collected):
+def test_every_pattern_in_the_ci_selection_matches_a_test(collected):
     assert unmatched([*FULL_ONLY, *SLOW_FILES], collected) == []
 
 

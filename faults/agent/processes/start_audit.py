@@ -157,8 +157,8 @@ class StartAudit:
         elif state.restarts > node.restart_offset + node.exit_count:
             # Without a restart command (``back``), the supervisor also restarts a node that must stay down,
             # and the agent may have killed those instances without seeing their exits.
-            has_restart_command = bool(node.spec.back)
-            self._report_crash(node, None, certain=has_restart_command or not restart.was_down)
+            may_be_own_kills = restart.was_down and not node.spec.back
+            self._report_crash(node, None, certain=not may_be_own_kills)
         _rebase_restart_counter(node, pid, state)
 
     # --- process events

@@ -97,10 +97,13 @@ class Workload:
         self._repeat(_TIMEOUT_CHECK_S, self._poll)
 
     def _open_lookups(self, fields: Mapping[str, Any]) -> None:
-        """Open the read-after-write readers, the lookup self-tests and the block readers. Raises Refused.
+        """Prepare the three kinds of request in ``fields`` that look for written keys. Raises Refused.
 
-        In ``fields``, ``reads`` lists the key lookups for read-after-write checks, and ``finds`` those for
-        the final read-back. Each gets a self-test (``Control``), which queries a written and an unsent key.
+        - ``reads`` query a key just after it was written.
+        - ``finds`` query the keys at the end of the run.
+        - ``walks`` scan a node's chain for the keys.
+
+        Each read and find gets a ``Control``, which checks that it finds a written key but not an unsent one.
         """
 
         def report_control(result: dict[str, Any]) -> None:
@@ -111,7 +114,6 @@ class Workload:
         for lookup, field_name in ((self._find_lookup, "finds"), (read_lookup, "reads")):
             for spec in fields.get(field_name) or ():
                 self._controls.append(Control(lookup, spec, self._prefix, self._timeout, report_control))
-        # ``walks`` lists the nodes whose blocks are scanned for the written keys.
         for spec in fields.get("walks") or ():
             self._chain_readers.append(
                 ChainReader(self._loop, self._router, self._create_key_finder(spec), spec, self._timeout)

@@ -174,9 +174,9 @@ def _limited_resources(
     kinds = {"disk_bytes_s" if field == "disk" else field for field in numeric_fields}
     just_before, just_after = start - 0.01, end + TOLERANCE_S
     is_full_anyway = all(_limit(index, t, node, "disk_full") for t in (just_before, just_after))
-    if not kinds or not is_full_anyway:
-        kinds.add("disk_full")
-    return kinds
+    if numeric_fields and is_full_anyway:
+        return kinds
+    return kinds | {"disk_full"}
 
 
 def _samples_while_limited(

@@ -280,7 +280,7 @@ class TestMemory:
         assert bench.voted == []
         assert bench.core.voted_source == layer - 2
 
-    def test_regained_voting_eligibility_is_persisted(self):
+    def test_wiped_node_that_may_vote_again_remembers_this_after_a_restart(self):
         bench = Bench(memory=False)
         self.show(bench, other_layer(3), blank=THREE)
         assert not Core(CONFIG, bench.disk).blank

@@ -35,7 +35,7 @@ def test_documents_record_the_start_and_end_of_faults():
     assert len({d["event"]["id"] for d in documents}) == len(documents)
 
 
-def test_documents_distinguish_parallel_trials_and_gate_events():
+def test_documents_of_parallel_trials_name_their_own_run_and_gate_documents_name_none():
     found = Documents()
     both = [{**one, "of": of} for one in [run(), *EVENTS] for of in ("one", "two")]
     both = [{**e, "run": e["of"]} if e["event"] == "run" else e for e in both]

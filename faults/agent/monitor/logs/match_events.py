@@ -38,6 +38,7 @@ class Matches:
         self, emit: Callable[[dict[str, Any]], None], clock: Callable[[], float] = time.monotonic
     ) -> None:
         self._emit, self._clock = emit, clock
+        # Unless stated otherwise, the keys are (node, pattern name).
         self._decimals: Counter[tuple[str, str]] = Counter()
         """The most decimals in any timestamp so far: some loggers trim zeros, and others pad with them."""
         self._unbatched_counts: Counter[tuple[str, str]] = Counter()
@@ -45,8 +46,12 @@ class Matches:
         self._batches: dict[tuple[str, str], _Batch] = {}
         self._fact_line_counts: Counter[tuple[str, str]] = Counter()
         self._delayed_facts: dict[tuple[str, str, tuple[bool, ...]], tuple[str, Interval, bool]] = {}
-        """The latest line beyond the limit for each combination of facts, and whether it replaced another."""
+        """Lines that the rate limit held back. The key's third part says which facts the line sets.
+
+        The value is (latest such line, when it was written, whether it replaced an earlier line).
+        """
         self._gaps: dict[tuple[str, str, str | None], Interval] = {}
+        """The period of lost lines, by (node, cause, pattern name or None for all patterns)."""
 
     def add(self, node: str, name: str, pattern: Pattern, lines: Sequence[str], written: Interval) -> None:
         """Report or batch a node's lines that match the pattern ``name``.
