@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from enum import Enum
 from typing import Literal, NamedTuple
 
+from runner.predicates.spans import NEVER, Spans
 from runner.records.cause import Cause
 
 
@@ -108,6 +109,10 @@ class Evidence:
     """Whether the result averages a period that ends now, so that a new failure shows only later."""
     failing_period: tuple[float, float] | None = None
     """For an average: the start and end of an ongoing, total failure, which the average may not show yet."""
+    outages: Spans = NEVER
+    """For a counterexample to liveness: the times of the failure, of which a host stall may explain some."""
+    allowed_s: float = 0.0
+    """The longest of the ``outages`` that is no failure."""
 
 
 class Needs(NamedTuple):

@@ -9,6 +9,7 @@ from types import MappingProxyType
 from typing import NamedTuple
 
 from runner.predicates.evidence import Coverage
+from runner.predicates.spans import NEVER, Spans
 from runner.records.cause import Cause
 
 
@@ -59,6 +60,8 @@ class Finding(NamedTuple):
     """Whether the result averages a period that ends now, so that a new failure shows only later."""
     failing_period: tuple[float, float] | None = None
     """For an average: the start and end of an ongoing, total failure, which the average may not show yet."""
+    outages: Spans = NEVER
+    allowed_s: float = 0.0
 
 
 # It was a dataclass in commit 655a1e8, so predicates may pass it to ``dataclasses.replace``.

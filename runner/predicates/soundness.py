@@ -69,6 +69,8 @@ def decide(evidence: Evidence, view: View, needs: Needs) -> Finding:
         measured_from=evidence.measured_from,
         is_average=evidence.is_average,
         failing_period=evidence.failing_period,
+        outages=evidence.outages,
+        allowed_s=evidence.allowed_s,
     )
     return _allowing_for_lost_host(finding, view, needs) if view.now.lost else finding
 

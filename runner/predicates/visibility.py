@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import pairwise
 from math import inf
 
-Span = tuple[float, float]
+from runner.predicates.spans import Span as Span
 
 RESOLUTION_S = 2.0
 RESOLUTION_SAMPLES = 3
