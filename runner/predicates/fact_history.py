@@ -321,6 +321,11 @@ class FactHistory:
         column = self._columns.get(fact)
         return column.series() if column else {}
 
+    def highs(self, fact: str) -> Mapping[str, Series[float]]:
+        """Return each node's running maximum of a numeric fact, which a replay does not raise."""
+        column = self._columns.get(fact)
+        return column.highs() if column else {}
+
     def values(self, fact: str, node: str, since: float) -> list[tuple[float, Any]]:
         """Return a node's last value up to ``since`` and all later ones, with their times, across wipes."""
         timed_values = set(self._before_wipe.get((fact, node), ()))

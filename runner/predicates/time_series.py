@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
+from math import inf
 from typing import Generic, TypeVar
 
 Value = TypeVar("Value")
@@ -32,7 +33,8 @@ class Series(Generic[Value]):
 
     def before(self, t: float) -> Value | None:
         """Return the last value reported up to ``t``, even if the node has stopped reporting it."""
-        return next((v for v in reversed(self.values[: bisect_right(self.times, t)]) if v is not None), None)
+        values = (self.values[i] for i in reversed(range(bisect_right(self.times, t))))
+        return next((value for value in values if value is not None), None)
 
     def first(self, since: float) -> tuple[float, Value] | None:
         """Return (time, value) for the first known value at ``since`` or later."""
@@ -42,13 +44,13 @@ class Series(Generic[Value]):
                 return max(self.times[i], since), value
         return None
 
-    def unchanged_since(self) -> float:
-        """Return the time since which the last value is unchanged, ignoring reporting gaps."""
-        since, last = self.times[-1], self.last()
-        for t, value in zip(reversed(self.times), reversed(self.values), strict=True):
-            if value == last:
-                since = t
-            elif value is not None:
+    def unchanged_since(self, t: float = inf) -> float:
+        """Return since when the last value up to ``t`` is unchanged, ignoring reporting gaps."""
+        since, last = self.times[0], self.before(t)
+        for i in reversed(range(bisect_right(self.times, t))):
+            if self.values[i] == last:
+                since = self.times[i]
+            elif self.values[i] is not None:
                 break
         return since
 
@@ -72,22 +74,22 @@ class Column:
         """Each node's current value, or None if it has stopped reporting the fact."""
         self._fresh: list[tuple[float, float, Sequence[str]]] = []
         """The (time, value, nodes) that were recorded, but are not in the series yet."""
+        self._highs: dict[str, Series[float]] = {}
+        """The running maximum of each node whose value has fallen, or whose disk was wiped."""
 
     def series(self) -> dict[str, Series[float]]:
         """Return each node's series. Callers must not modify them."""
-        # ``record`` only queues its values in ``_fresh``. Add them to the series now.
         for t, value, nodes in self._fresh:
             self._add(t, value, nodes)
         self._fresh.clear()
         return self._series_by_node
 
-    def _add(self, t: float, value: float | None, nodes: Sequence[str]) -> None:
-        """Append a value to the series of each of these nodes.
+    def highs(self) -> Mapping[str, Series[float]]:
+        """Return each node's running maximum, across wipes. That is its own series if its value never fell."""
+        series = self.series()
+        return series | self._highs if self._highs else series
 
-        To save memory, nodes with the same history share one series object. For example, if n1, n2 and n3
-        share a series and only n1 and n2 report the value, those two first get a copy. n3 keeps the original.
-        """
-        # Group the nodes by their series object; None stands for nodes without a series.
+    def _add(self, t: float, value: float | None, nodes: Sequence[str]) -> None:
         series_by_id = {id(series): series for series in map(self._series_by_node.get, nodes)}
         if len(series_by_id) == 1:  # a shortcut: all the nodes share one series
             groups = [(next(iter(series_by_id.values())), nodes)]
@@ -97,17 +99,15 @@ class Column:
                 nodes_by_series[id(self._series_by_node.get(node))].append(node)
             groups = [(series_by_id[key], members) for key, members in nodes_by_series.items()]
         for series, members in groups:
-            # ``_sharers`` counts all the nodes that use a series, whether or not they are in this group.
             if series is None or self._sharers[id(series)] != len(members):
                 series = self._unshare(series, members)
             series.add(t, value)
+        for node in self._highs.keys() & nodes if self._highs else ():
+            top = self._highs[node].last()
+            self._highs[node].add(t, None if value is None else max(value, value if top is None else top))
 
     def _unshare(self, series: Series[float] | None, nodes: Sequence[str]) -> Series[float]:
-        """Give these nodes a new series that they share only with each other, and return it.
-
-        It starts as a copy of their current ``series``, or empty if that is None. Other nodes keep the
-        original. ``_sharers`` counts the nodes that use each series.
-        """
+        """Give these nodes a copy of their series that they share only with each other."""
         copy = Series[float]() if series is None else Series(list(series.times), list(series.values))
         if series is not None:
             self._sharers[id(series)] -= len(nodes)
@@ -116,14 +116,9 @@ class Column:
         return copy
 
     def record(self, t: float, value: float, nodes: Sequence[str]) -> list[tuple[str, float]]:
-        """Record that several nodes reported ``value`` at the time ``t``.
-
-        Return (node, previous value) for each of them whose value went down. If a node had stopped reporting
-        the fact, its previous value is the last one that it did report.
-        """
-        # ``_now`` has each node's current value, or None for a node that stopped reporting the fact.
+        """Record that several nodes reported ``value``. Return (node, last known value) for each decrease."""
         previous_values = set(map(self._now.get, nodes))
-        if previous_values == {value}:  # nothing has changed
+        if previous_values == {value}:
             return []
         decreases = []
         if any(last is None or last > value for last in previous_values):
@@ -133,20 +128,31 @@ class Column:
                     last = self.series()[node].last()
                 if last is not None and last > value:
                     decreases.append((node, last))
+                    self._keep_high(node, fallen_to=value)
         self._now.update(dict.fromkeys(nodes, value))
-        self._fresh.append((t, value, nodes))  # added to the series when they are next read
+        self._fresh.append((t, value, nodes))
         return decreases
+
+    def _keep_high(self, node: str, fallen_to: float = -inf) -> None:
+        if node in self._highs:
+            return
+        series = self.series()[node]
+        high = self._highs[node] = Series(list(series.times), list(series.values))
+        # One outlier must not set a height that the node can never pass.
+        earlier, latest = [None, *high.values[-2:]][-2:]
+        if earlier is not None and latest is not None and earlier <= fallen_to:
+            del high.times[-1], high.values[-1]
 
     def gone(self, t: float, node: str) -> None:
         """Record that a node stopped reporting the fact."""
-        if node in self._now:  # the node has reported the fact before
+        if node in self._now:
             self.series()  # adds the queued earlier values first, to keep the series in time order
             self._add(t, None, [node])
             self._now[node] = None
 
     def forget(self, node: str) -> None:
         """Discard a node's history, so that a lower value does not count as a decrease."""
-        series = self.series().pop(node, None)
-        if series is not None:
-            self._sharers[id(series)] -= 1  # one node fewer shares this series object
+        if node in self.series():
+            self._keep_high(node)
+            self._sharers[id(self._series_by_node.pop(node))] -= 1
         self._now.pop(node, None)
