@@ -5,13 +5,15 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 from functools import partial
+from math import inf
 from typing import Any, TypeGuard, cast
 
 from faults.fields import Targets
 from runner.predicates import earlier_predicates, layer_split, soundness
 from runner.predicates.bounds import examine_bound, needs_of
-from runner.predicates.evidence import Evidence, Needs
+from runner.predicates.evidence import Evidence, Needs, Observed
 from runner.predicates.logic import applicable, conjunction, negation
+from runner.predicates.node_bounds import DEPTHS, examine_value
 from runner.predicates.node_predicate import NodePredicate
 from runner.predicates.predicate import Answer, Finding, Predicate
 from runner.predicates.reported import graph_needs
@@ -198,10 +200,14 @@ def refuting_nodes(that: That, finding: Finding, view: View) -> set[str]:
     """Return the nodes whose safety failures make ``finding`` a violation for good; empty if it may recover.
 
     Some conditions can fail in both ways. Under ``prefix_intact``, a wiped node may still catch up, but a
-    replaced block is a counterexample. The counterexamples alone must be too many for the ``share``.
+    replaced block is a counterexample. Under ``fork_depth``, a fork may end, but a reorg has happened. The
+    counterexamples alone must be too many for the ``share``.
     """
-    is_observed_failure = finding.answer is Answer.VIOLATED and finding.silent_since is None
-    if not (is_observed_failure and isinstance(that, Named) and _is_per_layer(check := that.predicate)):
+    if finding.answer is not Answer.VIOLATED or finding.silent_since is not None:
+        return set()
+    if isinstance(leaf := that.inner if isinstance(that, Not) else that, Is):
+        return _deep_reorgs(leaf, finding, view, negated=leaf is not that)
+    if not (isinstance(that, Named) and _is_per_layer(check := that.predicate)):
         return set()
     failing = {node for node, (answer, _) in finding.nodes.items() if answer is Answer.VIOLATED}
     nodes: set[str] = set()
@@ -209,11 +215,27 @@ def refuting_nodes(that: That, finding: Finding, view: View) -> set[str]:
         layer_check = _in_head_units(part.view, check)
         candidates = failing.intersection(part.view.running() if part.only is None else part.only)
         nodes.update(node for node in candidates if layer_check.has_counterexample(part.view, node))
-    if not nodes:
-        return nodes
     share, total = parse_share(vars(check).get("share", "all")), len(finding.nodes)
     could_hold = True in soundness.possible_results(share, 0, unknown=total - len(nodes), total=total)
     return set() if could_hold else nodes
+
+
+def _deep_reorgs(leaf: Is, finding: Finding, view: View, *, negated: bool) -> set[str]:
+    """Return the nodes whose reorgs so far refute a bound on a computed depth, whatever follows."""
+    if leaf.bound.fact not in DEPTHS:
+        return set()
+    settled: dict[str, Observed] = {}
+    for node in finding.nodes:
+        if view.fact(node, leaf.bound.fact) is None:
+            least = view.of_layer(node).memory.reorgs.depth(node, view.since, view.now.t, view.sample_s).least
+            # A depth can only grow, and only at the bound's own value can that change the outcome.
+            depths = (d for d in (least, leaf.bound.value, inf) if isinstance(d, int | float) and d >= least)
+            outcomes = {examine_value(view, leaf.bound, depth)[0][0] for depth in depths}
+            if least and len(outcomes) == 1:
+                settled[node] = outcomes.pop()
+    matching, total = sum(outcome is Observed.MATCH for outcome in settled.values()), len(finding.nodes)
+    possible = soundness.possible_results(parse_share(leaf.share), matching, total - len(settled), total)
+    return set(settled) if possible == {negated} else set()
 
 
 def counts_events(expression: That) -> bool:
