@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import operator
+import re
 from collections.abc import Callable, Mapping
+from functools import lru_cache
 from typing import Any, NamedTuple
 
 from faults import fact_sets
-from faults.fields import Bound, Duration
+from faults.fields import CLOCK_UNITS, NUMBER, Bound, Duration
+from faults.quantities import BIT_RATES, SIZES
 
 _OPERATORS: Mapping[str, Callable[[Any, Any], bool]] = {
     ">": operator.gt,
@@ -18,6 +21,24 @@ _OPERATORS: Mapping[str, Callable[[Any, Any], bool]] = {
     "!=": operator.ne,
 }
 _SEQUENCES = (list, tuple)
+_KINDS = {"": "number", "s": "duration", "bytes": "size"}
+_BOOLEANS = {"true": True, "false": False}
+_BYTES = {**SIZES, "TiB": 2.0**40, "B": 1.0, "kB": 1e3, "KB": 1e3, "MB": 1e6, "GB": 1e9, "TB": 1e12}
+
+
+class Number(NamedTuple):
+    """A number in a base unit: ``s``, ``bytes``, ``bytes/s``, ``bit/s``, or none."""
+
+    value: float
+    unit: str = ""
+
+
+_UNITS: Mapping[str, Number] = {
+    **{name: Number(factor, "s") for name, factor in CLOCK_UNITS.items()},
+    **{name: Number(factor, "bytes") for name, factor in _BYTES.items()},
+    **{f"{name}/s": Number(factor, "bytes/s") for name, factor in _BYTES.items()},
+    **{name: Number(factor, "bit/s") for name, factor in BIT_RATES.items()},
+}
 
 
 class Incomparable(ValueError):
@@ -40,65 +61,104 @@ class Comparison(NamedTuple):
 
 
 def compare(bound: Bound, value: Any, units: Mapping[str, float]) -> Comparison:
-    """Check whether a fact's value satisfies a bound, such as ``peers >= 3``. Raises Incomparable.
+    """Check whether a fact's value satisfies a bound. Raises Incomparable if their types differ.
 
-    A duration in the bound may use a protocol unit, such as slots; ``units`` maps those to seconds. Strings
-    are compared case-insensitively. 1 and 0 equal true and false, because metrics have no booleans.
+    ``units`` has the length of each protocol unit in seconds. 1 and 0 equal true and false, because metrics
+    have no booleans.
     """
-    if bound.op is None:  # the bound is only a fact's name, so the fact must be a boolean
+    if bound.op is None:
         truth = _as_bool(value)
         if truth is None:
-            raise Incomparable(f"reports {bound.fact} {format_fact(value)}, which is not a boolean")
+            raise _not_a("boolean", bound, value)
         return Comparison(truth != bound.negated, truth)
-    expected: Any = bound.value
-    if isinstance(expected, Duration):
-        try:
-            expected = expected.seconds(units)
-        except KeyError as unit:
-            raise Incomparable(f"the length of {unit} is not known") from None
-    value = _compared_part(bound.fact, value, wants_text=isinstance(expected, str))
-    left, right = _coerce(value, expected)
-    if left is None:
-        raise Incomparable(f"reports {bound.fact} {format_fact(value)}, which is not a number")
+    try:
+        number = threshold(bound, units)
+    except KeyError as unit:
+        raise Incomparable(f"the length of {unit} is not known") from None
+    value, left, right = _operands(bound, value, number)
     satisfied = _OPERATORS[bound.op](left, right)
-    # For an unmet numeric bound, also report by how much it was missed.
-    has_distance = not satisfied and not bound.negated and not isinstance(left, str)
-    distance = abs(left - right) if has_distance else 0.0
-    return Comparison(holds=satisfied != bound.negated, value=value, missing=distance)
+    has_distance = not (satisfied or bound.negated) and isinstance(left, int | float)
+    return Comparison(satisfied != bound.negated, value, abs(left - right) if has_distance else 0.0)
 
 
-def _compared_part(fact: str, value: Any, *, wants_text: bool) -> Any:
-    """Reduce a fact's value to the part that a bound is compared with. Raises Incomparable.
-
-    ``wants_text`` means that the bound has a string, and not a number. A block gives its hash for a string,
-    and its height for a number. A set gives its size, and a clock error its magnitude.
-    """
-    if is_point(value):
-        height, block_hash = value
-        value = block_hash if wants_text else height
-    elif isinstance(value, str) and (items := fact_sets.members(value)) is not None:
-        if wants_text:
-            raise Incomparable(f"reports {fact} as a set: compare its size with a number")
-        value = len(items)
-    if fact == "clock_error" and isinstance(value, int | float):
-        value = abs(value)  # ahead or behind
-    return value
+def threshold(bound: Bound, units: Mapping[str, float]) -> Number | None:
+    """Return the number that a bound spells, or None. Raises KeyError for an unknown protocol unit."""
+    if isinstance(bound.value, Duration):
+        return Number(bound.value.seconds(units), "s")
+    if isinstance(bound.value, str):
+        return _parse_number(bound.value)
+    return None if bound.value is None else Number(bound.value)
 
 
-def _coerce(value: Any, expected: int | float | str) -> tuple[Any, Any]:
-    """Return (value, expected) as two numbers or two lower-case strings; (None, None) if incomparable."""
-    if not isinstance(expected, str):
-        return (value, expected) if isinstance(value, int | float) else (None, None)
-    # A boolean is comparable only with "true" or "false". Both operands then become 1 or 0.
-    if expected in ("true", "false") and (truth := _as_bool(value)) is not None:
-        return int(truth), int(expected == "true")
-    if isinstance(value, bool):
-        return None, None
-    return str(value).lower(), expected.lower()
+@lru_cache(maxsize=1024)
+def _parse_number(text: str) -> Number | None:
+    """Parse ``41``, ``0x29``, ``1e9``, ``1_000``, ``-200ms`` or ``512MiB``."""
+    if re.fullmatch(r"[-+]?\d{1,80}(?:_\d{3}){0,9}", text):
+        return Number(int(text))
+    if re.fullmatch(r"0[xX][0-9a-fA-F]{1,64}", text):
+        return Number(int(text, 16))
+    if re.fullmatch(r"[-+]?(?:\d+(?:\.\d+)?|\.\d+)(?:[eE][-+]?\d\d?)?", text):
+        return Number(float(text))
+    match = re.fullmatch(rf"([-+]?{NUMBER}) ?(\D+)", text)
+    unit = _UNITS.get(match[2]) if match else None
+    return Number(float(match[1]) * unit.value, unit.unit) if match and unit else None
+
+
+def _operands(bound: Bound, value: Any, number: Number | None) -> tuple[Any, Any, Any]:
+    """Return the compared part of a value, and two operands of one type. Raises Incomparable."""
+    text = bound.value.lower() if isinstance(bound.value, str) else None
+    is_equality = bound.op in ("==", "!=")
+    if text == "null" and is_equality:
+        return value, str(value).lower(), text
+    if text in _BOOLEANS:
+        truth = _BOOLEANS.get(value.lower()) if isinstance(value, str) else _as_bool(value)
+        if truth is None:
+            raise _not_a("boolean", bound, value)
+        return value, int(truth), int(_BOOLEANS[text])
+    has_unit = number is not None and number.unit != ""
+    kind = "text" if number is None else _KINDS.get(number.unit, "rate")
+    if is_point(value) and not has_unit:
+        if text is not None and is_equality:
+            return value[1], str(value[1]).lower().removeprefix("0x"), text.removeprefix("0x")
+        value = value[0]
+    elif (members := fact_sets.members(value)) is not None:
+        if number is None or has_unit:
+            raise Incomparable(f"reports {bound.fact} as a set: compare its size with a number")
+        value = len(members)
+    if isinstance(value, str):
+        # Test two texts for equality as they are, so that the hash 12e4 does not equal 120e3.
+        is_version = bound.fact == "version"
+        if text is not None and (number is None or is_version or (is_equality and not has_unit)):
+            return (value, value.lower(), text) if is_equality else (value, *_ordered(bound, value, text))
+        reported = None if is_version else _parse_number(value)
+        if number is None or reported is None or reported.unit not in ("", number.unit):
+            raise _not_a(kind, bound, value)
+        return value, reported.value, number.value
+    if isinstance(value, bool) and number not in (Number(0), Number(1)):
+        raise _not_a(kind, bound, value)
+    if number is None or not isinstance(value, int | float):
+        raise _not_a(kind, bound, value)
+    if bound.fact == "clock_error":
+        value = abs(value)
+    return value, value, number.value
+
+
+def _ordered(bound: Bound, value: str, text: str) -> tuple[list[Any], list[Any]]:
+    """Split two texts into words and numbers, so that 1.10 follows 1.9. Raises Incomparable."""
+    left, right = (
+        [int(part) if index % 2 else part for index, part in enumerate(re.split(r"(\d{1,80})", item))]
+        for item in (re.sub(r"^v(?=\d)", "", value.lower()), re.sub(r"^v(?=\d)", "", text))
+    )
+    if left[0] != right[0] and len(left) + len(right) > 2:
+        raise _not_a(f"text of the form of '{bound.value}'", bound, value)
+    return left, right
+
+
+def _not_a(kind: str, bound: Bound, value: Any) -> Incomparable:
+    return Incomparable(f"reports {bound.fact} {format_fact(value)}, which is not a {kind}")
 
 
 def _as_bool(value: Any) -> bool | None:
-    """Convert 0, 1, False or True to a boolean. Return None for any other value."""
     return bool(value) if isinstance(value, int | float) and value in (0, 1) else None
 
 

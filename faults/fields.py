@@ -268,7 +268,7 @@ def _parse_bound_value(text: str) -> int | float | str | Duration:
         text = quoted[2]
     if re.fullmatch(r"[-+]?\d+", text):
         return int(text)
-    if re.fullmatch(r"[-+]?\d+\.\d+", text):
+    if re.fullmatch(r"[-+]?\d+\.\d+", text) and not quoted:  # '1.10' may be a version
         return float(text)
     if re.fullmatch(rf"{NUMBER}(?:ms|s|m|h)", text) or re.fullmatch(rf"{NUMBER} [a-z][a-z_]*", text):
         return parse_duration(text)

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from faults.fields import Bound, Duration, Targets
+from faults.bounds import threshold
+from faults.fields import Bound, Targets
 from runner.predicates import graph_algorithms, relations
 from runner.predicates.evidence import Coverage, Evidence, Gap, Needs, NodeEvidence, Observed
 from runner.predicates.graph import (
@@ -26,6 +27,7 @@ if TYPE_CHECKING:
 BY = {"reach": "by reachability", "overlay": "by live connections", "sockets": "by open connections"}
 """The description of each graph in messages about components."""
 DEPTH_REMEDY = "query head by $height in 'observe', and poll at least once per block ('every')"
+TYPE_REMEDY = "compare the fact with a value of its own type; 'seatrial probe' shows what the nodes report"
 OLD_DEPTH = "depths are lower bounds: the journal is from an earlier version"
 GRAPH_FACTS = ("components", "diameter", "edge_connectivity")
 
@@ -66,7 +68,6 @@ def _on_graph(view: View, bound: Bound, targets: Targets, share: str, graph: str
 
 def _examine_each_node(view: View, bound: Bound, nodes: tuple[str, ...], share: str, graph: str) -> Evidence:
     """Compare a fact, or the degree in the graph, with the bound at each of the nodes."""
-    # Each result is the node's evidence, and the distance by which its value misses the bound.
     if bound.fact == "degree":
         neighbors = adjacency(view, graph)
         if neighbors is None:
@@ -78,14 +79,19 @@ def _examine_each_node(view: View, bound: Bound, nodes: tuple[str, ...], share: 
         # such as 'exactly 1', which counts the nodes at one instant.
         if view.memory.logged and not parse_share(share).is_capped:
             results |= _between_samples(view, bound, nodes)
+    number = threshold(bound, view.units)
+    is_mistyped = any(
+        outcome is Observed.GAP and view.fact(node, bound.fact) is not None
+        for node, ((outcome, _), _) in results.items()
+    )
     return Evidence(
         summary=str(bound),
         nodes={node: outcome for node, (outcome, _) in results.items()},
         share=share,
-        remedy=DEPTH_REMEDY if bound.fact in DEPTHS else "",
+        remedy=TYPE_REMEDY if is_mistyped else DEPTH_REMEDY if bound.fact in DEPTHS else "",
         caveats=(OLD_DEPTH,) if bound.fact in DEPTHS and not view.memory.has_final_audit else (),
         distance=max((distance for _, distance in results.values()), default=0.0),
-        unit="s" if isinstance(bound.value, Duration) else "",
+        unit=number.unit if number else "",
     )
 
 
@@ -104,9 +110,7 @@ def _between_samples(
     failing_outcome = Observed.MATCH if view.negated else Observed.MISMATCH
     results = {}
     for node in nodes:
-        if node not in view.memory.logged:
-            continue
-        for line_facts in view.memory.logged[node]:
+        for line_facts in view.memory.logged.get(node, ()):
             if bound.fact not in line_facts:
                 continue
             value = line_facts[bound.fact]
@@ -126,11 +130,7 @@ def _default_graph(view: View, fact: str) -> str:
 
 
 def _examine_whole_graph(view: View, bound: Bound, targets: tuple[str, ...], graph: str) -> Evidence:
-    """Check a bound on the graph that the targets form, such as ``diameter <= 3``.
-
-    The fact is ``components``, ``diameter`` or the edge connectivity. The result concerns the graph as a
-    whole, so a failure is a ``counterexample`` rather than a list of nodes.
-    """
+    """Check a bound on the graph that the targets form, such as ``diameter <= 3``."""
     if not targets:
         return Evidence(nodes={})  # there is nothing to check
     measured = _measure_graph(view, bound.fact, targets, graph)
@@ -145,8 +145,7 @@ def _examine_whole_graph(view: View, bound: Bound, targets: tuple[str, ...], gra
     if outcome is Observed.MISMATCH:
         detail += f", {bound} wanted"
     if bound.fact == "components":
-        graph_description = BY.get(graph, "in the graph " + graph)
-        detail += f" ({graph_description})"
+        detail += f" ({BY.get(graph, 'in the graph ' + graph)})"
     return Evidence(
         summary=detail,
         counterexample=detail if outcome is Observed.MISMATCH else "",

@@ -5,7 +5,7 @@ from __future__ import annotations
 from math import inf
 from typing import TYPE_CHECKING, Any
 
-from faults.bounds import Incomparable, compare, format_fact
+from faults.bounds import Incomparable, compare, format_fact, threshold
 from faults.fields import Bound
 from runner.predicates.evidence import NodeEvidence, Observed
 from runner.predicates.reorgs import Depth, deepest
@@ -22,115 +22,59 @@ COMPUTED_FACTS = ("degree", "lag", "finality_age", *DEPTHS, "restarts")
 def examine_fact(view: View, node: str, bound: Bound) -> tuple[NodeEvidence, float]:
     """Compare a node's latest value with a bound. Return ((outcome, description), distance from the bound).
 
-    A computed ``lag`` or ``fork_depth`` depends on the other nodes. While one of them is unobserved, the true
-    value may be greater than the computed one. If that could change the outcome, the outcome is a gap.
-
-    For example, with a computed lag of 1, ``lag <= 2`` is a gap, because the unobserved node may be far
-    ahead. With a computed lag of 5, it fails in any case.
+    A computed value may be known only as a range: a ``lag`` of 1 may be greater while another node is
+    unobserved. The outcome is a gap unless it is the same for the whole range.
     """
-    view = view.of_layer(node)  # only the nodes whose heights are comparable with this node's
-    result, value = _examine_observed(view, node, bound)
-    depends_on_other_nodes = bound.fact in ("lag", "fork_depth") and view.fact(node, bound.fact) is None
-    (outcome, _description), _distance = result
-    if not depends_on_other_nodes or outcome not in (Observed.MATCH, Observed.MISMATCH):
-        return result
-    _, some_height_is_unobserved = view.top_height
-    if not some_height_is_unobserved:
-        return result
-    # To see whether a greater value changes the outcome, it is enough to try the bound's own value and
-    # infinity.
-    possible_values = (
-        possible for possible in (bound.value, inf) if isinstance(possible, int | float) and possible > value
-    )
-    if all(_outcome_of(view, bound, possible) is outcome for possible in possible_values):
-        return result
-    text = f"has an unknown {bound.fact}, because another node's height was not observed"
-    return (Observed.GAP, text), 0.0
-
-
-def _outcome_of(view: View, bound: Bound, value: float) -> Observed:
-    (outcome, _), _ = examine_value(view, bound, value)
-    return outcome
-
-
-def _examine_observed(view: View, node: str, bound: Bound) -> tuple[tuple[NodeEvidence, float], Any]:
-    """Compare a node's fact with a bound, using only what was observed.
-
-    Return (result, the value that was compared). The result is ((outcome, description), distance from the
-    bound). An unobserved node could change a computed value such as ``lag``; the caller must allow for that.
-    """
-    # A reorg or fork depth that the node does not report itself is computed, as a range of possible values.
-    is_computed_depth = bound.fact in DEPTHS and view.fact(node, bound.fact) is None
-    if is_computed_depth and (depth := _depth(view, node, bound.fact)):
-        return _examine_depth(view, bound, depth), depth.least
-    value = compared_value(view, node, bound)
+    view = view.of_layer(node)
+    is_computed = bound.fact in COMPUTED_FACTS and view.fact(node, bound.fact) is None
+    depth = _depth(view, node, bound.fact) if is_computed and bound.fact in DEPTHS else None
+    value = depth.least if depth else compared_value(view, node, bound)
     if value is None:
-        return (view.lacks(node, bound.fact), 0.0), None
-    return examine_value(view, bound, value), value
+        return view.lacks(node, bound.fact), 0.0
+    if depth and _varies(view, bound, depth.least, depth.most):
+        outcome = Observed.PENDING if depth.searching and not view.window_has_closed else Observed.GAP
+        return (outcome, f"has a {bound.fact} between {depth.least} and {depth.most}"), 0.0
+    may_be_greater = is_computed and bound.fact in ("lag", "fork_depth") and view.top_height[1]
+    if may_be_greater and _varies(view, bound, value, inf):
+        text = f"has an unknown {bound.fact}, because another node's height was not observed"
+        return (Observed.GAP, text), 0.0
+    return examine_value(view, bound, value)
+
+
+def _varies(view: View, bound: Bound, least: float, most: float) -> bool:
+    """Return whether the values from ``least`` to ``most`` differ in their outcome."""
+    number = threshold(bound, view.units)
+    values = {least, most, min(max(number.value, least), most) if number else least}
+    return len(values) > 1 and len({examine_value(view, bound, value)[0][0] for value in values}) > 1
 
 
 def _depth(view: View, node: str, fact: str) -> Depth | None:
-    """Return the least and greatest possible value of a node's ``reorg_depth`` or ``fork_depth``.
-
-    ``fact`` says which of the two. Return None if the node reports no head.
-    """
+    """Return the possible range of a node's ``reorg_depth`` or ``fork_depth``; None without a head."""
     ledger = view.memory.ledgers.get("head")
     if ledger is None or view.fact(node, "head") is None:
         return None
     depth = view.memory.reorgs.depth(node, view.since, view.now.t, view.sample_s)
     if fact == "fork_depth":
-        # Besides the node's own reorgs, this covers its forks from the other nodes.
-        possible_fork = view.possible_fork_depths.get(node, Depth())  # one that cannot be ruled out
-        known_fork = ledger.fork_depth(node, view.running())
-        depth = deepest(depth, known_fork, possible_fork)
-    # The greatest possible depth is known only from blocks that were read again and had not changed. Journals
-    # of versions without a final audit do not record those, so only their least depth is usable.
-    records_unchanged_blocks = view.memory.has_final_audit
-    return depth if records_unchanged_blocks else Depth(depth.least, depth.least)
-
-
-def _examine_depth(view: View, bound: Bound, depth: Depth) -> tuple[NodeEvidence, float]:
-    """Compare a reorg or fork depth that is only known as a range with a bound.
-
-    Return ((outcome, description), distance from the bound). For example, a depth between 1 and 4 meets ``<=
-    5`` and fails ``<= 0``, but leaves ``<= 2`` undecided. An undecided outcome is pending while queries can
-    still narrow the range, and otherwise a gap.
-    """
-    result = examine_value(view, bound, depth.least)
-    (outcome, _description), _distance = result
-    # To see whether a greater depth changes that outcome, it is enough to try the bound's own value and the
-    # end of the range.
-    possible_depths = (
-        possible
-        for possible in (bound.value, depth.most)
-        if isinstance(possible, int | float) and depth.least < possible <= depth.most
-    )
-    if all(_outcome_of(view, bound, possible) is outcome for possible in possible_depths):
-        return result
-    text = f"has a {bound.fact} between {depth.least} and {depth.most}"
-    can_still_narrow = depth.searching and not view.window_has_closed
-    return (Observed.PENDING if can_still_narrow else Observed.GAP, text), 0.0
+        possible_fork = view.possible_fork_depths.get(node, Depth())
+        depth = deepest(depth, ledger.fork_depth(node, view.running()), possible_fork)
+    # Only blocks that were read again limit the depth, and journals without a final audit omit those.
+    return depth if view.memory.has_final_audit else Depth(depth.least, depth.least)
 
 
 def compared_value(view: View, node: str, bound: Bound) -> Any:
     """Return the value of a node's fact in the form that ``bound`` tests, or None if it is unknown.
 
-    Usually this is just the fact's value. But a bound without an operator, such as ``leader``, needs True or
-    False, while the fact may hold the name of a node. For example, if the nodes report ``leader: n2``, the
-    result is True for n2 and False for the others.
+    A bound without an operator needs a boolean: ``leader: n2`` is True for n2 and False for the others.
     """
     value = value_of(view, node, bound.fact)
     if bound.op is not None or isinstance(value, bool):
         return value
-    # If the node reports nothing at all, the value is unknown. If it lacks only this fact, the other nodes
-    # may still name it.
+    # If the node lacks only this fact, the other nodes may still name it.
     if value is None and not _reports_anything(view.node(node)):
         return None
     if value == "":  # the fact names no node, as when there is no leader
         return False
-    # Node → whether the fact names it. This is empty if the fact's values are not names of nodes.
-    is_named = view.names(bound.fact)
-    return is_named.get(node, value)
+    return view.names(bound.fact).get(node, value)
 
 
 def _reports_anything(node: NodeView) -> bool:
@@ -154,8 +98,7 @@ def value_of(view: View, node: str, fact: str) -> Any:
     view = view.of_layer(node)
     t, memory = view.now.t, view.memory
     if fact == "restarts":
-        timeline_start = view.zero
-        return sum(restarted_at >= timeline_start for restarted_at in memory.restarts.get(node, ()))
+        return sum(restarted_at >= view.zero for restarted_at in memory.restarts.get(node, ()))
     if fact in DEPTHS:
         return depth.least if (depth := _depth(view, node, fact)) else None
     if fact == "finality_age":

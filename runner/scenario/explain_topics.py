@@ -31,8 +31,13 @@ VALUES: Mapping[str, tuple[str, tuple[str, ...]]] = {
     ),
     "bound": (
         "A comparison of a fact with a value. To test a boolean fact (1 or 0 in metrics), write only its "
-        "name. A fact that identifies a node, such as ``leader``, is true for that node.",
-        ("height >= 100", "clock_error < 50ms", "components == 2", "synced"),
+        "name. A fact that identifies a node, such as ``leader``, is true for that node. "
+        "A duration is compared as seconds, and a size (``512MiB``, ``1.5GB``) as bytes. For a fact in "
+        "another unit, write a plain number. Text is compared without regard to case, and ordered like "
+        "versions: ``v1.10`` follows ``v1.9``. A point is compared by its height, or tested for equality "
+        "with a hash. Numbers, booleans and text are never compared with each other: ``seatrial check`` "
+        "refuses such a comparison if it knows the fact's type, and otherwise the result is unknown.",
+        ("height >= 100", "clock_error < 50ms", "memory < 512MiB", "components == 2", "synced"),
     ),
     "offset": (
         ("A clock offset with a sign and a unit. A range gives each target a random value."),

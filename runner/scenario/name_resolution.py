@@ -15,6 +15,7 @@ from typing import Any
 from faults.fields import CLOCK_UNITS, NAME, Bound, Duration, Moment
 from runner.observers.peer_lists import OBSERVED_GRAPHS
 from runner.scenario.expectations import split_occurrence
+from runner.scenario.fact_types import COUNT_FACTS, TIME_FACTS, type_error
 from runner.scenario.groups import ParsedGroup
 from runner.scenario.parse_context import Context, Mention
 from runner.scenario.problems import Loc, nearest_or_all, spelling_hint
@@ -22,21 +23,6 @@ from runner.scenario.steps import ParsedStep, faults_in
 
 RESERVED = frozenset({"nodes", "faults", "rest", "next", "end"})
 AMOUNTS = frozenset({"minority", "majority", "f"})
-TIME_FACTS = frozenset({"clock_error", "finality_age"})
-COUNT_FACTS = frozenset(
-    {
-        "height",
-        "lag",
-        "degree",
-        "components",
-        "diameter",
-        "edge_connectivity",
-        "restarts",
-        "peers",
-        "fork_depth",
-        "reorg_depth",
-    }
-)
 
 
 @dataclass
@@ -348,19 +334,9 @@ def _check_fact(mention: Mention, names: Names, context: Context) -> None:
         hint = spelling_hint(fact, known_facts) or f" (available: {', '.join(known_facts)})"
         context.report.add(mention.loc, f"no observer provides the fact '{fact}'{hint}")
         return
-    if bound.op is None:
-        return
-    if fact in TIME_FACTS and not isinstance(value, Duration):
-        context.report.add(
-            mention.loc,
-            f"'{fact}' is a duration: compare it with a duration, such as '{fact} {bound.op} 50ms'",
-        )
-    elif fact in COUNT_FACTS and not isinstance(value, int | float):
-        context.report.add(
-            mention.loc,
-            f"'{fact}' is a number and cannot be compared with '{value}': write, for example, '{fact} "
-            f"{bound.op} 3'",
-        )
+    # The scenario stored with a run must stay readable. Its mistyped bounds are unknown.
+    if not context.plugins.is_resolved and (error := type_error(bound, context.fact_types, names.units)):
+        context.report.add(mention.loc, error)
 
 
 def check_definitions(context: Context, *, report_unused: bool = True) -> None:

@@ -19,6 +19,7 @@ from runner.predicates.bounds import GRAPH_FACTS
 from runner.predicates.node_bounds import COMPUTED_FACTS
 from runner.scenario import discovery, driver_settings
 from runner.scenario.deploy import read_deploy
+from runner.scenario.fact_types import types_of
 from runner.scenario.genesis import read_genesis
 from runner.scenario.groups import ParsedGroup, read_group, read_groups
 from runner.scenario.hosts import read_hosts
@@ -320,6 +321,7 @@ def _read_observers(
         all_queries.extend(group_queries)
     if uses_devnet_observer:
         all_queries.append(DEVNET)
+    context.fact_types = types_of(all_queries)
     return queries, _available_facts(facts_of(all_queries))
 
 

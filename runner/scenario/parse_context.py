@@ -20,6 +20,7 @@ from faults.request import Request
 from runner.networks.inventory.host import Host
 from runner.predicates.evidence import Gap
 from runner.predicates.predicate import Predicate, catalogue
+from runner.scenario.fact_types import FactType
 from runner.scenario.model import ForeignProgram, Is, That
 from runner.scenario.plugin_usage import PluginUsage
 from runner.scenario.problems import Loc, Report
@@ -59,6 +60,7 @@ class Context:
     cut: Mapping[Loc, str] = field(default_factory=dict)
     facts: frozenset[str] | None = None
     """The available facts, or None if the network's observer is unknown."""
+    fact_types: Mapping[str, FactType] = field(default_factory=dict, kw_only=True)
     graphs: frozenset[str] = field(default=frozenset(), kw_only=True)
     """The names of the reported graphs."""
     folder: Path = Path()

@@ -19,9 +19,9 @@ from runner.plan.model import Plan
 from runner.predicates.block_interval import INTERVALS
 from runner.predicates.bounds import GRAPH_FACTS
 from runner.predicates.layers import SLOT, Layers
+from runner.scenario.fact_types import COUNT_FACTS
 from runner.scenario.layers import declarations
 from runner.scenario.model import All, Expectation, Is, Named, Not, That
-from runner.scenario.name_resolution import COUNT_FACTS
 from runner.scenario.observe import facts_of, points_in, queries_of
 from runner.scenario.windows import HOLD_S
 

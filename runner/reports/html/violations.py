@@ -14,7 +14,8 @@ from dataclasses import dataclass, field
 from math import inf
 from typing import Any, cast
 
-from faults.fields import Bound, Duration
+from faults.bounds import threshold
+from faults.fields import Bound
 from runner.judge.causes import subject
 from runner.judge.expressions import conjuncts, leaves
 from runner.judge.state.index import JournalIndex
@@ -200,9 +201,9 @@ class Explainer:
 
     def _limit(self, bound: Bound) -> float | None:
         """Return a bound's value as a number for the chart, or None if it is not a finite number."""
-        if isinstance(bound.value, Duration):
-            return bound.value.seconds(self.scenario.network.units)
-        return bound.value if isinstance(bound.value, int | float) and abs(bound.value) < inf else None
+        number = threshold(bound, self.scenario.network.units)
+        is_hash = isinstance(bound.value, str) and bound.op in ("==", "!=") and bound.fact in self.blocks
+        return number.value if number and abs(number.value) < inf and not is_hash else None
 
     @property
     def _run_times(self) -> list[float]:

@@ -1,0 +1,95 @@
+"""What a scenario shows about the types of its facts, so that ``check`` can refuse a mistyped bound."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Mapping
+from typing import Any, Literal, NamedTuple
+
+from faults.bounds import Incomparable, compare, threshold
+from faults.fields import NUMBER, Bound
+from runner.observers.facts import AGE, points_of
+from runner.scenario.model import Observe
+
+
+class FactType(NamedTuple):
+    """``kind`` is empty if only the node's response shows it. ``unit`` is empty if it is unknown."""
+
+    kind: Literal["", "number", "count", "boolean", "point"] = ""
+    unit: str = ""
+
+
+TIME_FACTS = frozenset({"clock_error", "finality_age"})
+COUNT_FACTS = frozenset(
+    {"height", "lag", "peers", "restarts", "fork_depth", "reorg_depth"}
+    | {"degree", "components", "diameter", "edge_connectivity"}
+)
+_EXAMPLES: Mapping[str, tuple[Any, str]] = {
+    "number": (1, "a number"),
+    "count": (2, "a number"),
+    "boolean": (True, "true or false"),
+    "point": ([2, "a"], "a height, or with '==' a hash"),
+}
+"""A value of each kind, and what to compare that kind with."""
+_BASE_UNITS = {"s": "s", "second": "s", "seconds": "s", "byte": "bytes", "bytes": "bytes"}
+_SUFFIX = re.compile(r"_(bytes|seconds|(?:milli|micro|nano)seconds|[mun]s|[kmgt]i?b)(?:_total|_sum)?(?:\{|$)")
+_LIKE_A_NUMBER = re.compile(rf"[-+]?(?:(?:{NUMBER} ?(?:[^\W\d]|[%/])+)+|\d{{1,3}}(?:,\d{{3}})+)")
+
+
+def types_of(queries: Iterable[Observe]) -> dict[str, FactType]:
+    """Return the type of each fact on which all its queries agree."""
+    found: dict[str, set[FactType]] = {}
+    for query in queries:
+        for fact in query.facts:
+            found.setdefault(fact, set()).add(_type_in(query, fact))
+    return {fact: types.pop() for fact, types in found.items() if len(types) == 1}
+
+
+def _type_in(query: Observe, fact: str) -> FactType:
+    definition = query.facts[fact]
+    if fact in points_of(query.facts):
+        return FactType("point")
+    if isinstance(definition, Mapping):
+        return FactType("count" if definition.get("set") else "boolean")
+    if fact.endswith(AGE):
+        return FactType("number", "s")
+    if query.prometheus and re.match(r"\s*absent\s*\(", definition):
+        return FactType("boolean")
+    is_sample = bool(query.prometheus) and not re.search(r"\.\w+\s*$", definition)
+    suffix = _SUFFIX.search(fact) or (_SUFFIX.search(definition) if is_sample else None)
+    unit = query.units.get(fact) or (suffix[1] if suffix else "")
+    return FactType("number" if is_sample else "", _BASE_UNITS.get(unit, unit))
+
+
+def type_error(bound: Bound, types: Mapping[str, FactType], units: Mapping[str, float]) -> str:
+    """Return why a bound can never be compared with its fact, with a remedy; otherwise an empty string."""
+    fact, op, value = bound.fact, bound.op, bound.value
+    if op is None:
+        return ""
+    try:
+        number = threshold(bound, units)
+    except KeyError:  # an unknown protocol unit has its own error
+        return ""
+    if fact in TIME_FACTS and (number is None or number.unit != "s"):
+        return f"'{fact}' is a duration: compare it with a duration, such as '{fact} {op} 50ms'"
+    if fact in COUNT_FACTS and (number is None or number.unit):
+        return (
+            f"'{fact}' is a number and cannot be compared with '{value}': write, for example, '{fact} {op} 3'"
+        )
+    kind, unit = types.get(fact, FactType())
+    if number is None and _LIKE_A_NUMBER.fullmatch(str(value)) and fact != "version":
+        is_text = op in ("==", "!=") and kind in ("", "point")
+        if not is_text:
+            return (
+                f"'{value}' is not a number: write a size (512MiB, 1.5GB), a duration (200ms, 2m), "
+                f"or a plain number in the unit in which the nodes report '{fact}'"
+            )
+    if number and number.unit and unit not in ("", number.unit):
+        return f"'{fact}' is in the unit '{unit}', and '{value}' is not: write a plain number in that unit"
+    if kind:
+        example, counterpart = _EXAMPLES[kind]
+        try:
+            compare(bound, example, units)
+        except Incomparable:
+            return f"'{fact}' is a {kind}, and '{value}' is not: compare it with {counterpart}"
+    return ""
