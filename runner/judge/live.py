@@ -467,13 +467,7 @@ class LiveJudge:
         if "always" in phases:
             nodes_ever_down = memory.down
             return any(self._is_start_undecided(name, snapshot) for name in nodes_ever_down)
-        if "during" not in phases:
-            return False
-        for extended_graces in memory.slow_starts.values():
-            _, last_seen_in_grace = extended_graces[-1]
-            if last_seen_in_grace >= snapshot.t:
-                return True
-        return False
+        return "during" in phases and bool(memory.states.slow_starts(snapshot.t))
 
     def _is_start_undecided(self, name: str, snapshot: Snapshot) -> bool:
         """Return whether it is too early to tell if a node that was down has come back.

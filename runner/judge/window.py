@@ -254,17 +254,8 @@ class Window:
                 _feed_known(recovery, t, finding)
 
     def _note_slow_starts(self, view: View) -> None:
-        """Record for how long each slowly starting node has gone unchecked, so that the verdict can say so.
-
-        A restarted node need not respond during a start-up grace period. The network's ``ready.within``
-        setting can extend that period, and only such extended periods are recorded.
-        """
-        t = view.now.t
-        for node, graces in view.memory.slow_starts.items():
-            grace_start, grace_end = graces[-1]
-            if grace_end >= t:
-                unchecked_s = t - grace_start
-                self.slow_starts[node] = max(self.slow_starts.get(node, 0.0), unchecked_s)
+        for node, (began, until) in view.memory.states.slow_starts(view.now.t).items():
+            self.slow_starts[node] = max(self.slow_starts.get(node, 0.0), until - began)
 
     def _feed_tracks(self, view: View) -> None:
         """Evaluate the conditions on a sample inside the window, and record their results.

@@ -19,6 +19,7 @@ from runner.predicates.confirmations import Confirmations
 from runner.predicates.evidence import Observed
 from runner.predicates.layers import Layers
 from runner.predicates.log_index import LogIndex
+from runner.predicates.node_states import NodeStates
 from runner.predicates.process_index import ProcessIndex
 from runner.predicates.quorum_period import QuorumPeriod
 from runner.predicates.reorgs import Reorgs
@@ -157,10 +158,9 @@ class FactHistory:
         """Nodes whose processes are unobserved because their host has no agent yet, with the reason."""
         self.restarts: dict[str, list[float]] = {}
         self.reorgs = Reorgs(self.restarts)
+        self.states = NodeStates()
         self.down: dict[str, list[tuple[float, float | None]]] = {}
-        """Node → the intervals in which it was commanded down or paused, or was still starting."""
-        self.slow_starts: dict[str, list[tuple[float, float]]] = {}
-        """Node → the start-up graces that ``ready.within`` extended, each up to its latest sample."""
+        """Node → the periods of ``states`` so far in which it owed no response. None: it has not ended."""
         self.faults: list[tuple[float, float]] = []
         """The start and end of each scheduled fault occurrence, in order."""
         self.graph_baselines: list[GraphBaseline] = []

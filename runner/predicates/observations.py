@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from math import inf
 from typing import TYPE_CHECKING
 
 from runner.predicates.evidence import NodeEvidence, Observed
 from runner.predicates.snapshot import NodeView
-from runner.predicates.visibility import STARTUP_GRACE_S, Span, exceeds_resolution, subtract
+from runner.predicates.spans import Span, Spans
+from runner.predicates.visibility import exceeds_resolution
 
 if TYPE_CHECKING:
     from runner.predicates.instant import Instant
@@ -94,39 +95,24 @@ def history_gaps(view: Instant, node: str, fact: str) -> list[Span]:
         return []
     gaps: list[Span] = []
     for interrupted, resumed in spans:
-        part_in_window = max(interrupted, view.since), min(resumed, view.now.t)
-        for start, end in subtract(part_in_window, _excused(view, node, interrupted)):
-            if exceeds_resolution(end - start, view.sample_s):
-                gaps.append((start, end))
+        unobserved = Spans([(max(interrupted, view.since), min(resumed, view.now.t))])
+        due = unobserved - _not_due(view, node, interrupted)
+        gaps += [(start, end) for start, end in due if exceeds_resolution(end - start, view.sample_s)]
     return gaps
 
 
-def _excused(view: Instant, node: str, interrupted: float) -> Iterator[Span]:
-    """Yield the periods in which it is no gap that a node was not observed, in order.
+def _not_due(view: Instant, node: str, interrupted: float) -> Spans:
+    """Return when a node, unobserved since ``interrupted``, need not report a fact.
 
-    Each period is a downtime, plus the time that the node may take to start afterwards. ``interrupted`` is
-    when observation of the node ceased. A downtime that ended before then excuses nothing, because the node
-    has responded since.
+    That is its downtime. A fact that it has not reported since a start is also not due within the grace.
     """
-    for start, end in view.memory.down.get(node, ()):
-        if end is None:  # the node is still down
-            yield start, inf
-        elif interrupted < end:
-            # Every restart gets ``STARTUP_GRACE_S``. A node with a longer ``ready.within`` can take more
-            # time, which is recorded as a slow start.
-            slow_start_ends = (
-                until for began, until in view.memory.slow_starts.get(node, ()) if began <= end
-            )
-            grace_end = _started(view, node, start, end) + STARTUP_GRACE_S
-            yield start, max(end, grace_end, *slow_start_ends)
-
-
-def _started(view: Instant, node: str, start: float, end: float) -> float:
-    """Return the time of the node's last restart in the downtime from ``start`` to ``end``.
-
-    A restart up to one second before ``start`` counts. Return -inf if there is none.
-    """
-    return max((t for t in view.memory.restarts.get(node, ()) if start - 1 <= t <= end), default=-inf)
+    down = ((start, inf if end is None else end) for start, end in view.memory.down.get(node, ()))
+    graces = (
+        (start.began, min(start.grace_end, start.interrupted))
+        for start in view.memory.states.starts(node)
+        if interrupted < start.end
+    )
+    return Spans([*down, *graces])
 
 
 def is_never_observed(view: Instant, node: str, fact: str) -> bool:

@@ -10,6 +10,7 @@ from typing import Any
 from runner.judge.blind_spots import remedies
 from runner.judge.blind_spots.periods import (
     Onset,
+    has_process,
     lasting_nodes,
     node_classes,
     onsets_of,
@@ -266,7 +267,7 @@ class Analysis:
         return layers.exempt("height")  # the nodes that report no height, but have a partner that does
 
     def _is_running(self, node: str, onset: Onset) -> bool:
-        return self._index.model_timeline.status(onset.at, node) == "running"
+        return has_process(self._index, node, onset.at)
 
     def _remedy(self, defect: Defect, latest: Attempt) -> str:
         """Return the advice on how to catch a defect. ``latest`` is the last-starting attempt that missed it.

@@ -13,6 +13,7 @@ from runner.judge.state.history import History
 from runner.judge.state.index import JournalIndex
 from runner.judge.state.step_targets import targets_of
 from runner.predicates.layers import Layers
+from runner.predicates.node_states import State
 from runner.predicates.progress import MIN_STALL_S, Progress
 from runner.predicates.targets import Roster
 from runner.records.blind_spots import ALWAYS
@@ -201,13 +202,11 @@ def _selections(scenario: Scenario, roster: Roster) -> Iterator[set[str]]:
 def lasting_nodes(index: JournalIndex) -> list[str]:
     """Return the nodes that have been started and should be running at the end of the run."""
     run_end = min(index.healing, max(index.samples, default=0.0))
-    started = {event["node"] for event in index.lifecycle_events if event["event"] == "started"}
-    # A node also counts as started if any of its process samples shows a process.
-    started |= {
-        node
-        for node, samples in index.sampled_processes.items()
-        if any(sample.state != "none" for sample in samples)  # "none": the node has no process
-    }
-    # A journal without process samples cannot show which nodes started, so assume that all did.
-    candidates = [node.name for node in index.nodes if node.name in started or not index.sampled_processes]
-    return [node for node in candidates if index.model_timeline.status(run_end, node) == "running"]
+    return [node.name for node in index.nodes if has_process(index, node.name, run_end)]
+
+
+def has_process(index: JournalIndex, node: str, t: float) -> bool:
+    """Return whether a node is a member whose process should be running at ``t``."""
+    return not any(
+        t in index.states.spans(node, state) for state in (State.ABSENT, State.STOPPED, State.STOPPING)
+    )

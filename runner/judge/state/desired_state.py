@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from math import inf
 from typing import Any
 
 from runner.judge.state.membership import Membership
 from runner.predicates.graph_algorithms import Reach, as_reach, block_of
+from runner.predicates.spans import Span
 from runner.records.events.run import ModelEvent
 
 
@@ -88,24 +89,25 @@ class ModelTimeline:
                         join_times[node] = min(join_times[node], change.at)
         return join_times
 
-    def suspended(self, start: float, end: float) -> set[str]:
-        """Return the nodes that a crash point keeps paused at some time in ``[start, end]``.
+    @property
+    def version(self) -> tuple[int, ...]:
+        """A value that changes whenever the timeline grows."""
+        return len(self.changes), len(self.membership.times), sum(map(len, self._crash_points.values()))
 
-        A crash point is a rule in the commanded state that stops a node when it reaches a trigger. If the
-        rule pauses the node, the pause lasts for as long as the rule stays unchanged.
-        """
-        nodes = set()
+    def suspensions(self) -> Iterator[tuple[str, Span]]:
+        """Yield each pause at a crash point. It lasts for as long as its rule stays unchanged."""
         for node, times in self._crash_points.items():
-            # Check each trigger in the range, and the last earlier one, whose pause may still be going on.
-            last_before_range = max(0, bisect_right(times, start) - 1)
-            for triggered_at in times[last_before_range : bisect_right(times, end)]:
-                rule = _pause_rule(self.state(triggered_at), node)
-                # A pause that began before the range counts only if its rule lasted until ``start``.
-                if rule and all(
-                    _pause_rule(state, node) == rule for state in self.states(triggered_at, start)
-                ):
-                    nodes.add(node)
-        return nodes
+            for t in times:
+                if rule := _pause_rule(self.state(t), node):
+                    later = self.changes[self.index(t) + 1 :]
+                    yield (
+                        node,
+                        (t, next((one.at for one in later if _pause_rule(one.state, node) != rule), inf)),
+                    )
+
+    def suspended(self, start: float, end: float) -> set[str]:
+        """Return the nodes that a crash point keeps paused at some time in ``[start, end]``."""
+        return {node for node, (since, until) in self.suspensions() if since <= end and start < until}
 
     def index(self, t: float) -> int:
         """Return the index of the change active at ``t``, or -1 before the first change."""

@@ -19,7 +19,7 @@ from runner.judge.state.healthy_quorum import HealthyQuorums
 from runner.judge.state.host_outages import UnlocatedNodes
 from runner.judge.state.index import JournalIndex, node_of
 from runner.judge.state.layer_graphs import LayerGraphs
-from runner.judge.state.membership import Membership
+from runner.judge.state.node_timeline import NODE_EVENTS
 from runner.judge.state.nodes import NodeTracker
 from runner.judge.state.occurrences import Event
 from runner.judge.state.step_targets import StepTargets, targets_of
@@ -38,7 +38,6 @@ from runner.records.events.nodes import PlaceEvent, ProblemEvent
 from runner.records.events.observations import AuditEvent, MissedEvent, SampleEvent
 from runner.records.events.run import AnewEvent, ModelEvent, RunEvent, SteadyEvent, StepEvent
 from runner.records.events.union import typed
-from runner.records.participants import participants_of
 from runner.scenario.windows import HOLD_S
 
 GAP = 2.5
@@ -51,7 +50,6 @@ AHEAD = frozenset(
 """The events for which a snapshot may need to look ahead in the journal."""
 AHEAD |= LOG_EVENTS | PROCESS_EVENTS | {"membership"}
 _TIMELINE_EVENTS = frozenset(["run", "steady", "step", "anew", "model", "activity", "audit"])
-_NODE_EVENTS = frozenset(["started", "exited", "replace", "down", "ready"])
 
 
 class History(Timeline):
@@ -69,11 +67,6 @@ class History(Timeline):
         *,
         groups: Mapping[str, Declaration] | None = None,
     ) -> None:
-        """Create the state before the first event.
-
-        ``ahead`` is the index of the whole journal, or None in a live run. ``about`` names the facts whose
-        history is kept (None: all). ``groups`` has what the queries of each group declare.
-        """
         super().__init__()
         self._groups = groups
         self._has_full_index = ahead is not None
@@ -89,8 +82,8 @@ class History(Timeline):
         self.snapshot: Snapshot | None = None
         self.first_sample: float | None = None
         self._unlocated_nodes = UnlocatedNodes()
-        ready_times = None if ahead is None else ahead.ready_times
-        self._nodes = NodeTracker(self.model_timeline, self.memory, self._index.start, ready_times)
+        self.memory.states = self._index.states
+        self._nodes = NodeTracker(self.model_timeline, self.memory, self._index.start)
         self._learned_in_steady_state: set[str] = set()
         """The facts whose interval the steady state showed."""
         self._hidden: set[str] = set()
@@ -115,7 +108,7 @@ class History(Timeline):
         # Dispatch by name: a ``steady`` event goes to ``_steady``, and ``exited`` to ``_nodes.exited``.
         if kind in _TIMELINE_EVENTS:
             getattr(self, f"_{kind}")(record)
-        elif kind in _NODE_EVENTS:
+        elif kind in NODE_EVENTS:
             getattr(self._nodes, kind)(record)
         elif kind in ("problem", "place"):
             self._record_location(typed(record))
@@ -124,14 +117,12 @@ class History(Timeline):
     def _run(self, event: RunEvent) -> None:
         """Set up the roster, the layers and the quorum model from the journal's header."""
         self.roster = Roster(tuple(map(node_of, event.get("nodes", ()))))
-        if not self._has_full_index:  # a live run, whose index has not read the header
-            self.model_timeline.membership = Membership(participants_of(event))
+        self._nodes.record_header(event)
         self._set_up_layers()
         self.units = event.get("units") or {}
         self.memory.has_final_audit = bool(event.get("audits"))
         quorums = HealthyQuorums(event, self, self.model_timeline)
         self.memory.quorum_at, self.memory.quorum_by_fault = quorums.at, quorums.by_fault
-        self._nodes.record_header(event)
 
     def _set_up_layers(self) -> None:
         """Create the state that is kept per layer: the history of its facts, and its peer graphs.

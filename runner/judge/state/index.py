@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from functools import cached_property
 from typing import Any, cast, get_args, get_origin, get_type_hints
 
 from faults.fault import NodeInfo
@@ -11,19 +12,20 @@ from runner.judge.state import workload_reads, workload_writes
 from runner.judge.state.desired_state import ModelTimeline, model_of
 from runner.judge.state.failed_commands import FailedCommand, failed_commands
 from runner.judge.state.host_outages import Outages, UnlocatedNodes
-from runner.judge.state.membership import Membership
+from runner.judge.state.node_timeline import NODE_EVENTS, NodeTimeline
 from runner.judge.state.occurrences import Event
 from runner.judge.state.process_samples import ProcessSample, ProcessSamples
 from runner.judge.state.timeline import Timeline
 from runner.predicates.fact_history import Replies, Reply
 from runner.predicates.graph_algorithms import Reach, as_reach
 from runner.predicates.log_index import LOG_EVENTS, LogIndex
+from runner.predicates.node_states import Duty
 from runner.predicates.process_index import PROCESS_EVENTS, ProcessIndex
+from runner.predicates.visibility import resolution_s
 from runner.records.events import evidence, run, workloads
 from runner.records.events import nodes as node_events
 from runner.records.events.observations import SampleEvent
 from runner.records.events.union import EVENTS, kinds, typed
-from runner.records.participants import participants_of
 from runner.workload.history import WorkloadHistories
 
 MAX_NODES_SCANNED_PER_SAMPLE = 16
@@ -109,10 +111,13 @@ class JournalIndex(Timeline):
     _process_sample_times: dict[str, list[float]] = field(default_factory=dict)
     """Per host, the times at which its processes were sampled."""
     _extra_samples: dict[str, list[ProcessSample]] = field(default_factory=dict)
-    ready_times: dict[str, list[float]] = field(default_factory=dict)
-    """Node → the times at which its readiness check passed."""
     containers: list[node_events.ContainerEvent | node_events.ContainerGapEvent] = field(default_factory=list)
     commands: list[FailedCommand] = field(default_factory=list)
+
+    @cached_property
+    def states(self) -> NodeTimeline:
+        """The states of the nodes."""
+        return NodeTimeline(self.model_timeline)
 
     def process_samples(self, node: str) -> list[ProcessSample]:
         """Return a node's process samples in time order, including those between regular samples."""
@@ -135,10 +140,12 @@ class JournalIndex(Timeline):
             replies.until = self.closed
         # Tell the workloads when the faults were active.
         workload_writes.finalize(self.loads, self.occurrences.values(), self.begun, self.closed)
-        # Tell them when each node need not serve reads, such as while it was stopped.
-        workload_writes.excuse(
-            self.loads, self.model_timeline, self.header, self.lifecycle_events, self.ready_times
-        )
+        self.states.settle(resolution_s(self.every()))
+        if any(load.reads.readers or load.register for load in self.loads.values()):
+            exempt = {
+                node.name: list(self.states.exempt(node.name, Duty.SERVE, self.start)) for node in self.nodes
+            }
+            self.loads.excused = {node: spans for node, spans in exempt.items() if spans}
 
     def _drop_unobservable_samples(self) -> None:
         """Note when each lost node became unobservable, and drop its process samples from then on."""
@@ -189,6 +196,8 @@ class JournalIndex(Timeline):
             self.logs.record(typed(event))
         if kind in PROCESS_EVENTS:
             self.processes.record(typed(event))
+        if kind in NODE_EVENTS:
+            self.states.record(event)
         # ``_LISTS`` maps a kind to the name of the list attribute that collects its events.
         if kind in _LISTS:
             getattr(self, _LISTS[kind]).append(event)
@@ -202,18 +211,10 @@ class JournalIndex(Timeline):
     def _run(self, event: run.RunEvent) -> None:
         """Index the journal's header: the nodes, their hosts, and those that a step will start."""
         self.header = event
-        self.model_timeline.waiting = frozenset(
-            entry["name"] for entry in event.get("nodes", ()) if entry.get("waits")
-        )
-        self.model_timeline.membership = Membership(participants_of(event))
+        self.states.record_header(event)
         self.nodes = tuple(map(node_of, event.get("nodes", ())))
         for node in self.nodes:
             self._process_sample_times.setdefault(node.host, [])
-
-    def _ready(self, event: node_events.ReadyEvent) -> None:
-        """Record the time at which a node's readiness check passed."""
-        if event.get("up"):
-            self.ready_times.setdefault(event["node"], []).append(float(event["t"]))
 
     def _check(self, event: run.CheckEvent) -> None:
         """Record when a client added an expectation, and what its ``within`` counts from."""

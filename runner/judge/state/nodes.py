@@ -1,17 +1,20 @@
-"""Tracking of each node's commanded status, responsiveness and facts across journal events."""
+"""Each node's responsiveness and facts, as the samples change them."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from math import inf, nextafter
+from math import inf
 from types import MappingProxyType
 from typing import Any, NamedTuple
 
 from faults.bounds import is_point
 from faults.model import ClockCondition
 from runner.judge.state.desired_state import AppliedState, ModelTimeline
-from runner.judge.state.startup_grace import StartupGrace
+from runner.judge.state.node_timeline import AFTERWARDS_S as AFTERWARDS_S
+from runner.judge.state.node_timeline import BEFORE_S as BEFORE_S
+from runner.judge.state.node_timeline import NodeTimeline
 from runner.predicates.fact_history import FactHistory
+from runner.predicates.node_states import State
 from runner.predicates.sample_changes import Change
 from runner.predicates.snapshot import NodeView
 from runner.predicates.visibility import STARTUP_GRACE_S
@@ -19,10 +22,6 @@ from runner.records.events.nodes import DownEvent, ExitedEvent, ReadyEvent, Repl
 from runner.records.events.observations import NodeEntry, SampleEvent
 from runner.records.events.run import RunEvent
 
-BEFORE_S = 0.5
-"""Lookahead: a sample in flight when a node is taken down may already show it unresponsive."""
-AFTERWARDS_S = 0.25
-"""Lookback: a sample taken this soon after a node's start or resumption may still show it unresponsive."""
 STALE_S = 3.0
 """A response is stale if its clock lags the modeled clock by more than this."""
 
@@ -132,54 +131,26 @@ def _with_height(facts: Mapping[str, Any]) -> Mapping[str, Any]:
 
 
 class NodeTracker:
-    """The state of all nodes. ``History`` supplies the events, the commanded states and the memory."""
+    """Applies samples to the nodes' views, and gives each view the status that the timeline has."""
 
-    def __init__(
-        self,
-        line: ModelTimeline,
-        memory: FactHistory,
-        zero: float = -inf,
-        ready_times: Mapping[str, Sequence[float]] | None = None,
-    ) -> None:
-        """Track nodes against ``line``, the states that faults command, and store their facts in ``memory``.
-
-        ``zero`` is the end of the steady state. ``ready_times`` has the times at which each node's readiness
-        check passed. Both are given only if they are known ahead.
-        """
-        self._grace = StartupGrace(memory, ready_times)
-        self._steady_state_end = zero
-        """The end of the steady state, if known ahead. No fault can show in a sample up to then."""
+    def __init__(self, line: ModelTimeline, memory: FactHistory, zero: float = -inf) -> None:
+        """``zero`` is the end of the steady state, if known ahead: no fault shows in a sample up to then."""
+        self._model_timeline, self._memory, self._steady_state_end = line, memory, zero
+        self._states = memory.states if isinstance(memory.states, NodeTimeline) else NodeTimeline(line)
+        memory.states = self._states
+        self._first_sample = inf
+        self._unsettled: set[str] = set()
         self._reported: set[tuple[str, str]] = set()
         """The (node, fact) pairs that have had a value at least once."""
-        self._model_timeline = line
-        self._memory = memory
-        self._starting: dict[str, float] = {}
-        """Node → when its start-up grace began: the time in which it need not respond yet."""
-        self._replacing: set[str] = set()
-        """Nodes whose container Seatrial is replacing."""
-        self._awaiting_exit: set[str] = set()
-        """Nodes due for a restart that have not exited yet. Their responses come from the old process."""
-        self._just_restarted: set[str] = set()
-        """Nodes restarted around the time of the latest sample."""
-        self._stopped_by_fault: set[str] = set()
-        self._grace_used_s: dict[str, float] = {}
-        """The start-up grace that each node has used without responding."""
-        self._not_running: set[str] = set()
-        """Nodes that were down, paused or still starting at the latest sample."""
         self._wiped: dict[str, float] = {}
         """Node → when a fault wiped its disk, until its first response after that."""
-        self._started: dict[str, float] = {}
-        """Node → when its first process started."""
-        self._answered: set[str] = set()
-        """Nodes that have responded at least once."""
-        self._settled: set[str] = set()
-        """Nodes that were running from the beginning, or have completed their first start."""
+        self._first_started: dict[str, float] = {}
+        self._former_heights: dict[str, float] = {}
+        """Node → its height before a stop, until it has reached that again."""
         self._failure_reasons: dict[str, str] = {}
-        """Per node, the reason why some of its queries fail."""
         self._unready: dict[str, str] = {}
-        """Nodes whose readiness check has not passed since their start, with the reason."""
+        """Node → why its readiness check has not passed since its start."""
         self._with_ready_check: frozenset[str] = frozenset()
-        """Nodes that have a readiness check."""
         self._responsive: dict[str, bool | None] = {}
         """The last reported responsiveness of each node. Samples contain only changes."""
         self._usual_offsets: dict[str, float] = {}
@@ -188,86 +159,57 @@ class NodeTracker:
     # -- events
 
     def record_header(self, event: RunEvent) -> None:
-        """Record which nodes of a ``run`` event have a readiness check."""
+        """Record the nodes of a ``run`` event."""
         self._with_ready_check = frozenset(
             node["name"] for node in event.get("nodes", ()) if node.get("ready")
         )
-        self._grace.record_header(event)
+        self._states.record_header(event)
 
     def ready(self, event: ReadyEvent) -> None:
-        """Record that a node's readiness check started or stopped passing."""
+        """Record that a node's readiness check passed or timed out."""
+        self._states.record(event)
         if event.get("up"):
             self._unready.pop(event["node"], None)
-            self._grace.ready(event["node"], float(event["t"]))
         else:
             self._unready[event["node"]] = str(event.get("why") or "")
 
     def down(self, event: DownEvent | ExitedEvent) -> None:
         """Record that a node's process ended."""
-        self._awaiting_exit.discard(event["node"])
-        expected = event.get("event") == "down" or bool(event.get("expected"))
-        self._grace.stopped(event["node"], float(event["t"]), expected=expected)
+        self._states.record(event)
         if event["node"] in self._with_ready_check:
             self._unready[event["node"]] = "its readiness check has not passed since it exited"
 
+    exited = down
+
     def changed(self, change: AppliedState) -> None:
-        """Record the nodes whose disk is wiped, or that are restarted, by a change of the active faults."""
+        """Record the nodes whose disk is wiped by a change of the active faults."""
         self._wiped |= dict.fromkeys(change.wiped(), change.at)
-        # Look only at the instant of this change. The range excludes its start, so begin one float earlier.
-        just_before = nextafter(change.at, -inf)
-        restarted = self._model_timeline.restarted(just_before, change.at)
-        self._awaiting_exit |= restarted
-        self._starting |= dict.fromkeys(restarted, change.at)
 
     def started(self, event: StartedEvent) -> None:
         """Record that a node's process started."""
-        node = event["node"]
-        self._awaiting_exit.discard(node)
-        if node not in self._started:
-            self._started[node] = float(event["t"])
-            # Any node's status can depend on the first starts, so make the next sample recompute them all.
-            self._settled.clear()
+        self._states.record(event)
+        self._first_started.setdefault(event["node"], float(event["t"]))
         if event.get("why") != "first":
-            self._memory.restarts.setdefault(node, []).append(float(event["t"]))
+            self._memory.restarts.setdefault(event["node"], []).append(float(event["t"]))
 
     def replace(self, event: ReplaceEvent) -> None:
-        """Record that Seatrial has begun or finished replacing a node's container.
-
-        The node counts as starting for as long as the replacement takes. Its start-up grace, the time in
-        which it need not respond, begins again when the replacement is done.
-        """
-        self._starting[event["node"]] = float(event["t"])
-        if event["done"]:
-            self._replacing.discard(event["node"])
-        else:
-            self._replacing.add(event["node"])
-
-    def exited(self, event: ExitedEvent) -> None:
-        """Record an exit. An expected exit starts the node's startup grace period."""
-        self.down(event)
-        if event.get("expected"):
-            self._starting[event["node"]] = float(event["t"])
+        """Record that Seatrial has begun or finished replacing a node's container."""
+        self._states.record(event)
 
     # -- samples
 
     def unobserved_views(
         self, t: float, names: Iterable[str], before: Mapping[str, NodeView]
     ) -> dict[str, NodeView]:
-        """Return the view of every node at a time without a sample.
-
-        ``before`` has the views of the previous sample, whose facts are kept.
-        """
-        commanded = self._commanded_status(t)
-        return {
+        """Return the view of every node at a time without a sample, with the facts that it had ``before``."""
+        views = {
             name: NodeView(
-                name,
-                status=self._status(name, t, commanded.get(name, "running"), view=None),
-                answers=None,
-                facts=before[name].facts if name in before else {},
-                why="not observed",
+                name, answers=None, facts=before[name].facts if name in before else {}, why="not observed"
             )
             for name in names
         }
+        self._add_statuses(t, views, before)
+        return views
 
     def apply_sample(
         self, event: SampleEvent, names: Iterable[str], before: Mapping[str, NodeView]
@@ -283,15 +225,12 @@ class NodeTracker:
         t = float(event["t"])
         entries = event.get("nodes") or {}
         is_key_frame = bool(event.get("key"))
-        commanded = self._commanded_status(t)
-        self._just_restarted = self._model_timeline.restarted(t - AFTERWARDS_S, self._horizon(t))
         clocks = self._recent_clock_faults(t)
-        has_transitions = bool(commanded) or self._has_node_in_transition()
         views: dict[str, NodeView] = {}
         changes: list[Change] = []
         cache: dict[tuple[int, int], ParsedEntry] = {}  # Many nodes share their entry and previous facts.
         self._record_logged_values(t, event)
-        allows_fast_path = not (has_transitions or clocks or self._wiped)
+        allows_fast_path = not (clocks or self._wiped)
 
         for name in names:
             view, entry = before.get(name), entries.get(name)
@@ -308,7 +247,6 @@ class NodeTracker:
                     and view.answers
                     and self._usual_offsets.get(name, inf) <= parsed.routine_up_to
                 ):
-                    # The fast path: the same result as ``_apply_entry`` gives for such an entry.
                     changes.append((name, parsed.changed, parsed.points))
                     # Skip NodeView's slower constructor. The last fields are ``response`` and ``grace``.
                     view = tuple.__new__(
@@ -317,16 +255,9 @@ class NodeTracker:
                     )
                 else:
                     view = self._apply_entry(t, view, parsed, clocks, changes)
-            # Recompute the status, unless the node is already running and nothing can have changed that.
-            if (
-                has_transitions
-                or name not in self._settled
-                or view.status != "running"
-                or view.unready is not None
-            ):
-                view = self._with_model_status(t, view, commanded.get(name, "running"))
             views[name] = view
 
+        self._unsettled = self._add_statuses(t, views, before)
         self._memory.record(t, changes)
         self._record_unchained_heights(event)
         # Record the earlier blocks that the nodes reported again.
@@ -345,17 +276,6 @@ class NodeTracker:
         clocks = [state.get("clocks") or {} for state in states]
         return clocks if any(clocks) else []
 
-    def _has_node_in_transition(self) -> bool:
-        """Return whether some node is stopped, restarting or not ready, so that statuses need updating."""
-        return bool(
-            self._just_restarted
-            or self._stopped_by_fault
-            or self._starting
-            or self._unready
-            or self._not_running
-            or self._grace.judged  # nodes to which expectations apply although they are not ready yet
-        )
-
     def _record_unchained_heights(self, event: SampleEvent) -> None:
         """Record the sample's evidence that a fact's block hashes do not commit to their ancestors.
 
@@ -371,21 +291,37 @@ class NodeTracker:
                     unchained = memory.ledgers[fact].unchained
                     unchained.update((height, list_length) for height, list_length in heights)
 
-    def _with_model_status(self, t: float, view: NodeView, commanded: str) -> NodeView:
-        """Return a node's view with its status, readiness and start-up grace at ``t``; record its downtime.
+    def _add_statuses(self, t: float, views: dict[str, NodeView], before: Mapping[str, NodeView]) -> set[str]:
+        """Set the status, readiness and grace of the nodes that may not be running; return these."""
+        self._first_sample = min(self._first_sample, t)
+        since, horizon = min(t, self._memory.last_two_sample_times[0] or t), self._horizon(t)
+        unsettled = {*self._states.unsettled(since, horizon), *self._unready, *self._former_heights}
+        for name in (unsettled | self._unsettled) & views.keys():
+            view = views[name]
+            status, grace = self._states.observe(name, t, horizon, responds=bool(view.answers))
+            views[name] = view._replace(status=status, unready=self._unready.get(name), grace=grace)
+            if downtimes := self._states.downtime(name).clip(self._first_sample).overlapping(-inf, t):
+                is_down = status != "running"
+                self._memory.down[name] = [
+                    (a, None if is_down and b >= t else min(b, t)) for a, b in downtimes
+                ]
+            self._follow_catching_up(t, views[name], before.get(name))
+        return unsettled
 
-        ``commanded`` is the status that the faults give the node: running, paused or down.
-        """
-        name = view.name
-        status = self._status(name, t, commanded, view)
-        # Open or close the node's downtime.
-        if status != "running" or name in self._not_running:
-            self._update_downtime(name, t, status)
-        unready = self._unready.get(name)
-        grace = self._grace.state(name, t) if status == "running" else "none"
-        if view.status == status and view.unready == unready and view.grace == grace:
-            return view
-        return view._replace(status=status, unready=unready, grace=grace)
+    def _follow_catching_up(self, t: float, view: NodeView, before: NodeView | None) -> None:
+        """Record for how long a restarted node is below its former height: at most one more grace."""
+        name, height = view.name, _with_height(view.facts)["height"]
+        if view.status != "running":
+            if before and isinstance(former := _with_height(before.facts)["height"], NUMBERS):
+                self._former_heights[name] = max(former, self._former_heights.get(name, former))
+        elif name in self._former_heights and view.answers and isinstance(height, NUMBERS):
+            start = next((start for start in reversed(self._states.starts(name)) if start.began <= t), None)
+            is_behind = height < self._former_heights[name]
+            if start and (is_behind or start.responded < t):
+                limit = min(start.end + start.limit - start.began, start.interrupted)
+                self._states.record_catching_up(name, start.responded, limit if is_behind else min(t, limit))
+            if not is_behind:
+                del self._former_heights[name]
 
     def _apply_entry(
         self, t: float, old: NodeView, parsed: ParsedEntry, clocks: Clocks, changes: list[Change]
@@ -401,9 +337,7 @@ class NodeTracker:
         name, last_answers = old.name, self._responsive.get(old.name)
         # An entry states whether the node responds only when that changes; ``...`` means unchanged.
         answers = last_answers if parsed.answers is ... else parsed.answers
-        keeps_responding = last_answers is True and answers
-        if not keeps_responding or self._starting:  # a response can also end a node's start-up
-            self._record_responsiveness(t, name, answers)
+        self._responsive[name] = answers
 
         # After a disk wipe, the node's earlier values no longer apply, so its history starts again.
         if self._wiped and answers and self._has_lost_its_disk(name, t):
@@ -443,11 +377,8 @@ class NodeTracker:
             return False
         if self._has_restarted_since_wipe(node, t):
             return True
-        # No start is recorded since the wipe. The response is late if the old process has yet to exit, if
-        # the sample precedes the restart, or if the node should be down.
-        precedes_restart = t < self._starting.get(node, t)
-        is_from_old_process = node in self._awaiting_exit or precedes_restart
-        return not is_from_old_process and self._model_timeline.status(t, node) != "down"
+        # No start is recorded since the wipe, so the old process may have responded.
+        return not any(t in self._states.spans(node, state) for state in (State.STOPPING, State.STOPPED))
 
     def _has_restarted_since_wipe(self, node: str, t: float) -> bool:
         """Return whether a node has restarted between the wipe of its disk and ``t``."""
@@ -487,7 +418,7 @@ class NodeTracker:
             # A fact that first appears after the start-up grace was unobserved since the end of that grace.
             if (node, fact) not in self._reported:
                 self._reported.add((node, fact))
-                grace_end = self._started.get(node, 0.0) + STARTUP_GRACE_S
+                grace_end = self._first_started.get(node, 0.0) + STARTUP_GRACE_S
                 if t > grace_end:
                     visibility.interrupt(grace_end, node=node, fact=fact)
             visibility.resume(t, node=node, fact=fact)
@@ -509,18 +440,6 @@ class NodeTracker:
             visibility.fall_silent(node, previous_sample_at)
         else:
             visibility.silent.pop(node, None)
-
-    def _record_responsiveness(self, t: float, node: str, answers: bool | None) -> None:
-        """Record whether a node responds in the sample at ``t``; ``answers`` is None if that is unknown.
-
-        The first response after a restart ends the node's ``starting`` status, so that it is judged again.
-        """
-        self._responsive[node] = answers
-        if answers:
-            self._answered.add(node)
-            self._grace_used_s.pop(node, None)
-            if node in self._starting and self._is_back(node, t):
-                self._grace.begin_judging(node, began=self._starting.pop(node))
 
     def _response_age_s(self, t: float, node: str, offset: float, clocks: Clocks) -> float:
         """Estimate how many seconds old a node's response is, from the clock reading in it.
@@ -549,104 +468,3 @@ class NodeTracker:
         faults.
         """
         return t if t <= self._steady_state_end else t + BEFORE_S
-
-    def _commanded_status(self, t: float) -> dict[str, str]:
-        """Return the nodes that the model has paused or down around ``t``, with their status."""
-        timeline = self._model_timeline
-        start, end = t - AFTERWARDS_S, self._horizon(t)
-        # Nodes that are suspended at a crash point count as paused.
-        commanded = dict.fromkeys(timeline.suspended(start, end), "paused")
-        # If the membership ever changes, nodes that may have left count as down.
-        if timeline.membership.times:
-            commanded |= dict.fromkeys(timeline.membership.away(start, end), "down")
-        # Add the nodes that faults stop. A node that is down at any time in the range stays "down".
-        for change in timeline.between(start, end):
-            for node, status in change.state.get("status", {}).items():
-                if status and commanded.get(node) != "down":
-                    commanded[node] = str(status["is"])
-        return commanded
-
-    def _status(self, node: str, t: float, commanded: str, view: NodeView | None) -> str:
-        """Return a node's status at ``t``: running, starting, paused or down.
-
-        ``commanded`` is the status that the faults give the node. A node that should run is still "starting"
-        until it responds or its start-up grace runs out. This method also begins and ends that grace;
-        ``_starting`` holds the time at which it began.
-
-        ``view`` is None if there is no sample at ``t``.
-        """
-        if commanded != "running":
-            self._note_stop(node, t, commanded)
-            return commanded
-        # The fault that stopped the node has just ended, so its grace begins. Backdate that beginning by any
-        # grace that the node used before it was paused.
-        if node in self._stopped_by_fault:
-            self._stopped_by_fault.discard(node)
-            self._starting[node] = t - self._grace_used_s.setdefault(node, 0.0)
-        if node in self._just_restarted and view is not None and not view.answers:
-            return "starting"
-
-        first_started = self._started.get(node)
-        if first_started is not None and t < first_started + AFTERWARDS_S:
-            return "down"  # The sample was taken before or during the start.
-        if self._started and first_started is None and node not in self._answered:
-            return "down"  # Other nodes have started, so this one waits for a later step.
-
-        if node in self._replacing:
-            return "starting"
-        if node in self._starting:
-            answers_again = view is not None and view.answers and self._is_back(node, t)
-            is_within_grace = not answers_again and self._grace.excuses(node, self._starting[node], t)
-            if is_within_grace:
-                return "starting"
-            self._end_grace(node, has_responded=bool(answers_again))
-        self._settled.add(node)  # later samples need not recompute the status while nothing changes
-        return "running"
-
-    def _end_grace(self, node: str, *, has_responded: bool) -> None:
-        """End the start-up grace of a node that has responded or run out of time; it counts as running."""
-        if has_responded:
-            self._grace_used_s.pop(node, None)
-        self._grace.begin_judging(node, began=self._starting.pop(node))
-        self._awaiting_exit.discard(node)
-
-    def _note_stop(self, node: str, t: float, status: str) -> None:
-        """Record that a fault keeps a node down or paused at ``t``, and how much start-up grace it has used.
-
-        A node that is down gets a full grace at its next start. A pause does not renew the grace, or repeated
-        pauses would excuse a node that never responds. For example, a node that stays silent for 2 s between
-        two pauses has about 2 s less grace after the second.
-        """
-        if status != "paused":
-            self._grace_used_s.pop(node, None)
-        elif node not in self._stopped_by_fault and node in self._grace_used_s:
-            # The pause has just begun, and the node has not responded since its last stop. If its grace is
-            # already over, the used time becomes infinite. ``BEFORE_S`` and ``AFTERWARDS_S`` are the margins
-            # around a pause, in which the process runs although it counts as paused.
-            grace_began = self._starting.get(node, -inf)
-            self._grace_used_s[node] = t + BEFORE_S + AFTERWARDS_S - grace_began
-        self._stopped_by_fault.add(node)
-
-    def _is_back(self, node: str, t: float) -> bool:
-        """Return whether a response at ``t`` shows that a node is back from its restart.
-
-        The response must come from the new process. So the old process must have exited, and the sample must
-        not precede the restart.
-        """
-        # Older journals record no limit for a node's start-up time. There, it must pass its readiness check.
-        awaits_readiness = node in self._unready and node not in self._grace.limits
-        if awaits_readiness or node in self._awaiting_exit:
-            return False
-        restarted_at = self._starting.get(node, t)
-        return t >= restarted_at
-
-    def _update_downtime(self, node: str, t: float, status: str) -> None:
-        """Open or close the node's interval of downtime when its status changes."""
-        spans = self._memory.down.setdefault(node, [])
-        if status == "running":
-            self._not_running.discard(node)
-            down_since, _ = spans[-1]
-            spans[-1] = (down_since, t)
-        elif node not in self._not_running:
-            self._not_running.add(node)
-            spans.append((t, None))

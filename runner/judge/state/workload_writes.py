@@ -2,14 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from math import inf
 
-from runner.judge.state.desired_state import ModelTimeline
-from runner.judge.state.excused_downtime import excused_intervals, slow_starts
 from runner.judge.state.occurrences import Occurrence
-from runner.records.events.nodes import LifeEvent
-from runner.records.events.run import RunEvent
 from runner.records.events.workloads import LoadEvent, Outcomes, WorkloadEvent
 from runner.workload.bitset import parse_ranges
 from runner.workload.history import (
@@ -202,29 +198,6 @@ def finalize(
             fault: tally((stream, start, end) for stream in load.streams.values())
             for fault, (start, end) in loads.faults.items()
         }
-
-
-def excuse(
-    loads: WorkloadHistories,
-    line: ModelTimeline,
-    header: RunEvent,
-    life: Iterable[LifeEvent] = (),
-    ready_times: Mapping[str, Sequence[float]] | None = None,
-) -> None:
-    """Store in ``loads.excused`` the intervals in which each node need not serve reads.
-
-    These are the times in which a node is stopped or may lack a quorum, and slow starts: those that took
-    longer than the default grace period, but stayed within the node's own.
-
-    ``line`` is the network model over time, ``header`` the journal's first event, and ``life`` has the nodes'
-    lifecycle events. ``ready_times`` has the times at which each node became ready.
-    """
-    # Only workloads that read from the nodes need these intervals.
-    if any(load.reads.readers or load.register for load in loads.values()):
-        excused = excused_intervals(line, header)
-        for node, span in slow_starts(header, life, ready_times or {}):
-            excused[node] = sorted([*excused.get(node, ()), span])
-        loads.excused = excused
 
 
 def record_baseline_period(

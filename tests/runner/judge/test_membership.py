@@ -6,9 +6,9 @@ import random
 import pytest
 
 from runner.judge.judge import index_of, judge
-from runner.judge.state.excused_downtime import excused_intervals
 from runner.judge.state.healthy_quorum import HealthyQuorums
 from runner.judge.state.history import History
+from runner.predicates.node_states import Duty
 from tests.builders.journals import Journal, World, chain, expect, names, scenario
 from tests.builders.workload_events import Load
 
@@ -92,7 +92,7 @@ def test_nodes_that_may_lack_a_quorum_are_excused_from_serving_requests(changes,
     for one in changes:
         change(journal, *one)
     index = index_of(journal.events())[0]
-    assert excused_intervals(index.model_timeline, index.header).keys() == excused
+    assert {node for node in N if index.states.exempt(node, Duty.SERVE)} == excused
 
 
 @pytest.mark.parametrize("seed", range(60))

@@ -3,7 +3,7 @@
 import pytest
 
 from runner.judge.state.desired_state import AppliedState, ModelTimeline
-from runner.judge.state.excused_downtime import excused_intervals
+from runner.legacy.excused_downtime import excused_intervals
 from runner.plan.changes import model_at
 from tests.builders.participants import clients, header, planned
 

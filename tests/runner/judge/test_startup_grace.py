@@ -5,9 +5,9 @@ from dataclasses import dataclass
 import pytest
 
 from faults.fields import Duration
-from runner.judge.judge import judge
+from runner.judge.judge import index_of, judge
 from runner.judge.live import LiveJudge
-from runner.judge.state.excused_downtime import slow_starts
+from runner.predicates.node_states import Duty
 from tests.builders.journals import Journal, World, chain, expect, names, scenario
 
 N = names(4)
@@ -157,11 +157,10 @@ def test_a_live_run_waits_until_a_slow_node_is_ready(expectation, responds):
     assert (waits[30.0], waits[68.0], waits[70.0]) == (True, True, False)
 
 
-@pytest.mark.parametrize(("ready", "expected"), [(69.0, [("n1", (STARTED, 69.0))]), (100.0, [])])
-def test_node_is_excused_from_serving_reads_only_if_it_starts_within_the_limit(ready, expected):
-    header, *events = restart(ready=ready).events()
-    life = [event for event in events if event["event"] in ("exited", "down", "started")]
-    assert list(slow_starts(header, life, {"n1": [0.9, ready]})) == expected
+@pytest.mark.parametrize(("ready", "until"), [(69.0, 71.0), (100.0, STARTED + 80), (NEVER, STARTED + 10)])
+def test_node_is_excused_from_serving_reads_only_while_it_starts_within_the_limit(ready, until):
+    index, _ = index_of(restart(ready=ready).events())
+    assert list(index.states.exempt("n1", Duty.SERVE)) == [(10.005, until)]
 
 
 def stuck_after_restart(until):

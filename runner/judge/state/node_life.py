@@ -1,0 +1,141 @@
+"""One node's process states, derived from the commands that it was given and the events that it caused."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+from math import inf
+from typing import Literal, NamedTuple
+
+from runner.predicates.node_states import Start
+from runner.predicates.spans import NEVER, Spans
+from runner.predicates.visibility import STARTUP_GRACE_S
+
+Kind = Literal[
+    "revive", "restart", "replace", "replaced", "exit", "crash", "started", "ready", "response", "stop"
+]
+"""``revive`` starts a node that is down or absent, and ``stop`` takes it down. ``exit`` is a planned exit."""
+_OPENS_A_START = ("revive", "restart", "replace", "exit")
+
+
+class Mark(NamedTuple):
+    """A command or an event in a node's life."""
+
+    t: float
+    kind: Kind
+
+
+class Readiness(NamedTuple):
+    """How a node shows that it has started."""
+
+    has_check: bool
+    limit_s: float | None
+    """Its longest grace. Earlier journals record none, and count no response until the check passes."""
+    response_s: float
+    """How long after passing its check the node's first response may be seen."""
+    is_live: bool
+    """Whether the run is in progress, so that a node may always still become ready."""
+
+
+@dataclass
+class _Attempt:
+    """The times of one start, as its marks arrive."""
+
+    commanded: float
+    due: float
+    exited: float | None
+    """When the old process ended; None while that is awaited."""
+    is_replacing: bool = False
+    started: float | None = None
+    ready: float = inf
+    responded: float = inf
+    crashed: bool = False
+    interrupted: float = inf
+
+    def record(self, mark: Mark) -> None:
+        t, kind = mark
+        if kind in ("replace", "replaced", "exit", "revive", "restart"):
+            self.due, self.responded, self.ready = t, inf, inf
+            self.is_replacing = kind == "replace" or (self.is_replacing and kind != "replaced")
+            self.exited = t if kind in ("exit", "replaced") else self.exited
+        elif kind == "started" and self.started is None:
+            self.started, self.responded = t, inf
+            self.exited = t if self.exited is None else self.exited
+        elif kind == "crash":
+            self.crashed |= self.ready == inf
+            self.exited = t if self.exited is None else self.exited
+        elif kind == "ready" and self.exited is not None:
+            self.ready = min(self.ready, t)
+        elif kind == "response" and self.exited is not None:
+            self.responded = min(self.responded, t)
+
+    @property
+    def began(self) -> float:
+        """A process that does not appear within the grace gets no second grace when it does."""
+        if self.is_replacing:
+            return inf
+        in_time = self.started is not None and self.due <= self.started <= self.due + STARTUP_GRACE_S
+        return self.started if self.started is not None and in_time else self.due
+
+
+@dataclass(frozen=True)
+class Life:
+    """A node's starts, and the times before each in which it awaits an exit or the new process."""
+
+    starts: tuple[Start, ...] = ()
+    stopping: Spans = field(default=NEVER)
+    between_processes: Spans = field(default=NEVER)
+
+
+def life_of(marks: Iterable[Mark], down: Spans, paused: Spans, readiness: Readiness) -> Life:
+    """Derive a node's life. ``down`` and ``paused`` are the times at which faults keep it so."""
+    ordered = sorted(marks)
+    attempts = _attempts(ordered, down)
+    last_ready = max((t for t, kind in ordered if kind == "ready"), default=-inf)
+    starts = tuple(_start(attempt, paused, readiness, last_ready) for attempt in attempts)
+    stopping = Spans((one.commanded, min(one.exited or one.commanded, one.interrupted)) for one in attempts)
+    waiting = Spans((start.commanded, min(start.began, start.interrupted)) for start in starts)
+    return Life(starts, Spans(span for span in stopping if span[0] < span[1]), waiting - stopping)
+
+
+def _attempts(marks: Iterable[Mark], down: Spans) -> list[_Attempt]:
+    attempts: list[_Attempt] = []
+    current: _Attempt | None = None
+    for mark in marks:
+        t, kind = mark
+        # A command or an exit belongs to the current start only until its process has appeared.
+        is_another = current is None or (
+            not current.is_replacing and (current.started is not None or current.responded < inf)
+        )
+        if kind == "stop" or (kind in _OPENS_A_START and is_another):
+            if current:
+                current.interrupted = t
+            current = None
+            if kind == "revive" or (kind != "stop" and t not in down):
+                current = _Attempt(t, t, exited=None if kind == "restart" else t)
+                attempts.append(current)
+        if current:
+            current.record(mark)
+    return attempts
+
+
+def _start(attempt: _Attempt, paused: Spans, readiness: Readiness, last_ready: float) -> Start:
+    began, responded = attempt.began, attempt.responded
+    ready = attempt.ready if readiness.has_check else began
+    if readiness.limit_s is None:
+        responded = max(responded, ready)
+    standard = _after_running_for(STARTUP_GRACE_S, began, paused)
+    limit = standard if attempt.crashed else _after_running_for(readiness.limit_s or 0.0, began, paused)
+    becomes_ready = readiness.is_live or last_ready > attempt.commanded
+    grace_end = max(standard, min(limit, ready + readiness.response_s) if becomes_ready else standard)
+    limit = max(standard, limit)
+    return Start(attempt.commanded, began, responded, ready, grace_end, limit, attempt.interrupted)
+
+
+def _after_running_for(duration_s: float, start: float, paused: Spans) -> float:
+    """Return when a process has run for so long. A pause neither uses up its grace nor renews it."""
+    end = start + duration_s
+    for pause_start, pause_end in paused.clip(start):
+        if pause_start < end:
+            end += pause_end - pause_start
+    return end

@@ -1,0 +1,283 @@
+"""The one timeline of node states. Times are seconds on the run's clock.
+
+It is derived from commands and events, because a sample can miss a fast restart. Samples add only what no
+event shows: a new process's first response, and how long it stays below its former height.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from functools import cached_property
+from itertools import pairwise
+from math import inf
+from typing import Any, NamedTuple, cast
+
+from faults.conditions.condition import node_condition_kinds
+from runner.judge.state.desired_state import ModelTimeline
+from runner.judge.state.membership import Membership
+from runner.judge.state.node_life import Kind, Life, Mark, Readiness, life_of
+from runner.judge.state.quorum_loss import without_quorum
+from runner.predicates.node_states import NodeStates, Start, State
+from runner.predicates.snapshot import Grace
+from runner.predicates.spans import ALWAYS, NEVER, Span, Spans
+from runner.predicates.visibility import RESOLUTION_S, STARTUP_GRACE_S
+from runner.records.events.run import RunEvent
+from runner.records.participants import participants_of
+
+BEFORE_S = 0.5
+"""A sample in flight when a node is taken down may already show it unresponsive."""
+AFTERWARDS_S = 0.25
+"""A sample taken this soon after a node's start or resumption may still show the time before."""
+NODE_EVENTS = frozenset(["started", "exited", "down", "replace", "ready"])
+
+
+class Status(NamedTuple):
+    """A node's state as a sample may show it: the ``status`` and ``grace`` of its ``NodeView``."""
+
+    status: str = "running"
+    grace: Grace = "none"
+
+
+RUNNING = Status()
+
+
+@dataclass
+class _Commands:
+    """What the model asked of the nodes."""
+
+    header: RunEvent
+    line: ModelTimeline
+    marks: dict[str, list[Mark]] = field(default_factory=lambda: defaultdict(list))
+    spans: dict[tuple[str, str], list[Span]] = field(default_factory=lambda: defaultdict(list))
+    """By node and one of ``down``, ``paused``, ``away`` and ``impaired``."""
+
+    def __post_init__(self) -> None:
+        impairments = [kind for kind in node_condition_kinds() if kind not in ("versions", "status")]
+        changes, before = self.line.changes, cast(Mapping[str, Any], {})
+        for change, end in zip(changes, [*(later.at for later in changes[1:]), inf], strict=False):
+            for node, status in change.status().items():
+                self.spans[node, status].append((change.at, end))
+            for node in {node for kind in impairments for node in change.state.get(kind, ())}:
+                self.spans[node, "impaired"].append((change.at, end))
+            for node in change.restarted(before):
+                self.marks[node].append(Mark(change.at, "restart"))
+            for order in change.events:
+                for node in order["nodes"] if order.get("do") == "start" else ():
+                    self.marks[node].append(Mark(change.at, "revive"))
+            before = change.state
+        for node, span in self.line.suspensions():
+            self.spans[node, "paused"].append(span)
+        for start, end in pairwise([*self.line.membership.times, inf]):
+            for node in self.line.membership.at(start).away:
+                self.spans[node, "away"].append((start, end))
+
+    def of(self, node: str, what: str) -> Spans:
+        return Spans(self.spans.get((node, what), ()))
+
+    @cached_property
+    def without_quorum(self) -> Mapping[str, Spans]:
+        return without_quorum(self.line, self.header)
+
+
+@dataclass(frozen=True)
+class _Node:
+    absent: Spans
+    down: Spans
+    paused: Spans
+    life: Life
+    silent: Spans
+    """From each start's command, and from each resumption, until the node responds or should have."""
+
+    @cached_property
+    def downtime(self) -> Spans:
+        """The times at which a sample need not show a response."""
+        return (self.absent | self.down | self.paused).grow(BEFORE_S, AFTERWARDS_S) | self.silent
+
+    @cached_property
+    def unsettled(self) -> Spans:
+        return self.downtime | Spans((start.began, start.unready_until) for start in self.life.starts)
+
+
+class NodeTimeline(NodeStates):
+    """The states of all nodes. ``line`` may still grow; so may the rest while ``is_live``."""
+
+    def __init__(self, line: ModelTimeline) -> None:
+        self._line = line
+        self.is_live = True
+        self.resolution_s = RESOLUTION_S
+        self._header = cast(RunEvent, {})
+        self._entries: dict[str, Mapping[str, Any]] = {}
+        self._marks: dict[str, set[Mark]] = defaultdict(set)
+        self._first_seen: dict[str, float] = {}
+        self._starts_its_nodes = False
+        self._behind: dict[str, dict[float, float]] = defaultdict(dict)
+        self._version: tuple[int, ...] | None = None
+        self._commands = _Commands(self._header, line)
+        self._nodes: dict[str, _Node] = {}
+        self._unsettled: Spans | None = None
+
+    # -- input, which may be repeated
+
+    def record_header(self, event: RunEvent) -> None:
+        """Record the nodes of a ``run`` event."""
+        if event != self._header:
+            self._header, self._version = event, None
+            self._entries = {entry["name"]: entry for entry in event.get("nodes", ())}
+            self._line.waiting = frozenset(
+                name for name, entry in self._entries.items() if entry.get("waits")
+            )
+            self._line.membership = Membership(participants_of(event))
+
+    def record(self, event: Mapping[str, Any]) -> None:
+        """Record one of the ``NODE_EVENTS``."""
+        node, t, name = event["node"], float(event["t"]), event["event"]
+        if name == "started" and event.get("why") == "first" and t < self._first_seen.get(node, inf):
+            self._first_seen[node] = t
+            if not self._starts_its_nodes and node not in self._line.waiting:
+                self._starts_its_nodes, self._version = True, None
+        if name == "exited" or name == "down":
+            name = "exit" if name == "down" or event.get("expected") else "crash"
+        elif name == "replace" and event["done"]:
+            name = "replaced"
+        if name != "ready" or event.get("up"):
+            self._mark(node, t, name)
+
+    def record_catching_up(self, node: str, since: float, until: float) -> None:
+        """Record that a restarted node is below its former height; again once ``until`` is known."""
+        self._behind[node][since] = min(until, self._behind[node].get(since, inf))
+
+    def settle(self, resolution_s: float) -> None:
+        """Note that all events of the run are recorded."""
+        self.is_live, self.resolution_s, self._version = False, resolution_s, None
+
+    def _mark(self, node: str, t: float, kind: Kind) -> None:
+        if Mark(t, kind) not in self._marks[node]:
+            self._marks[node].add(Mark(t, kind))
+            self._nodes.pop(node, None)
+            self._unsettled = None
+
+    # -- derivation
+
+    def _current_commands(self) -> _Commands:
+        if self._version != self._line.version:
+            self._version, self._commands = self._line.version, _Commands(self._header, self._line)
+            self._nodes, self._unsettled = {}, None
+        return self._commands
+
+    def _node(self, name: str) -> _Node:
+        commands = self._current_commands()
+        if name not in self._nodes:
+            self._nodes[name] = self._derive(name, commands)
+        return self._nodes[name]
+
+    def _derive(self, name: str, commands: _Commands) -> _Node:
+        entry = self._entries.get(name, {})
+        down, paused = commands.of(name, "down"), commands.of(name, "paused")
+        orders = commands.marks.get(name, ())
+        joins = [t for t, kind in orders if kind == "revive"]
+        absent = commands.of(name, "away")
+        if entry.get("waits") or self._starts_its_nodes:
+            absent |= Spans([(-inf, min([*joins, self._first_seen.get(name, inf)]))])
+        marks = [*orders, *self._marks.get(name, ()), *(Mark(start, "stop") for start, _ in down)]
+        marks += [Mark(end, "revive") for _, end in down if end < inf]
+        readiness = Readiness(bool(entry.get("ready")), entry.get("grace_s"), self.resolution_s, self.is_live)
+        life = life_of(marks, down, paused, readiness)
+        responses = [t for t, kind in marks if kind == "response"]
+        silent = [(one.commanded, min(one.responded, one.grace_end, one.interrupted)) for one in life.starts]
+        # A resumption is no start. Its allowance is that of any silence, but counts from the resumption.
+        for _, resumed in paused:
+            silent.append(
+                (resumed, min([resumed + self.resolution_s, *(t for t in responses if t > resumed)]))
+            )
+        return _Node(absent, down, paused, life, Spans(span for span in silent if span[0] < inf))
+
+    def unsettled(self, start: float, end: float) -> list[str]:
+        """Return the nodes that are not simply running at some time in a period."""
+        self._current_commands()
+        if self._unsettled is None:
+            self._unsettled = Spans(span for name in self._entries for span in self._node(name).unsettled)
+        if not self._unsettled.overlapping(start, end):
+            return []
+        return [name for name in self._entries if self._node(name).unsettled.overlapping(start, end)]
+
+    # -- queries
+
+    def spans(self, node: str, state: State) -> Spans:
+        """Return the times at which a node is in a state."""
+        known = self._node(node)
+        if state is State.NO_QUORUM:
+            return self._commands.without_quorum.get(node, NEVER)
+        if state is State.IMPAIRED:
+            return self._commands.of(node, "impaired")
+        if state is State.NO_PARTNER:
+            return self._without_partner(node)
+        in_order_of_precedence = {
+            State.ABSENT: known.absent,
+            State.STOPPING: known.life.stopping,
+            State.STOPPED: known.down | known.paused | known.life.between_processes,
+            State.STARTING: Spans((start.began, start.end) for start in known.life.starts),
+            State.CATCHING_UP: Spans(self._behind.get(node, {}).items()),
+            State.RUNNING: ALWAYS,
+        }
+        spans = in_order_of_precedence[state]
+        for other, other_spans in in_order_of_precedence.items():
+            if other is state:
+                break
+            spans -= other_spans
+        return spans
+
+    def _without_partner(self, node: str) -> Spans:
+        """Return when all clients of another layer of the node's participant are not running."""
+        participants = participants_of(self._header)
+        running: dict[str, Spans] = defaultdict(Spans)
+        for client in participants.clients(node) if participants.declared else ():
+            if participants.layer(client) != participants.layer(node):
+                up = self.spans(client, State.RUNNING) | self.spans(client, State.CATCHING_UP)
+                running[participants.layer(client)] |= up
+        return Spans(span for up in running.values() for span in ALWAYS - up)
+
+    def starts(self, node: str) -> Sequence[Start]:
+        """Return the starts that faults caused at a node, in order."""
+        return self._node(node).life.starts
+
+    def downtime(self, node: str) -> Spans:
+        """Return the times at which a sample need not show a response of a node."""
+        return self._node(node).downtime
+
+    def slow_starts(self, now: float) -> Mapping[str, Span]:
+        """Return the nodes that are in an extended start-up grace at ``now``, with the part used so far."""
+        return {
+            name: (start.began, now)
+            for name in self.unsettled(now, now)
+            for start in self.starts(name)
+            if start.is_slow and start.began + STARTUP_GRACE_S < now < start.end
+        }
+
+    def observe(self, name: str, t: float, horizon: float, *, responds: bool) -> Status:
+        """Return a node's status in the sample at ``t``, which may show commands up to ``horizon``."""
+        if (
+            responds
+            and self._starts_its_nodes
+            and name not in self._first_seen
+            and name not in self._line.waiting
+        ):
+            self._first_seen[name] = t - 2 * AFTERWARDS_S  # it ran before Seatrial started the others
+            self._mark(name, t, "response")
+        node, since = self._node(name), t - AFTERWARDS_S
+        if node.down.overlapping(since, horizon) or node.absent.overlapping(since, horizon):
+            return Status("down")
+        if node.paused.overlapping(since, horizon):
+            return Status("paused")
+        if responds and t in node.silent:
+            self._mark(name, t, "response")
+            node = self._node(name)
+        if any(
+            end > t and (start <= t or not responds) for start, end in node.silent.overlapping(t, horizon)
+        ):
+            return Status("starting")
+        for start in node.life.starts:
+            if start.began <= t < start.unready_until:
+                return Status("running", "granted" if t <= start.grace_end else "unconfirmed")
+        return RUNNING
