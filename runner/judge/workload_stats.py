@@ -3,16 +3,17 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections import Counter
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from itertools import islice
 from math import ceil, inf
 
 from runner.judge.state.index import JournalIndex
-from runner.predicates.visibility import Span
+from runner.predicates.spans import Spans
 from runner.records.verdict import Anomaly, ClientOutage, Latency, WorkloadVerdict
 from runner.workload.history import SLOT_S, Stream, Tally, WorkloadHistory, tally
-from runner.workload.losses import affected_writes, count, duplicates, missing
+from runner.workload.losses import affected_writes, count, duplicates, may_be_more, missing
 from runner.workload.read_back import MissingWrites
 
 SHORTEST_S = 0.5
@@ -29,14 +30,9 @@ def workload_stats(index: JournalIndex) -> dict[str, WorkloadVerdict]:
 
 
 def _statistics(load: WorkloadHistory, index: JournalIndex) -> WorkloadVerdict:
-    """Summarize one workload: its request counts, outages, latencies, and lost or duplicated writes.
-
-    ``late_s`` in the result is the load generator's lag. ``unserved`` lists the phases in which requests
-    failed and none was acknowledged.
-    """
     streams = [*load.streams.values()]
     total = tally((stream, stream.first, stream.due(stream.sent)) for stream in streams)
-    failures_by_reason = _failures_by_reason(streams)
+    failures = sum((Counter(stream.failure_reasons) for stream in streams), Counter[str]())
     outage = _outage(load, streams, steady_at=index.start)
     node_outage = _longest_node_outage(load, index, outage)
     losses, is_read_back_reliable = confirmed_losses(load)
@@ -52,11 +48,12 @@ def _statistics(load: WorkloadHistory, index: JournalIndex) -> WorkloadVerdict:
         acknowledged=total.acknowledged,
         refused=total.refused,
         unknown=total.unknown + total.missed,
-        whys=failures_by_reason,
+        whys=dict(sorted(failures.items(), key=lambda item: (-item[1], item[0]))),
         outage=outage,
         node_outage=node_outage,
         latency={phase: _latency(requests) for phase, requests in phases.items() if requests.acknowledged},
         lost=count(losses.lost) if is_lost_count_known else None,
+        lost_is_minimum=bool(losses.lost) and may_be_more(losses),
         doubled=count(duplicated) if is_duplicate_count_known else None,
         astray=tuple(
             Anomaly(item.key, item.node, item.at - index.start, item.readers) for item in example_writes
@@ -68,16 +65,6 @@ def _statistics(load: WorkloadHistory, index: JournalIndex) -> WorkloadVerdict:
             if not requests.acknowledged and (requests.refused or requests.unknown)
         ),
     )
-
-
-def _failures_by_reason(streams: Sequence[Stream]) -> dict[str, int]:
-    """Count the streams' failed requests by reason, with the most frequent reason first."""
-    counts: dict[str, int] = {}
-    for stream in streams:
-        for reason, failures in stream.failure_reasons.items():
-            counts[reason] = counts.get(reason, 0) + failures
-    most_frequent_first = sorted(counts, key=lambda reason: (-counts[reason], reason))
-    return {reason: counts[reason] for reason in most_frequent_first}
 
 
 def confirmed_losses(load: WorkloadHistory) -> tuple[MissingWrites, bool]:
@@ -165,7 +152,7 @@ def _tally_phases(load: WorkloadHistory, index: JournalIndex) -> Mapping[str, Ta
     end = load.stopped + load.every
     # A fault without an end lasts until the journal was closed.
     faults = [
-        *_merge_spans(
+        *Spans(
             (occurrence.start, index.closed if occurrence.end is None else occurrence.end)
             for occurrence in index.occurrences.values()
         )
@@ -188,17 +175,3 @@ def _tally_phases(load: WorkloadHistory, index: JournalIndex) -> Mapping[str, Ta
 
 def _latency(requests: Tally) -> Latency:
     return Latency(*(requests.quantile_ms(quantile) or 0.0 for quantile in (0.5, 0.95, 0.99)))
-
-
-def _merge_spans(spans: Iterable[Span]) -> Iterator[Span]:
-    """Merge overlapping time ranges."""
-    merged: Span | None = None
-    for start, end in sorted(spans):
-        if merged is not None and start <= merged[1]:
-            merged = merged[0], max(merged[1], end)
-            continue
-        if merged is not None:
-            yield merged
-        merged = start, end
-    if merged is not None:
-        yield merged

@@ -17,7 +17,7 @@ from runner.predicates.read_coverage import read_coverage
 from runner.predicates.share import PercentField, names
 from runner.records.cause import Cause
 from runner.workload.inclusion import inclusion
-from runner.workload.losses import affected_writes, count, duplicates, missing
+from runner.workload.losses import affected_writes, count, duplicates, may_be_more, missing
 
 if TYPE_CHECKING:
     from runner.predicates.view import View
@@ -63,12 +63,7 @@ class WorkloadPredicate(Predicate):
         ]
 
     def _checked(self, load: WorkloadHistory, view: View) -> Evidence:
-        """Examine one workload, and add gaps to the evidence where too little was checked to trust it.
-
-        Requests must have been sent during every fault. A predicate may also look writes up, with the request
-        that ``self.lookup`` names: ``find`` in the final read-back, or ``read`` during the run. That request
-        must have passed its self-tests. For ``find``, the final read-back must be complete too.
-        """
+        """Examine one workload, with gaps where the requests, controls or read-back are insufficient."""
         if self.lookup == "find" and load.read_back is None:
             text = (
                 "the final read-back did not run"
@@ -76,7 +71,6 @@ class WorkloadPredicate(Predicate):
                 else "writes are read back at the end"
             )
             return Evidence(gaps=(Gap(text, "let the run reach the end of its timeline"),))
-        # ``overall`` marks a claim about the whole run, as opposed to one window.
         evidence = replace(self.examine_load(load, view), overall=self.whole_run)
         if self.lookup == "find":
             evidence = rules.require_audit(evidence, load, view, every_node=self.whole_run)
@@ -118,10 +112,10 @@ class NothingLost(ReadBackPredicate, name="nothing_lost", short="load"):
             problem = "has another value at" if losses.wrong else "is missing at"
             counterexample = (
                 f"{describe_first_write(load, reported_writes, view, problem)}; "
-                f"lost: {lost_count} of {total} acknowledged"
+                f"lost: {'at least ' if may_be_more(losses) else ''}{lost_count} of {total} acknowledged"
             )
-            if losses.unread:  # some writes could not be read back
-                counterexample += ", or more: the read-back is incomplete"
+            if losses.unread:
+                counterexample += " (the read-back is incomplete)"
             if losses.wrong:
                 first_write = next(affected_writes(load, reported_writes))
                 counterexample += _quote_mismatch(load, "find", first_write.readers)
@@ -187,13 +181,10 @@ class Included(ReadBackPredicate, name="included", short="load"):
         The result is a violation only if too few writes were in time even when all writes with an uncertain
         or unrecorded time count as in time.
         """
-        # Only a 'find' that scans blocks shows when a write was included.
         if not load.scans_blocks:
             return Evidence(gaps=(Gap("this 'find' gives no inclusion times", "read blocks by $height"),))
         included = inclusion(load, self.latency.seconds(view.units))
         start, now = _evaluated_interval(load, view)
-        # ``total`` counts the acknowledged writes, of which ``in_time`` were certainly and ``maybe_in_time``
-        # possibly included in time. ``unrecorded`` counts further writes whose response was not recorded.
         total, in_time, maybe_in_time, unrecorded = included.between(start, now)
         if not total:
             gap = Gap("nothing was acknowledged", rules.CHECK_SEND)
@@ -345,12 +336,7 @@ def _read_back(load: WorkloadHistory, view: View) -> tuple[Coverage, ...]:
 
 
 def _labelled(evidence: Evidence, name: str, several: bool) -> Evidence:
-    """Return the evidence with the workload's ``name`` in its texts, so that readers know its source.
-
-    Each message gets the name as a prefix, as in "transfers: nothing was acknowledged". If ``several``
-    workloads are checked, each coverage unit gets it as a suffix too. The coverage is also sorted for
-    display.
-    """
+    """Prefix the evidence's messages with the workload's name, and its coverage units too if ``several``."""
 
     def label(gap: Gap) -> Gap:
         return Gap(f"{name}: {gap.text}", gap.remedy)

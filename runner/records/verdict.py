@@ -212,6 +212,8 @@ class WorkloadVerdict:
     """The load generator's maximum lag behind its schedule."""
     unserved: tuple[str, ...] = ()
     """The phases in which requests failed and none was acknowledged; only written if there are any."""
+    lost_is_minimum: bool = False
+    """Whether more writes than ``lost`` may be lost; only written if true."""
 
 
 @dataclass(frozen=True)
@@ -280,6 +282,7 @@ class Verdict:
             # Each renamed key is written under both its names.
             workload.update({key: workload[old_key] for key, old_key in WORKLOAD_KEYS.items()})
             _drop_if_empty(workload, "unserved")
+            _drop_if_empty(workload, "lost_is_minimum")
             for outage in (workload["outage"], workload["node_outage"]):
                 if outage:
                     _drop_if_empty(outage, "ongoing")

@@ -14,14 +14,20 @@ def format_counts(name: str, load: Mapping[str, Any]) -> str:
     """Format a workload's request counts by outcome."""
     parts = [f"{count(load['sent'], 'request')}", f"{load['acknowledged']} acknowledged"]
     parts += [f"{load[outcome]} {outcome}" for outcome in ("refused", "unknown") if load[outcome]]
-    parts += [
-        f"{load[key]} {label}"
-        for key, label in (("lost", "lost"), ("doubled", "duplicated"))
-        if load.get(key)
-    ]
+    if load.get("lost"):
+        parts.append(f"{format_lost(load)} lost")
+    if load.get("doubled"):
+        parts.append(f"{load['doubled']} duplicated")
     if load.get("lost") is None:
         parts.append("lost writes unknown")
     return f"{clean(name)}: {', '.join(parts)}"
+
+
+def format_lost(load: Mapping[str, Any]) -> str:
+    """Format the number of a workload's lost writes."""
+    if load.get("lost") is None:
+        return "unknown"
+    return f"at least {load['lost']}" if load.get("lost_is_minimum") else str(load["lost"])
 
 
 def format_availability(load: Mapping[str, Any]) -> str:

@@ -210,6 +210,14 @@ def duplicates(load: WorkloadHistory) -> Mapping[str, WritesByStream]:
     return by_reader
 
 
+def may_be_more(losses: MissingWrites) -> bool:
+    """Return whether the lost writes are only a minimum, because others are unread or still pending."""
+    lost = union(losses.lost)
+    return bool(losses.unread) or any(
+        numbers - lost.get(stream, Bitset()) for stream, numbers in union(losses.pending).items()
+    )
+
+
 def count(of: Mapping[str, WritesByStream]) -> int:
     """Count the distinct writes across all readers."""
     return sum(map(len, union(of).values()))

@@ -9,7 +9,7 @@ from typing import Any
 
 from runner.reports.formatting import format_duration, format_timestamp
 from runner.reports.html.timeline import Scale
-from runner.reports.workload_summary import PHASES, format_latency
+from runner.reports.workload_summary import PHASES, format_latency, format_lost
 from runner.workload.history import Tally, WorkloadHistory, tally
 
 COLUMNS = 300
@@ -121,7 +121,8 @@ def workload_row(name: str, load: Mapping[str, Any]) -> dict[str, Any]:
         "name": name,
         "about": load.get("about", ""),
         **{key: load[key] for key in ("sent", "acknowledged", "refused", "unknown")},
-        **{key: "unknown" if load.get(key) is None else load[key] for key in ("lost", "doubled")},
+        "lost": format_lost(load),
+        "doubled": "unknown" if load.get("doubled") is None else load["doubled"],
         "tone": "violated" if load.get("lost") or load.get("doubled") else "",
         "latency": [
             f"{phase}: {_format_percentiles(latency[phase])}" for phase in PHASES if phase in latency

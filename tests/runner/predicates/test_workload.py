@@ -167,6 +167,18 @@ def test_nothing_lost_predicate_is_unknown_if_a_write_is_missing_from_a_halted_c
     assert "may still be included" in always(load, "nothing_twice")[1]
 
 
+@pytest.mark.parametrize(("halt", "is_minimum"), [(32, True), (99, False)])
+def test_lost_count_is_a_minimum_while_other_writes_may_still_be_included(halt, is_minimum):
+    load = chain(
+        stored=lambda reader, node, number, due: due + 2.0 if 10 < due + 2 < halt else None,
+        height=lambda t: min(int(t), halt),
+    )
+    journal = Journal(World(list(N)), until=40.0).split(15, 25, SIDES)
+    load.write(journal)
+    figures = judge(scenario(expect("always", "nothing_lost")), journal.events()).workload["payments"]
+    assert (figures.lost > 0, figures.lost_is_minimum) == (True, is_minimum)
+
+
 def test_nothing_lost_predicate_is_unknown_if_a_node_is_wiped_after_its_blocks_were_read():
     journal = Journal(World(list(N)), until=40.0).split(15, 25, SIDES).kill(27.0, 30.0, ["n4"], wipe=True)
     journal.world.facts = lambda t, node: {} if node == "n4" and t > 27 else facts_of_chain(t)

@@ -130,8 +130,10 @@ def test_wrong_value_is_a_violation_even_if_the_read_back_is_incomplete():
     journal = recorded(read={"n2": "timeout"}, stored=lambda reader, *_: reader != "n2")
     journal.add("found", 40.5, load="payments", node="n2", missing={"0": "7"}, wrong={"0": "7"})
     found = always(journal, "nothing_lost")
-    assert (found.verdict, "has another value at n2; lost: 1 of" in found.reason) == ("violated", True)
-    assert found.reason.endswith("or more: the read-back is incomplete")
+    assert (found.verdict, "has another value at n2; lost: at least 1 of" in found.reason) == (
+        "violated",
+        True,
+    )
 
 
 @pytest.mark.parametrize(
