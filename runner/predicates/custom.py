@@ -17,7 +17,7 @@ from pydantic import PydanticUndefinedAnnotation, PydanticUserError, model_valid
 from faults.bounds import format_fact
 from faults.fields import Targets
 from faults.plugins import PluginError
-from runner.predicates import observations
+from runner.predicates import observations, time_alignment
 from runner.predicates.evidence import Evidence, Gap, Needs, NodeEvidence, Observed, observed
 from runner.predicates.node_predicate import NodePredicate
 from runner.predicates.predicate import Predicate
@@ -178,6 +178,11 @@ class NetworkCheck(CustomPredicate):
             met, text = _call(self.check, facts_by_node)
         except PluginError as error:
             return Evidence(error=f"'{self.name}' {error}")
+        if met is view.negated:  # a failure may only show that some responses are older than others
+            for fact in self.needs().facts:
+                gaps |= time_alignment.superseded(view, fact, facts_by_node)
+        if gaps:
+            return Evidence(nodes={node: observed(True, text) for node, text in descriptions.items()} | gaps)
         return Evidence(
             summary=text or self.name,
             nodes={node: observed(met, description) for node, description in descriptions.items()},

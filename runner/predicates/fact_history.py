@@ -139,6 +139,8 @@ class FactHistory:
         """Fact and node → why the final audit read no block."""
         self.selections: dict[tuple[Bound, float], dict[str, Observed]] = {}
         """A ``where`` and the start of its window → whether each node has met it since."""
+        self.slot_lapses: dict[tuple[Any, ...], Any] = {}
+        """The state of ``missed_slots`` for each limit, ``after`` window and node."""
         self._before_wipe: dict[tuple[str, str], list[tuple[float, Any]]] = {}
         """Fact and node → the (time, value) reports from before the node's disk was wiped."""
         self.decreases = ByFact[list[Decrease]](about)

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from itertools import islice
-from typing import TYPE_CHECKING, Annotated
+from itertools import product
+from typing import TYPE_CHECKING, Annotated, Literal
 
 from pydantic import Field
 
@@ -13,13 +13,15 @@ from runner.predicates.evidence import Evidence, Needs, NodeEvidence, Observed
 from runner.predicates.hashes import canonical
 from runner.predicates.layer_split import worst
 from runner.predicates.node_predicate import NodePredicate
-from runner.predicates.slot_chain import HEAD, PARENT, SlotChains
+from runner.predicates.slot_chain import HEAD, PARENT, Block, SlotChains
+from runner.predicates.time_alignment import polled_at
 
 if TYPE_CHECKING:
     from runner.predicates.view import View
 
 BEACON_PARENT = "beacon_parent"
 REMEDY = f"declare 'participants', with clients that report {PARENT} and {BEACON_PARENT}"
+AGREES = Observed.MATCH, "agrees with its partner"
 
 
 class LayersAgree(NodePredicate, name="layers_agree"):
@@ -31,7 +33,8 @@ class LayersAgree(NodePredicate, name="layers_agree"):
 
     The network must declare ``participants``. If the two clients are on different blocks with the same
     parent, the check detects the mismatch only one block later. The check also passes if both clients have
-    halted, so combine it with ``progress``.
+    halted, so combine it with ``progress``. Clients that are polled at different times are compared as of
+    the older response.
     """
 
     exempts_layers = True
@@ -47,29 +50,27 @@ class LayersAgree(NodePredicate, name="layers_agree"):
         return Needs((HEAD,))
 
     def examine(self, view: View) -> Evidence:
-        """Check, for each participant that has a target, that its beacon node and execution client agree.
-
-        The outcome of a comparison is recorded for both clients.
-        """
+        """Check, for each participant that has a target, that its beacon node and execution client agree."""
         nodes: dict[str, NodeEvidence] = {}
         targets_with_partners = view.roster.participants.whole(view.targets(self))
         for clients in view.roster.participants.split(targets_with_partners):
             self._examine_participant(view, clients, nodes)
         if self.share != "all":
-            # ``share`` is a fraction of participants. Let each one's first client carry its worst outcome.
-            participants = view.roster.participants.split(nodes)
-            nodes = {clients[0]: worst(nodes[node] for node in clients) for clients in participants}
+            # ``share`` counts participants, so only the client with the worst outcome stands for each.
+            by_participant = (
+                (clients, worst(nodes[node] for node in clients))
+                for clients in view.roster.participants.split(nodes)
+            )
+            nodes = {
+                next(node for node in clients if nodes[node] == outcome): outcome
+                for clients, outcome in by_participant
+            }
         return Evidence(summary="both layers agree", nodes=nodes, share=self.share, remedy=REMEDY)
 
     def _examine_participant(
         self, view: View, clients: Sequence[str], nodes: dict[str, NodeEvidence]
     ) -> None:
-        """Compare each running beacon node of one participant with each of its running execution clients.
-
-        ``nodes`` collects the results: each client gets the worst outcome of its comparisons. If the
-        participant lacks one of the two kinds of client, nothing can be compared, and its running clients get
-        a gap.
-        """
+        """Add the worst outcome of each running client's comparisons to ``nodes``."""
         layers = view.memory.layers
         beacons = [client for client in clients if layers.of(client).provides(PARENT)]
         executions = [client for client in clients if layers.of(client).provides(BEACON_PARENT)]
@@ -77,38 +78,76 @@ class LayersAgree(NodePredicate, name="layers_agree"):
             missing_fact = BEACON_PARENT if beacons else PARENT
             for client in filter(view.is_running, clients):
                 nodes[client] = (Observed.GAP, f"has no partner that reports {missing_fact}")
-        for beacon in filter(view.is_running, beacons):
-            for execution in filter(view.is_running, executions):
-                outcome = self._compare(view, beacon, execution)
-                for node in (beacon, execution):
-                    earlier_outcome = nodes.get(node, outcome)
-                    nodes[node] = worst((earlier_outcome, outcome))
+        for beacon, execution in product(
+            filter(view.is_running, beacons), filter(view.is_running, executions)
+        ):
+            for node, outcome in self._compare(view, beacon, execution).items():
+                nodes[node] = worst((nodes.get(node, outcome), outcome))
 
-    def _compare(self, view: View, beacon: str, execution: str) -> NodeEvidence:
-        """Check that an execution client's head block is part of one of its beacon node's latest blocks.
-
-        Each execution block is contained in a beacon block, and names that block's parent
-        (``beacon_parent``). For example, if the beacon chain ends in A, B, C, the execution block in C names
-        B. The execution client may be up to ``lag`` blocks behind the beacon node, or one block ahead.
-        """
-        # Both clients must have reported their head and its parent fact.
+    def _compare(self, view: View, beacon: str, execution: str) -> dict[str, NodeEvidence]:
+        """Compare two clients as of the older of their responses."""
         for node, fact in ((beacon, PARENT), (execution, BEACON_PARENT)):
             gap = observations.unobserved(view, (HEAD, fact)).get(node)
             if gap or view.fact(node, fact) is None:
                 outcome, text = gap or view.lacks(node, fact)
-                return (
-                    Observed.PENDING if outcome is Observed.PENDING else Observed.GAP,
-                    f"needs {node}, which {text}",
-                )
-        beacon_parent = canonical(str(view.fact(execution, BEACON_PARENT)))
-        chains = SlotChains(view.of_layer(beacon).memory)
-        # The beacon node's head, and up to ``lag`` blocks below it.
-        blocks = [link.block for link in islice(chains.walk(beacon, lowest=0), self.lag + 1)]
-        is_one_block_ahead = bool(blocks) and beacon_parent == blocks[0].root
-        if is_one_block_ahead or any(beacon_parent == block.parent for block in blocks):
-            return Observed.MATCH, "agrees with its partner"
-        if not blocks or any(block.parent is None for block in blocks):
-            return Observed.GAP, f"cannot be compared: the last blocks of {beacon} were not observed"
-        height = view.fact(execution, "height")
-        text = f"block {height} of {execution} does not belong to slot {blocks[0].slot} of {beacon}"
-        return Observed.MISMATCH, text
+                outcome = Observed.PENDING if outcome is Observed.PENDING else Observed.GAP
+                return dict.fromkeys((beacon, execution), (outcome, f"needs {node}, which {text}"))
+        memory, now = view.of_layer(beacon).memory, view.now.t
+        facts = {beacon: HEAD, execution: BEACON_PARENT}
+        polled = {node: polled_at(memory, node, fact, now) for node, fact in facts.items()}
+        older, newer = sorted(polled, key=polled.__getitem__)
+        chains = SlotChains(memory)
+        heads, parents = [chains.tip(beacon)], [view.fact(execution, BEACON_PARENT)]
+        is_simultaneous = polled[newer] - polled[older] <= view.sample_s / 2
+        before, is_exact = now, True
+        if not is_simultaneous:
+            # Take the newer client's responses from just before and just after the older one.
+            before = polled[older] + view.sample_s / 2
+            arrived = memory.visibility.first_current(older, facts[older], polled[older] - view.sample_s / 2)
+            after = min(now, memory.visibility.first_current(newer, facts[newer], max(before, arrived)))
+            is_exact = polled_at(memory, newer, facts[newer], before) >= polled[older] - view.sample_s / 2
+            if newer == beacon:
+                heads = [chains.head_at(beacon, t) for t in (before, after + view.sample_s / 2)]
+            else:
+                series = view.of_layer(execution).memory.texts.get(BEACON_PARENT, {}).get(execution)
+                parents = [series.at(t) if series else None for t in (before, after + view.sample_s / 2)]
+        relations = [self._relation(chains, beacon, *pair) for pair in set(product(heads, parents))]
+        if "agrees" in relations:
+            return dict.fromkeys(facts, AGREES)
+        # Between two polls, a client that moved on may have been at a block that neither poll shows.
+        is_certain = is_exact or len(relations) == 1 or set(relations) in ({"behind"}, {"ahead"})
+        if "unknown" in relations or not is_certain or heads[0] is None:
+            text = f"cannot be compared: the blocks of {beacon} were not observed when {execution} was polled"
+            return dict.fromkeys(facts, (Observed.GAP, text))
+        height = view.of_layer(execution).memory.number(HEAD, execution, now if newer == beacon else before)
+        text = f"block {height or 0:.0f} of {execution} does not belong to slot {heads[0].slot} of {beacon}"
+        # A failure is dated by the polls of the nodes that fail.
+        return {
+            newer: (Observed.MISMATCH, text) if is_simultaneous else AGREES,
+            older: (Observed.MISMATCH, text),
+        }
+
+    def _relation(
+        self, chains: SlotChains, beacon: str, head: Block | None, beacon_parent: object
+    ) -> Literal["agrees", "behind", "ahead", "apart", "unknown"]:
+        """Locate an execution block on the beacon chain that ends in ``head``.
+
+        If that chain ends in A, B, C, the execution block in C names B, and the next one names C.
+        """
+        if head is None or beacon_parent is None:
+            return "unknown"
+        wanted = canonical(str(beacon_parent))
+        roots: list[str] = []
+        unbroken = 0  # how many of the roots are known to follow each other
+        for block, _ in chains.walk(beacon, head):
+            is_linked = len(roots) == unbroken and roots[-1:] in ([], [block.root])
+            roots += [root for root in (block.root, block.parent) if root and root not in roots[-1:]]
+            unbroken = len(roots) if is_linked else unbroken
+            if wanted in roots[-2:]:
+                break
+        if wanted not in roots:
+            if any(wanted in (block.root, block.parent) for block in chains.above(head.slot)):
+                return "ahead"
+            return "apart" if unbroken > self.lag + 1 else "unknown"
+        depth = roots.index(wanted)
+        return "behind" if depth > self.lag + 1 else "agrees" if depth < unbroken else "unknown"

@@ -10,6 +10,7 @@ from faults.fields import Bound
 from runner.predicates.evidence import NodeEvidence, Observed
 from runner.predicates.reorgs import Depth, deepest
 from runner.predicates.snapshot import NodeView
+from runner.predicates.time_alignment import polled_at
 
 if TYPE_CHECKING:
     from runner.predicates.view import View
@@ -105,7 +106,8 @@ def value_of(view: View, node: str, fact: str) -> Any:
         # Prefer a fact in the units of ``head``, such as ``finalized_slot``.
         for finalized_fact in (memory.layers.of(node).in_head_units("finalized"), "finalized"):
             if memory.number(finalized_fact, node, t) is not None:
-                return t - memory.series(finalized_fact)[node].unchanged_since()
+                polled = polled_at(memory, node, finalized_fact, t)  # the block may have changed since
+                return max(0.0, polled - memory.series(finalized_fact)[node].unchanged_since())
     if fact == "lag":
         height = view.fact(node, "height")
         current_top_height, _ = view.top_height

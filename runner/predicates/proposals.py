@@ -1,11 +1,12 @@
-"""Predicates on block proposals, for chains whose heights are time slots."""
+"""Predicates on block proposals, for chains that are scheduled in time slots."""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
 from itertools import accumulate
-from math import ceil, floor, isclose
+from math import floor, inf, isclose
 from statistics import median_low
 from typing import TYPE_CHECKING, Annotated, Any, ClassVar
 
@@ -18,6 +19,7 @@ from runner.predicates.fact_history import FactHistory
 from runner.predicates.layers import SLOT
 from runner.predicates.node_predicate import NodePredicate
 from runner.predicates.slot_chain import HEAD, PARENT, PROPOSER, Period, SlotChains
+from runner.predicates.time_alignment import polled_at
 from runner.predicates.visibility import resolution_s
 
 if TYPE_CHECKING:
@@ -27,7 +29,10 @@ VALIDATORS = "validators"
 NO_SLOT = Gap("the length of a slot is not known", "declare it in the network: 'units: {slot: 12s}'")
 NO_COUNT = Gap(f"no node reported {VALIDATORS}", "add the preset 'beacon-validators' to 'observe'")
 MAPPING_REMEDY = "list the number of each participant's validators in 'validators'"
-POLL_REMEDY = f"poll {HEAD} and {PARENT} at least twice per slot ('every' in 'observe')"
+POLL_REMEDY = (
+    f"poll {HEAD} and {PARENT} in one query, at least twice per slot ('every' in 'observe'), "
+    "and declare 'units: {head: slot}' if heights are slots"
+)
 
 
 def _slot_limit(value: Any) -> Any:
@@ -70,11 +75,7 @@ class SlotPredicate(NodePredicate):
 
 
 def _chains(view: View, nodes: Sequence[str], *, attributed: bool = False) -> dict[str, SlotChains]:
-    """Return, for each node, the ``SlotChains`` in which to look up its blocks.
-
-    Nodes of one layer, such as the consensus layer, have a common history of facts, and so share one
-    ``SlotChains``. With ``attributed``, the blocks include their proposers.
-    """
+    """Return the chains of each node's layer."""
     history_by_node = {node: view.of_layer(node).memory for node in nodes}
     chains_by_history = {
         history: SlotChains(history, attributed=attributed) for history in set(history_by_node.values())
@@ -90,30 +91,40 @@ def _allowed_misses(limit: int | str, slots: int) -> int:
     return floor(slots * percent / 100 + 1e-9)  # a rounding error must not cost a slot
 
 
-def _periods_to_check(view: View, slot_s: float) -> int:
-    """Return how many sliding periods to check for missed slots. Each ends one slot before the next.
+@dataclass
+class _Lapse:
+    """When a node last missed a slot too many in an ``after`` window.
 
-    Normally only the latest period is checked. But an ``after`` window ignores a failure that is shorter than
-    the resolution, because it may be a sampling artefact. Missed slots are real, however soon they slide out
-    of the period. So also check enough earlier periods to keep the failure visible for the resolution plus
-    two samples.
+    A missed slot stays in the sliding period long after the chain has recovered. So the node fails only when
+    such a slot is noticed, which a reorg can delay.
     """
-    if view.phase != "after":
-        return 1
-    return ceil((resolution_s(view.sample_s) + 2 * view.sample_s) / slot_s)
+
+    missed: int = 0
+    noticed_at: float = -inf
+    began_at: float = -inf
+    """When the last lapse was noticed that followed a whole period without one."""
+
+    def update(self, period: Period, slots: int, allowed: int, now: float, slot_s: float) -> None:
+        if period.missed > allowed and (period.is_halted or period.missed > self.missed):
+            if period.slots == slots and now - self.noticed_at >= slots * slot_s:
+                self.began_at = now
+            self.noticed_at = now
+        self.missed = period.missed
 
 
 class MissedSlots(SlotPredicate, name="missed_slots"):
     """Checks block production: at most ``at_most`` slots of the last ``over`` lack a block on each target's
     chain.
 
-    Only slots inside the window count, so the window must be longer than ``over``. A block that was
+    Only slots inside the window count, so a ``during`` window must be longer than ``over``. A block that was
     reorganized away counts as missed. This needs the facts ``head`` and ``parent``, and the unit ``slot``.
 
     Slots that have passed since a target's latest block count as missed too. If no node reported a slot's
     block as its head, that slot may or may not have been missed, which can make the result unknown; poll at
-    least twice per slot to avoid this. In ``after``, exceeding the limit after the recovery always counts as
-    a relapse, however brief it is.
+    least twice per slot to avoid this. If heights count blocks, the times of the blocks show the empty slots.
+
+    In ``after``, the recovery begins when the last slot that exceeded the limit has passed, and must last for
+    a whole period. Exceeding the limit again always counts as a relapse, however brief it is.
     """
 
     exempts_layers = True
@@ -149,22 +160,20 @@ class MissedSlots(SlotPredicate, name="missed_slots"):
         start = now - (slots + 3) * slot_s if looks_back else view.span_start
         nodes: dict[str, NodeEvidence] = {}
         max_missed = 0
-        period_count = _periods_to_check(view, slot_s)
+        awaits_recovery = view.phase == "after" and not view.negated
         for node, chains in _chains(view, self.judged(view)).items():
             period = chains.period(node, start, now, slot_s, limit=slots)
             if period is None or view.fact(node, PARENT) is None:
                 nodes[node] = view.lacks(node, PARENT)
                 continue
-            # Also check the periods that ended a few slots ago, and report the latest that failed, if any.
-            earlier_periods = [
-                chains.period(node, start, now, slot_s, limit=slots, back=slots_back)
-                for slots_back in range(1, period_count)
-            ]
-            latest_first = (period, *earlier_periods)
-            failed = [candidate for candidate in latest_first if candidate and candidate.missed > allowed]
-            reported = failed[0] if failed else period
-            nodes[node] = self._outcome(reported, slots, allowed)
-            max_missed = max(max_missed, reported.missed)
+            nodes[node] = self._outcome(period, slots, allowed)
+            max_missed = max(max_missed, period.missed)
+            if awaits_recovery:
+                lapse = view.memory.slot_lapses.setdefault((allowed, slots, start, node), _Lapse())
+                lapse.update(period, slots, allowed, now, slot_s)
+                since_lapse = chains.period(node, max(start, lapse.noticed_at), now, slot_s, limit=slots)
+                assert since_lapse is not None
+                nodes[node] = self._recovery_outcome(view, lapse, period, since_lapse, allowed) or nodes[node]
         return Evidence(
             summary=f"{max_missed} of the last {slots} slots were missed",
             nodes=nodes,
@@ -172,9 +181,25 @@ class MissedSlots(SlotPredicate, name="missed_slots"):
             remedy=POLL_REMEDY,
             distance=float(max(0, max_missed - allowed)),
             unit="slots",
+            confirmed=now - (slots + 1) * slot_s if awaits_recovery else None,
             # The period leaves out the present slot, and may begin part-way through another.
             measured_from=max(start, now - (slots + 2) * slot_s),
         )
+
+    def _recovery_outcome(
+        self, view: View, lapse: _Lapse, period: Period, since_lapse: Period, allowed: int
+    ) -> NodeEvidence | None:
+        """Classify a node by the slots since its last lapse; None if unobserved slots leave that open."""
+        # A relapse must outlast the resolution to count. With a share, the nodes' failures must also overlap.
+        failing_from = lapse.began_at if self.share == "all" else lapse.noticed_at
+        shown_until = max(lapse.noticed_at, failing_from + resolution_s(view.sample_s) + 2 * view.sample_s)
+        if view.now.t <= shown_until:
+            text = f"has no block in {max(period.missed, allowed + 1)} of the last {period.slots} slots"
+            return Observed.MISMATCH, f"{text}, at most {self.at_most} in {self.over} wanted"
+        if since_lapse.unknown and period.missed + period.unknown > allowed:
+            text = f"has {since_lapse.unknown} slots that were not observed"
+            return (Observed.GAP, text) if period.missed > allowed else None
+        return Observed.MATCH, f"has no block in {since_lapse.missed} of the last {since_lapse.slots} slots"
 
     @staticmethod
     def _outcome(period: Period, slots: int, allowed: int) -> NodeEvidence:
@@ -196,7 +221,8 @@ class Proposed(SlotPredicate, name="proposed"):
     Validator indices belong to the participants in consecutive ranges. The result is unknown if the ranges do
     not add up to the fact ``validators``, or if a target has no block although no slot was missed, which
     means that it has not had a turn to propose. This also needs the facts ``head``, ``parent`` and
-    ``proposer``, and the unit ``slot``.
+    ``proposer``, and the unit ``slot``. In ``after``, the slots that pass before blocks resume do not count
+    as turns, and the wait for a turn does not count as recovery time.
 
     Seatrial checks only the total number of validators, not the order or the size of each participant's
     range. Proposers are drawn at random, so allow enough slots. With four equal participants, the probability
@@ -226,15 +252,10 @@ class Proposed(SlotPredicate, name="proposed"):
         return f"'validators' has {len(self.validators)} items for {proposers} participants"
 
     def examine(self, view: View) -> Evidence:
-        """Check that a validator of each target has proposed a block in the window.
-
-        A block names its proposer by a validator index. So first work out which indices belong to each
-        target, and then look for them on the chains of the running beacon nodes.
-        """
-        if not (slot_s := view.units.get(SLOT)):
+        """Check that a validator of each target has proposed a block in the window."""
+        if not view.units.get(SLOT):
             return Evidence(gaps=(NO_SLOT,))
         layers = view.memory.layers
-        # The beacon nodes are the nodes that must report the parents of blocks.
         beacons = layers.responsible(view.roster.members, PARENT)
         ranges = self._ranges(view, beacons)  # node → the indices of its participant's validators
         if isinstance(ranges, Gap):
@@ -242,17 +263,17 @@ class Proposed(SlotPredicate, name="proposed"):
         start = view.effect(first=True)  # the window's start or, in ``during``, the fault's first effect
         unobserved = observations.unobserved(view, self.needs().facts)
         running_beacons = tuple(filter(view.is_running, beacons))
-        # The window's slots on each beacon node's chain, with the proposer of each block.
-        periods = [
-            None if node in unobserved else chains.period(node, start, view.now.t, slot_s)
+        periods = {
+            node: None if node in unobserved else _turns(view, chains, node, start)
             for node, chains in _chains(view, running_beacons, attributed=True).items()
-        ]
+        }
         targets = [node for node in self.judged(view) if ranges.get(node)]
         return Evidence(
             summary="all have proposed a block" if self.share == "all" else "a block was proposed",
             nodes={node: _proposal(view, ranges[node], periods, start) for node in targets},
             share=self.share,
             remedy=POLL_REMEDY,
+            measured_from=start,
         )
 
     def _ranges(self, view: View, beacons: Sequence[str]) -> Mapping[str, range] | Gap:
@@ -307,23 +328,35 @@ def _beacons_by_participant(view: View, beacons: Sequence[str]) -> list[tuple[st
     return owners
 
 
-def _proposal(view: View, indices: range, periods: Sequence[Period | None], start: float) -> NodeEvidence:
-    """Decide whether one participant has proposed a block since the time ``start``.
+def _turns(view: View, chains: SlotChains, node: str, start: float) -> Period | None:
+    """Return the window's slots on a node's chain. In ``after``, they begin when blocks resume."""
+    period = chains.period(node, start, view.now.t, view.units[SLOT])
+    if view.phase != "after" or period is None or not period.blocks:
+        return period
+    resumed = chains.period(node, period.blocks[-1].seen, view.now.t, view.units[SLOT])
+    late_misses = min(period.missed, resumed.missed) if resumed else 0
+    return period._replace(slots=period.slots - period.missed + late_misses, missed=late_misses)
 
-    It has if more than half of the beacon nodes have a block by one of its validators, whose numbers are
-    ``indices``. ``periods`` has one item per beacon node: the blocks and empty slots of its chain in the
-    window, or None if the node was not observed.
+
+def _proposal(view: View, indices: range, periods: Mapping[str, Period | None], start: float) -> NodeEvidence:
+    """Decide whether most beacon nodes have a block by one of the validators ``indices`` since ``start``.
+
+    ``periods`` has each beacon node's slots in the window, or None if the node was not observed.
     """
-    # Count the chains that have such a block, that may have one, and that have none but have an empty slot.
     with_block = unknown = with_missed_slot = 0
-    for period in periods:
-        proposers = [block.proposer for block in period.blocks if block.seen >= start] if period else []
-        if any(index is not None and index in indices for index in proposers):
+    proposed_at, without_block = inf, []
+    for node, period in periods.items():
+        blocks = [block for block in period.blocks if block.seen >= start] if period else []
+        if own := [
+            block.seen for block in blocks if block.proposer is not None and block.proposer in indices
+        ]:
             with_block += 1
-        elif period is None or period.unknown or None in proposers:  # a slot or proposer was not observed
+            proposed_at = min(proposed_at, *own)
+        elif period is None or period.unknown or any(block.proposer is None for block in blocks):
             unknown += 1
-        elif period.missed:
-            with_missed_slot += 1
+        else:
+            without_block.append(node)
+            with_missed_slot += period.missed > 0
     validator_text = f"validators {indices[0]} to {indices[-1]}"
     half = len(periods) / 2
     if with_block > half:
@@ -334,6 +367,10 @@ def _proposal(view: View, indices: range, periods: Sequence[Period | None], star
             f"may have proposed a block with {validator_text}, in a slot that was not observed",
         )
     if with_block:
+        due = proposed_at + view.units[SLOT]
+        too_early = sum(polled_at(view.memory, node, HEAD, view.now.t) < due for node in without_block)
+        if with_block + unknown + too_early > half:
+            return Observed.PENDING, "has proposed a block that is too recent to be on most chains"
         return (
             Observed.MISMATCH,
             f"has a block on the chain of only {with_block} of {len(periods)} beacon nodes",

@@ -2,13 +2,22 @@
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections.abc import Collection
 from typing import TYPE_CHECKING
 
 from runner.predicates.evidence import NodeEvidence, Observed
 
 if TYPE_CHECKING:
+    from runner.predicates.fact_history import FactHistory
     from runner.predicates.instant import Instant
+
+
+def polled_at(memory: FactHistory, node: str, fact: str, t: float) -> float:
+    """Return when the value of a fact that was known at ``t`` had been requested from the node."""
+    polls = memory.visibility.polls.get(fact, {}).get(node, ())  # none if it comes with every sample
+    arrived = bisect_right(polls, t, key=lambda poll: poll[1])
+    return polls[arrived - 1][0] if arrived else t
 
 
 def _stale_poll_times(view: Instant, fact: str, nodes: Collection[str]) -> dict[str, float]:
@@ -16,12 +25,9 @@ def _stale_poll_times(view: Instant, fact: str, nodes: Collection[str]) -> dict[
 
     A value is out of date if another of the ``nodes`` was polled more than half a sampling interval later.
     """
-    polls = view.memory.visibility.polls.get(fact)
-    if not polls or not nodes:
+    if not view.memory.visibility.polls.get(fact) or not nodes:
         return {}
-    # ``polls[node]`` lists (request time, arrival time); take the last request time. A node that is not
-    # listed reports the fact with every sample, so its value is current.
-    times = {node: polls[node][-1][0] if node in polls else view.now.t for node in nodes}
+    times = {node: polled_at(view.memory, node, fact, view.now.t) for node in nodes}
     newest = max(times.values())
     return {node: t for node, t in times.items() if t < newest - view.sample_s / 2}
 
@@ -52,13 +58,12 @@ def superseded(view: Instant, fact: str, nodes: Collection[str]) -> dict[str, No
     older = _stale_poll_times(view, fact, nodes)
     if not older:
         return {}
-    number_and_text_series = view.memory.series(fact), view.memory.texts.get(fact, {})
-    change_times: list[float] = []  # when each up-to-date node began to report its current value
-    for series_by_node in number_and_text_series:
-        for node in nodes:
-            if node in series_by_node and node not in older:
-                change_times.append(series_by_node[node].unchanged_since())
-    # Times within half a sampling interval count as the same sample.
+    change_times = (
+        series[node].unchanged_since()
+        for series in (view.memory.series(fact), view.memory.texts.get(fact, {}))
+        for node in nodes
+        if node in series and node not in older
+    )
     last_change = max(change_times, default=0.0) - view.sample_s / 2
     text = f"has not reported {fact} since it changed at another node"
     return {node: (Observed.GAP, text) for node, t in older.items() if t < last_change}
