@@ -1,14 +1,20 @@
-"""Check the judge against simulated runs and planted defects. Exits with 1 if a property is broken."""
+"""Check the judge against simulated runs, planted defects or the matrix. Exits with 1 on a failure."""
 
 from __future__ import annotations
 
 import argparse
 import json
+import re
 import sys
 import time
+from collections import Counter
 from contextlib import nullcontext
 from multiprocessing import Pool
 
+from tests.truth.matrix.cells import matrix
+from tests.truth.matrix.pairs import equivalent_pairs, gap_pairs
+from tests.truth.matrix.results import by_world, failures, simulate_world
+from tests.truth.matrix.rules import RULES
 from tests.truth.planted.trials import PER_SEED, trials_of
 from tests.truth.properties import broken_properties, simulate
 from tests.truth.reference.logic import NAMES
@@ -30,8 +36,19 @@ def main(argv: list[str] | None = None) -> int:
     parser.add_argument("--json", action="store_true", help="Print the summary and all failures as JSON.")
     parser.add_argument("--replay", type=int, metavar="SEED", help="Print the world and results of one run.")
     parser.add_argument("--replay-planted", type=int, metavar="SEED", help="Print the defects of one seed.")
-    parser.add_argument("--journal", action="store_true", help="With a replay, also print the journal.")
+    parser.add_argument(
+        "--journal", action="store_true", help="With a replay or --matrix, also print journals."
+    )
+    parser.add_argument(
+        "--matrix",
+        nargs="?",
+        const="",
+        metavar="REGEX",
+        help="Print the wrong cells of the matrix, or of those whose name matches.",
+    )
     args = parser.parse_args(argv)
+    if args.matrix is not None:
+        return _matrix(args.matrix, args.jobs, journal=args.journal)
     if args.replay is not None:
         return _replay(args.replay, journal=args.journal)
     if args.replay_planted is not None:
@@ -48,6 +65,23 @@ def main(argv: list[str] | None = None) -> int:
                 break
     print(json.dumps(tally.summary(), indent=2) if args.json else _report(tally))
     return int(bool(tally.failures))
+
+
+def _matrix(pattern: str, jobs: int, *, journal: bool) -> int:
+    cells = [cell for cell in (*matrix(), *RULES) if re.search(pattern, str(cell))]
+    pairs = [pair for pair in (*gap_pairs(), *equivalent_pairs()) if re.search(pattern, str(pair))]
+    for group in by_world([*cells, *(pair.other for pair in pairs)]) if journal else ():
+        print(*(f"{cell}: {cell.expectation()}" for cell in group), sep="\n")
+        print(*map(json.dumps, simulate_world(group)[1]), sep="\n")
+    with Pool(jobs) if jobs > 1 else nullcontext() as pool:
+        wrong, broken = failures(cells, pairs, pool.imap if pool else map)
+    skipped = Counter(cell.reason for cell in cells if not cell.expected)
+    for line in (*wrong, *broken, *(f"{count} not judged: {reason}" for reason, count in skipped.items())):
+        print(line)
+    print(
+        f"{len(cells) - skipped.total()} cells, {len(wrong)} wrong; {len(pairs)} pairs, {len(broken)} broken"
+    )
+    return int(bool(wrong or broken))
 
 
 def _positive(text: str) -> int:

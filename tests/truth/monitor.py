@@ -6,6 +6,7 @@ Responses are JSON text, so the real observers parse them and the real sampler j
 from __future__ import annotations
 
 import json
+from abc import ABC, abstractmethod
 from functools import cache
 from typing import Any
 
@@ -20,11 +21,11 @@ PEER_FORMS = ("Qm{}", "/ip4/127.0.0.1/udp/4001/quic-v1/p2p/Qm{}", "{}.example:40
 BAD_BODIES = {"garbage": "<html>Bad gateway</html>", "missing fields": '{"error": "try again"}'}
 
 
-class Monitor:
+class Poller(ABC):
     """Implements the requests of the agent protocol that observation uses."""
 
-    def __init__(self, world: World, visibility: Visibility) -> None:
-        self._world, self._visibility = world, visibility
+    def __init__(self, last_tick: int) -> None:
+        self._last_tick = last_tick
         self._queries: list[dict[str, Any]] = []
         self._heights: dict[str, int] = {}
         self._bodies: dict[str, str] = {}
@@ -32,7 +33,6 @@ class Monitor:
         """Query → the tick at which its pending request times out."""
         self._due: dict[str, int] = {}
         self._reported: dict[str, Any] = {}
-        self._sockets_read = 0
 
     def wall(self, node: str, at: float) -> float:
         return 1.8e9 + at
@@ -50,7 +50,7 @@ class Monitor:
         """Respond to the requests of the final audit."""
         responses = {}
         for request in requests:
-            outcome, body = self._respond(request["node"], request["path"], self._world.script.last)
+            outcome, body = self._respond(request["node"], request["path"], self._last_tick)
             status = 200 if outcome is True else 0 if body is None else int(outcome[-3:])
             responses[request["key"]] = {"status": status, **({"body": body} if status else {"why": outcome})}
         return responses
@@ -60,9 +60,7 @@ class Monitor:
         sample: dict[str, Any] = {"at": time_of(tick), "answers": {}, "bodies": {}, "asked": {}}
         for query in self._queries:
             self._poll(query, tick, sample)
-        now = self._processes(tick)
-        if self._world.script.topic == "graph":
-            now |= self._graphs(tick, sample)
+        now = self._scan(tick, sample)
         sample |= {key: value for key, value in now.items() if self._reported.get(key) != value}
         self._reported |= now
         return sample
@@ -89,8 +87,28 @@ class Monitor:
         if body is not None and (by_height or body != self._bodies.get(key)):
             sample["bodies"][key] = self._bodies[key] = body
 
+    @abstractmethod
     def _respond(self, name: str, path: str, tick: int) -> tuple[bool | str, str | None]:
         """Return the outcome of a request (True, or the reason for its failure) and the response body."""
+
+    @abstractmethod
+    def _scan(self, tick: int, sample: dict[str, Any]) -> dict[str, Any]:
+        """Return the processes and graphs, which a sample has only if they changed."""
+
+
+class Monitor(Poller):
+    """Observes a world, with the outages of a visibility."""
+
+    def __init__(self, world: World, visibility: Visibility) -> None:
+        super().__init__(world.script.last)
+        self._world, self._visibility = world, visibility
+        self._sockets_read = 0
+
+    def _scan(self, tick: int, sample: dict[str, Any]) -> dict[str, Any]:
+        graphs = self._graphs(tick, sample) if self._world.script.topic == "graph" else {}
+        return self._processes(tick) | graphs
+
+    def _respond(self, name: str, path: str, tick: int) -> tuple[bool | str, str | None]:
         node, outage = self._world.states[tick][name], self._visibility.outage(name, tick)
         if node.crashed or node.starting or node.killed:
             return "refused", None

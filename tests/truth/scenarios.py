@@ -22,8 +22,8 @@ from tests.truth.visibility import Queries
 
 def driver_of(scenario: Scenario, link: Any) -> Any:
     """Return as much of a driver as observation and workloads use."""
-    (group,) = scenario.network.groups
-    nodes = [NodeInfo(name, group.name, i + 1) for i, name in enumerate(group.members)]
+    groups = scenario.network.groups
+    nodes = [NodeInfo(name, group.name, i + 1) for group in groups for i, name in enumerate(group.members)]
     return SimpleNamespace(link=link, nodes=nodes, network=scenario.network)
 
 

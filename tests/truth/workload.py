@@ -19,8 +19,13 @@ def run_workload(
     scenario: Scenario, store: Store, visibility: Visibility, end: float
 ) -> list[dict[str, Any]]:
     """Send the scenario's workload to the store until ``end``, read it back, and return the events."""
+    return send_workload(scenario, StoreApi(store, visibility), time_of(store.world.script.steady), end)
+
+
+def send_workload(scenario: Scenario, api: Any, steady: float, end: float) -> list[dict[str, Any]]:
+    """Like ``run_workload``, for any ``api`` that can ``serve`` requests. The warm-up ends by ``steady``."""
     events: list[dict[str, Any]] = []
-    with virtual_agent(StoreApi(store, visibility)) as agent:
+    with virtual_agent(api) as agent:
         loop = agent.loop
         live = SimpleNamespace(
             driver=driver_of(scenario, agent),
@@ -34,7 +39,7 @@ def run_workload(
         agent.on_event = loads.handle_event
         loop.advance(0.51)
         loads.begin(loop.now)
-        while loads.pending_reason(loop.now, 1.0) and loop.now < time_of(store.world.script.steady):
+        while loads.pending_reason(loop.now, 1.0) and loop.now < steady:
             loop.advance(loop.now + 0.25)
         loop.advance(end)
         loads.finish()
