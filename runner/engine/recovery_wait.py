@@ -52,15 +52,14 @@ class RecoveryWait:
         also updates ``unmet``, the reason for the wait.
         """
         waiting = [recovery for recovery in self._recoveries if not recovery.has_recovered]
-        # A hold is the time for which a condition must stay met. It has no start while the condition fails.
-        failing = [recovery for recovery in waiting if recovery.hold.start is None]
+        failing = [recovery for recovery in waiting if recovery.state.start is None]
         self.unmet = failing[0].last.reason if failing else ""
         for recovery in waiting:
             # Give up only ``LATE_WINDOW_S`` after the deadline, because slow restarts may postpone the
             # window.
             if not recovery.is_closed(self._timeline_start + now - LATE_WINDOW_S):
                 continue
-            if not recovery.hold.complete:
+            if not recovery.state.has_lasted:
                 return False, f"'{recovery.expectation.name}' was not met in time ({recovery.last.reason})"
             # The expectation was met in time. It was failing when its window closed, but too briefly to undo
             # that, so stop waiting for it.

@@ -74,7 +74,13 @@ def _failure(track: Track, at: float | None) -> Finding | None:
     """
     if track.cumulative:
         return track.last if track.last and track.last.answer is Answer.VIOLATED else None
-    failures = [sample for sample in track.sample_results if sample.answer is Answer.VIOLATED]
+    # A brief silence is a failure only at the time of a violation that consists of such silences.
+    failures = [
+        sample
+        for sample in track.all_results
+        if sample.answer is Answer.VIOLATED or (sample.t == at and sample.finding.silent_since is not None)
+        if sample.t == at or sample.t <= track.sample_results[-1].t
+    ]
     if not failures:
         return None
     return next((sample.finding for sample in failures if sample.t == at), failures[-1].finding)

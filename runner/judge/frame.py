@@ -5,10 +5,12 @@ from __future__ import annotations
 from dataclasses import dataclass, field, replace
 from math import inf
 
-from runner.judge.hold import Hold
+from runner.judge.excuses import Excuse, times_of
+from runner.judge.host_stalls import HostStalls
 from runner.judge.other_faults import OtherFaults
 from runner.judge.sample_results import EPSILON
-from runner.predicates.visibility import Span
+from runner.judge.window_rules import Recovers
+from runner.predicates.spans import Span
 
 
 @dataclass(frozen=True)
@@ -17,8 +19,8 @@ class Frame:
 
     occurrence: str
     opens: float
-    limit: float
-    """The deadline of a recovery: the latest time at which its hold may start."""
+    deadline: float
+    """The latest time at which the hold of a recovery may start."""
     closes: float
     hold_s: float
     fault_began_at: float
@@ -29,8 +31,8 @@ class Frame:
     remedy: str = ""
     onsets: tuple[float, ...] = ()
     """When the fault took effect, for each span."""
-    disturbed: float = inf
-    """The time from which another fault excuses a relapse."""
+    excused_from: float = inf
+    """The first time at which another fault excuses a relapse."""
     origin: str = ""
     """What a deadline counts from, if not from the end of the fault."""
     tolerate_s: float = 0.0
@@ -42,21 +44,27 @@ class Frame:
     ran_to_plan: bool = True
     """Whether the run lasted as long as planned, so that ``always`` awaits no further event."""
 
-    claimed: Span | None = None
+    event_period: Span | None = None
     """The period in which forbidden events count, if it is wider than ``spans``."""
     caveats: tuple[str, ...] = ()
     """How the window is narrower than the expectation reads."""
     stall_s: float = 3.0
     """Three block intervals, and at least 3 s: the time after which a check on progress has a result."""
     others: OtherFaults = field(default_factory=OtherFaults)
+    excuses: tuple[Excuse, ...] = ()
+    stalls: HostStalls = field(default_factory=HostStalls, compare=False)
 
     def among(self, others: OtherFaults) -> Frame:
-        """Return a copy of this window that knows the other faults, and from when they excuse a relapse."""
-        return replace(self, others=others, disturbed=others.excused_from)
+        """Return a copy of this recovery window with the other faults, and the excuses that they give."""
+        excuses = others.excuses(max(self.hold_s, 2 * self.stall_s), self.deadline - self.opens)
+        excused_from = min((row.start for row in excuses if row.effect == "exempt"), default=inf)
+        return replace(self, others=others, excuses=excuses, excused_from=excused_from)
 
-    def new_hold(self) -> Hold:
-        """Return the state of a recovery in this window before its first sample."""
-        return Hold(self.least_hold_s, self.limit, sample_s=self.sample_s, excused_from=self.disturbed)
+    @property
+    def recovers(self) -> Recovers:
+        """The rule of a recovery window, without the benefit of any doubt."""
+        exempt = times_of(self.excuses, "exempt", "relapse")
+        return Recovers(self.deadline, self.least_hold_s, self.closes, self.sample_s, exempt)
 
     def covers(self, t: float) -> bool:
         """Return whether a sample taken at ``t`` lies in one of the spans."""
@@ -68,19 +76,11 @@ class Frame:
         return self.hold_s - self.sample_s / 4
 
     def onset(self, t: float) -> float | None:
-        """Return when the fault last took effect by ``t``, or its first onset if ``t`` precedes them all.
-
-        Only ``during`` windows have onsets; return None for the others.
-        """
-        if not self.onsets:
-            return None
-        past_onsets = [onset for onset in self.onsets if onset <= t]
-        return max(past_onsets, default=self.onsets[0])
+        """Return when the fault of a ``during`` window last took effect by ``t``, or else first does."""
+        return max(
+            (onset for onset in self.onsets if onset <= t), default=self.onsets[0] if self.onsets else None
+        )
 
     def reopened(self, t: float) -> float | None:
-        """Return when the window last reopened, as of ``t``; None if it has not reopened yet.
-
-        The window of a flapping fault has several spans. For example, with spans from 10 to 15 s and from 20
-        to 25 s, the result is None before 20 s, and 20 from then on.
-        """
+        """Return when the window of a flapping fault last reopened, as of ``t``; None in its first span."""
         return max((start for start, _ in self.spans[1:] if start <= t + EPSILON), default=None)

@@ -6,12 +6,11 @@ import gc
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
-from itertools import islice
+from itertools import islice, takewhile
 from math import inf
 
-from runner.judge import recovery
+from runner.judge import doubts, recovery
 from runner.judge.containers import container_failures, excused_incidents, unexcused
-from runner.judge.deadline import late_recovery
 from runner.judge.expressions import (
     conjuncts,
     facts_needing_interval,
@@ -22,18 +21,21 @@ from runner.judge.expressions import (
 from runner.judge.fault_verification import Proof, prove
 from runner.judge.frame import Frame
 from runner.judge.hints import wall_clock_hint
-from runner.judge.host_stalls import HostStalls, StallReview, extended_window
+from runner.judge.host_stalls import HostStalls
 from runner.judge.incidents import incidents
-from runner.judge.outcome import UNVERIFIED, conclude, gaps, remedies
+from runner.judge.outcome import conclude, gaps, remedies
 from runner.judge.peer_comparison import PeerComparisons
 from runner.judge.propagation import propagation_stats
+from runner.judge.recovery_result import late_recovery
+from runner.judge.run_excuses import RunExcuses
 from runner.judge.sample_results import Resolution
 from runner.judge.state.history import History
 from runner.judge.state.index import JournalIndex
+from runner.judge.state.node_timeline import BEFORE_S
 from runner.judge.state.occurrences import Event
 from runner.judge.stop_conditions import WatchedCondition, conditions
 from runner.judge.window import Window
-from runner.judge.window_bounds import as_checked, frames_of, overlaps
+from runner.judge.window_bounds import as_checked, frames_of
 from runner.judge.window_result import resolve
 from runner.judge.workload_stats import workload_stats
 from runner.predicates.logic import SEVERITY
@@ -44,7 +46,7 @@ from runner.records.journal import JournalError, Reader, Upgraded
 from runner.records.verdict import BoundDistance, CoverageCount, ExpectationVerdict, Verdict
 from runner.scenario.layers import declarations
 from runner.scenario.model import All, Expectation, Scenario
-from runner.scenario.windows import within_and_hold
+from runner.scenario.windows import HOLD_S, within_and_hold
 
 
 @dataclass
@@ -54,14 +56,12 @@ class Case:
     window: Window
     name: str
     stages: dict[str, Window] = field(default_factory=dict)
-    extended: Window | None = None
-    """The window with its deadline extended by host stalls, if there were any."""
     ramps: Window | None = None
     """The conditions of a list that cover the whole of a staggered fault, although others do not."""
 
     def windows(self) -> list[Window]:
         """Return all windows that need samples."""
-        return [self.window, *self.stages.values(), *filter(None, (self.extended, self.ramps))]
+        return [self.window, *self.stages.values(), *filter(None, [self.ramps])]
 
 
 @contextmanager
@@ -104,15 +104,19 @@ def judge(
             expect=tuple(expectation for expectation in scenario.expect if expectation.phase != "during"),
         )
 
-    # Judge each expectation, allowing for the times at which a host stalled.
-    stalls = HostStalls(index, unreported_s)
+    excuses = RunExcuses(index, proofs, HostStalls.of(index, unreported_s))
     history, cases, stop_conditions, peer_comparisons = _evaluate_windows(
-        scenario, journal, index, proofs, units, stalls, event_count=event_count, stages=stages
+        scenario, journal, index, proofs, units, excuses, event_count=event_count, stages=stages
     )
-    stall_review = StallReview(stalls, index, history.memory, units)
-    expectations = tuple(_verdict(case, index, proofs, units, stall_review) for case in cases)
+    results = [_resolve_case(case) for case in cases]
+    # Brief failures add up only if the steady state did not have them. That takes another replay.
+    if recurring := [window for window, result in results if result.recurs]:
+        _look_up_steady_failures(recurring, _new_history(scenario, index), journal, index, units)
+        results = [_resolve_case(case) for case in cases]
+    expectations = tuple(
+        _verdict(case, *result, index, proofs, units) for case, result in zip(cases, results, strict=True)
+    )
 
-    # Combine those results with the faults, stop conditions and containers into the verdict of the run.
     injected_proofs = [] if is_control_trial else list(proofs.values())
     faults = tuple(proof.verdict(index.start) for proof in injected_proofs)
     stop_condition_problems = [condition.why_unknown for condition in stop_conditions]
@@ -160,7 +164,7 @@ def _evaluate_windows(
     index: JournalIndex,
     proofs: Mapping[str, Proof],
     units: Mapping[str, float],
-    stalls: HostStalls,
+    excuses: RunExcuses,
     *,
     event_count: int,
     stages: bool,
@@ -180,11 +184,9 @@ def _evaluate_windows(
         cases = [
             case
             for expectation in scenario.expect
-            for case in _cases(expectation, index, proofs, units, rolling_steps)
+            for case in _cases(expectation, index, proofs, units, rolling_steps, excuses)
         ]
         cases = cases if stages else [replace(case, stages={}) for case in cases]
-        # Add a copy of each window whose deadline is extended by the host's stalls.
-        cases = [replace(case, extended=extended_window(case.window, stalls)) for case in cases]
         stop_conditions = list(conditions(scenario, index))
         peer_comparisons = PeerComparisons(history)
         _replay(islice(journal, event_count), history, peer_comparisons, cases, stop_conditions, units)
@@ -205,6 +207,31 @@ def _new_history(scenario: Scenario, index: JournalIndex) -> History:
     history = History(index, required_facts(scenario), groups=declarations(scenario.network))
     history.memory.random_facts = random_facts(scenario)
     return history
+
+
+def _look_up_steady_failures(
+    windows: Iterable[Window],
+    history: History,
+    journal: Iterable[Event],
+    index: JournalIndex,
+    units: Mapping[str, float],
+) -> None:
+    """Record how often these windows' conditions failed from the steady state's hold to the first fault."""
+    closes = min((fault.start for fault in index.occurrences.values()), default=index.start) - BEFORE_S
+    opens = (index.begun or 0.0) - float(index.learnt.get("hold_s") or HOLD_S)
+    frame = Frame(
+        "", opens, opens, closes, 0.0, opens, ((opens, closes),), zero=index.start, sample_s=index.every()
+    )
+    steady = {window: Window(replace(window.expectation, phase="before"), frame) for window in windows}
+    cases = [Case(window, "") for window in steady.values()]
+    before_faults = takewhile(lambda event: event["event"] != "sample" or event["t"] <= closes, journal)
+    _replay(before_faults, history, PeerComparisons(history), cases, (), units)
+    for window, before in steady.items():
+        fractions = {
+            repr(track.that): doubts.failing_fraction(track.sample_results) for track in before.tracks()
+        }
+        for track in window.tracks():
+            track.steady_failures = fractions.get(repr(track.that), 0.0)
 
 
 def _stalled_facts(cases: Iterable[Case]) -> set[str]:
@@ -249,20 +276,18 @@ def _cases(
     proofs: Mapping[str, Proof],
     units: Mapping[str, float],
     rolling: Collection[str],
+    excuses: RunExcuses,
 ) -> list[Case]:
-    """Return the cases of an expectation, one for each of its windows.
-
-    A frame holds the times of one window. ``proofs`` has the evidence of each fault occurrence, ``units`` the
-    protocol time units in seconds, and ``rolling`` the names of the steps that have ``roll``.
-    """
+    """Return a case for each window of an expectation. ``rolling`` names the steps that have ``roll``."""
     expectation = as_checked(expectation, index)
     frames = list(frames_of(expectation, index, proofs, units, rolling))
     cases = []
     for frame in frames:
-        window = Window(expectation, frame)
+        window = Window(expectation, excuses.added_to(frame, expectation.phase))
         name = f"{expectation.name} ({frame.occurrence})" if len(frames) > 1 else expectation.name
         stages = recovery.stage_windows(window) if expectation.phase == "after" and frame.spans else {}
         ramps = _ramp_window(expectation, frame, index, proofs, units, rolling)
+        ramps = ramps and Window(ramps.expectation, excuses.added_to(ramps.frame, expectation.phase))
         cases.append(Case(window, name, stages, ramps=ramps))
     return cases
 
@@ -421,7 +446,7 @@ def _window_view(
         missing=window.expectation.missing,
         reopened=frame.reopened(now.t),
         occurrence=frame.occurrence,
-        deadline=frame.limit,
+        deadline=frame.deadline,
     )
 
 
@@ -435,13 +460,12 @@ def _stop_condition_view(
 
 def _verdict(
     case: Case,
+    window: Window,
+    result: Resolution,
     index: JournalIndex,
     proofs: Mapping[str, Proof],
     units: Mapping[str, float],
-    stalls: StallReview,
 ) -> ExpectationVerdict:
-    """Resolve one case, allowing for host stalls and unverified faults, and build its verdict."""
-    window, result = _resolve_case(case, index, proofs, stalls)
     expectation, frame = window.expectation, window.frame
     nodes = recovery.node_verdicts(window, result)
     if result.answer is not Answer.HELD:
@@ -466,8 +490,7 @@ def _verdict(
 
     # A deadline normally counts from the end of the fault. If it counts from something else (``origin``), the
     # reader cannot infer the window's times, so report them.
-    recovery_deadline = frame.limit
-    end = recovery_deadline if window.phase == "after" else frame.closes
+    end = frame.deadline if window.phase == "after" else frame.closes
     window_s = (frame.opens - frame.zero, end - frame.zero) if frame.origin else None
     return ExpectationVerdict(
         name=case.name,
@@ -493,44 +516,7 @@ def _verdict(
     )
 
 
-def _resolve_case(
-    case: Case, index: JournalIndex, proofs: Mapping[str, Proof], stalls: StallReview
-) -> tuple[Window, Resolution]:
-    """Return the window that decides a case, and its result, allowing for stalls and unverified faults."""
-    window = case.window
-    result = stalls.review(resolve(window), window, case.extended)
-    # Some conditions were also checked during the onset and heal of a staggered fault. The worse result
-    # counts; it has the lower ``SEVERITY`` rank.
-    if case.ramps:
-        ramp_result = stalls.review(resolve(case.ramps), case.ramps, None)
-        if SEVERITY[ramp_result.answer] < SEVERITY[result.answer]:
-            window, result = case.ramps, ramp_result
-    if result.answer is Answer.VIOLATED:
-        result = _only_with_evidence(result, window, index, proofs)
-    return window, result
-
-
-def _only_with_evidence(
-    result: Resolution, window: Window, index: JournalIndex, proofs: Mapping[str, Proof]
-) -> Resolution:
-    """Turn a violated ``during`` or ``after`` result into unknown if a fault was not verified.
-
-    If a fault did not work as planned, the failure may be the test's and not the network's. For example,
-    nodes cannot reconnect after a partition that was never healed.
-
-    This considers the window's own fault, and all faults that overlap the window. A window for ``faults`` has
-    all faults as its own. A fault without ``intervals`` never began, and is ignored.
-    """
-    if window.phase not in ("during", "after"):
-        return result
-    own_fault = window.frame.occurrence
-    for proof in proofs.values():
-        is_own_fault = own_fault in (proof.occurrence.name, "faults")
-        is_relevant = is_own_fault or overlaps(index, proof.occurrence, window.frame)
-        if is_relevant and proof.intervals and not proof.is_proved:
-            text = (
-                f"{result.reason}; not counted as a violation, because fault '{proof.occurrence.name}' was "
-                f"not verified: {proof.reason}"
-            )
-            return result._replace(answer=Answer.UNKNOWN, reason=text, remedy=UNVERIFIED, causes=())
-    return result
+def _resolve_case(case: Case) -> tuple[Window, Resolution]:
+    """Return the window that decides a case, and its result. The fault's ramps may have a worse one."""
+    results = ((window, resolve(window)) for window in (case.window, case.ramps) if window)
+    return min(results, key=lambda pair: SEVERITY[pair[1].answer])

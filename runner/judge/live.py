@@ -16,7 +16,7 @@ from faults.node_pool import Adjacency, ChoiceError
 from runner.judge.expressions import evaluate, facts_needing_interval, patterns, progress_due, random_facts
 from runner.judge.judge import view_of
 from runner.judge.live_recovery import NOTHING_SEEN, SLACK_S, LiveRecovery
-from runner.judge.other_faults import EDGE_S, other_faults
+from runner.judge.other_faults import EDGE_S, OtherFaults, other_faults
 from runner.judge.state.history import History
 from runner.judge.state.occurrences import Event, Occurrence
 from runner.observers.peer_lists import OBSERVED_GRAPHS
@@ -366,7 +366,7 @@ class LiveJudge:
         ]
         for recovery in self._awaited_recoveries:
             if recovery.wants(snapshot.t):  # this sample can change the result
-                self._feed(recovery, snapshot.t, occurrence="", excused_from=inf)
+                self._feed(recovery, snapshot.t, "", OtherFaults())
 
     def _update_recovery_windows(self, expectation: Expectation, t: float) -> None:
         """Pass the latest sample, taken at ``t``, to each opened window of an ``after`` expectation."""
@@ -378,10 +378,8 @@ class LiveJudge:
                 continue
             # The window of ``after: faults`` belongs to all faults.
             own_faults = occurrences if fault_name == "faults" else [fault_name]
-            # Another fault may break a condition that has recovered. Tell the tracker from when on such
-            # a failure is excused.
             others = other_faults(occurrences.values(), own_faults, opens, expectation.despite)
-            self._feed(recovery, t, fault_name, others.excused_from)
+            self._feed(recovery, t, fault_name, others)
 
     def _recovery(
         self, expectation: Expectation, occurrence: str, opens: float, fault_began_at: float
@@ -398,13 +396,7 @@ class LiveJudge:
         # The final verdict may date the fault's end a little later, so extend the deadline by ``LATER_S``.
         return LiveRecovery(expectation, times, fault_began_at, late_s=LATER_S)
 
-    def _feed(self, recovery: LiveRecovery, t: float, occurrence: str, excused_from: float) -> None:
-        """Evaluate a recovery's condition on the latest sample, and pass the result to its tracker.
-
-        ``t`` is the sample's time. ``occurrence`` names the fault from which the network must recover.
-        ``excused_from`` is when another fault interferes: if a recovered condition fails again from then on,
-        that does not count against this recovery.
-        """
+    def _feed(self, recovery: LiveRecovery, t: float, occurrence: str, others: OtherFaults) -> None:
         expression = recovery.expectation.that
         finding = self._evaluate(
             expression,
@@ -412,9 +404,9 @@ class LiveJudge:
             since=recovery.opens,
             fault_began_at=recovery.fault_began_at,
             occurrence=occurrence,
-            deadline=recovery.hold.limit,
+            deadline=recovery.deadline,
         )
-        recovery.feed(t, finding, self.history.memory.sample_s, excused_from)
+        recovery.feed(t, finding, self.history.memory.sample_s, others)
 
     @property
     def awaits_progress(self) -> bool:
@@ -620,7 +612,7 @@ class LiveJudge:
         state: Literal["held", "closed", "open"] = "closed" if recovery.is_closed(now) else "open"
         if recovery.has_recovered:
             state = "held"
-        met_since, finding = recovery.hold.start, recovery.last
+        met_since, finding = recovery.state.start, recovery.last
         held_s = 0.0 if met_since is None else now - met_since
         remaining_s = max(0.0, recovery.closes - now)
         return ExpectationStatus(

@@ -11,17 +11,19 @@ from dataclasses import replace
 from math import inf
 from typing import Any
 
+from runner.judge.evaluator import Evaluation
 from runner.judge.fault_verification import Proof
-from runner.judge.hold import Hold
 from runner.judge.node_results import NodeResults
 from runner.judge.sample_results import Resolution
+from runner.judge.signals import Signal
 from runner.judge.state.index import JournalIndex
 from runner.judge.window import Frame, Window
+from runner.judge.window_rules import Recovery
 from runner.predicates.chain_safety import Agree
 from runner.predicates.graph import DegreeRecovers
 from runner.predicates.predicate import Answer, Finding
 from runner.predicates.progress import Progress
-from runner.predicates.visibility import exceeds_resolution
+from runner.predicates.spans import Spans
 from runner.records.verdict import ExpectationVerdict, NodeVerdict
 from runner.scenario.model import Expectation, Named
 
@@ -43,7 +45,7 @@ def stage_windows(window: Window) -> dict[str, Window]:
     not affect the verdict. The stage may be reached at any time before ``window`` ends, and must then last
     for ``STAYS_S``.
     """
-    frame = replace(window.frame, hold_s=STAYS_S, limit=window.end)
+    frame = replace(window.frame, hold_s=STAYS_S, deadline=window.end)
     stages = {}
     for stage, predicate in STAGES.items():
         expectation = Expectation(stage, "after", Named(predicate), window.expectation.of)
@@ -89,15 +91,13 @@ def flow_s(proof: Proof | None, opens: float) -> float | None:
 
 
 def stages_of(windows: Mapping[str, Window]) -> dict[str, float | None]:
-    """Return the seconds that each recovery stage took from the fault's end; None if it was not reached.
-
-    ``windows`` has one window per stage. A stage is reached at the start of its ``hold``, the period in which
-    its condition stays true, provided that this period has lasted long enough.
-    """
+    """Return the seconds that each recovery stage took from the fault's end; None if it was not reached."""
     stages: dict[str, float | None] = {}
     for stage, window in windows.items():
-        hold = window.hold
-        stages[stage] = hold.start - window.frame.opens if hold.complete and hold.start is not None else None
+        recovery = window.so_far(window.joint_track).recovery
+        stages[stage] = (
+            recovery.start - window.frame.opens if recovery.has_lasted and recovery.start else None
+        )
     return stages
 
 
@@ -109,65 +109,58 @@ def node_verdicts(window: Window, result: Resolution) -> dict[str, NodeVerdict]:
     return {node: _invariant_verdict(results, result) for node, results in nodes}
 
 
-def _invariant_verdict(node_results: NodeResults, result: Resolution) -> NodeVerdict:
-    """Return a node's verdict in a window other than ``after``. A single violation decides it."""
-    # ``first`` and ``last`` map each result that occurred to its first and its latest reason.
-    if Answer.VIOLATED in node_results.first:
-        return NodeVerdict("violated", node_results.first[Answer.VIOLATED])
+def _invariant_verdict(results: NodeResults, result: Resolution) -> NodeVerdict:
+    if Answer.VIOLATED in results.first:
+        return NodeVerdict("violated", results.first[Answer.VIOLATED])
+    if _kept_failing(results, result):
+        return NodeVerdict("violated", results.last[Answer.UNKNOWN])
     # A gap counts only if it left the whole window unknown, or if the node never passed.
-    if Answer.UNKNOWN in node_results.first and (
-        result.answer is Answer.UNKNOWN or Answer.HELD not in node_results.last
+    if Answer.UNKNOWN in results.first and (
+        result.answer is Answer.UNKNOWN or Answer.HELD not in results.last
     ):
-        return NodeVerdict("unknown", node_results.last[Answer.UNKNOWN])
-    return NodeVerdict("held", node_results.last[Answer.HELD])
+        return NodeVerdict("unknown", results.last[Answer.UNKNOWN])
+    return NodeVerdict("held", results.last[Answer.HELD])
 
 
-def _recovery_verdict(
-    window: Window, node: str, node_results: NodeResults, result: Resolution
-) -> NodeVerdict:
-    """Return a node's verdict and recovery time in an ``after`` window with the overall ``result``.
+def _kept_failing(results: NodeResults, result: Resolution) -> bool:
+    """Return whether a node had the recurring failure that a violation quotes."""
+    return result.recurs and any(
+        answer is not Answer.HELD and start <= (result.failed_at or 0.0) <= end
+        for start, end, answer in results.periods()
+    )
 
-    The node has recovered if its condition became true in time and stayed true for long enough. A shorter
-    time suffices if the window as a whole recovered. A node that had a forbidden event, such as a crash, has
-    not recovered. No node is reported as violated if the overall result is unknown.
+
+def _recovery_verdict(window: Window, node: str, results: NodeResults, result: Resolution) -> NodeVerdict:
+    """Return a node's verdict and recovery time. No node is violated if the window's ``result`` is unknown.
+
+    If the window as a whole recovered, a node need not have been watched for the whole hold itself.
     """
-    window_recovered_at = result.start  # None if the window as a whole did not recover
-    tolerated_gap_fraction = window.expectation.missing
-    allows_gaps = bool(window_recovered_at and tolerated_gap_fraction)
-    hold = _replay_hold(window.frame, node_results, allows_gaps=allows_gaps)
-    true_since = hold.start  # None unless the condition became true in time and stayed true
-    latest_reasons = node_results.last  # each result that occurred → its latest reason
-    had_forbidden_event = node_results.answer is Answer.VIOLATED and _had_forbidden_event(window, node)
-    had_forbidden_event |= any(node in track.refuted_by for track in window.member_tracks)
-
-    is_long_enough = hold.complete or window_recovered_at is not None
-    if true_since is not None and is_long_enough and not had_forbidden_event:
-        return NodeVerdict("held", latest_reasons[Answer.HELD], recovery_s=true_since - window.frame.opens)
-    has_failed = had_forbidden_event or (true_since is None and Answer.VIOLATED in latest_reasons)
+    recovery = _node_recovery(window, results, allows_gaps=bool(result.start and window.expectation.missing))
+    is_refuted = results.answer is Answer.VIOLATED and _had_forbidden_event(window, node)
+    is_refuted |= any(node in track.refuted_by for track in window.member_tracks)
+    if result.answer is Answer.VIOLATED and _kept_failing(results, result):
+        return NodeVerdict("violated", results.last.get(Answer.VIOLATED) or results.last[Answer.UNKNOWN])
+    if recovery.start is not None and (recovery.has_lasted or result.start is not None) and not is_refuted:
+        return NodeVerdict("held", results.last[Answer.HELD], recovery_s=recovery.start - window.frame.opens)
+    has_failed = is_refuted or (recovery.start is None and Answer.VIOLATED in results.last)
     if has_failed and result.answer is not Answer.UNKNOWN:
-        reason_at_deadline = None if had_forbidden_event else (window.failing_at_deadline or {}).get(node)
-        return NodeVerdict("violated", reason_at_deadline or latest_reasons[Answer.VIOLATED])
-    return NodeVerdict("unknown", latest_reasons.get(Answer.UNKNOWN, node_results.reason))
+        at_deadline = None if is_refuted else (window.failing_at_deadline or {}).get(node)
+        return NodeVerdict("violated", at_deadline or results.last[Answer.VIOLATED])
+    return NodeVerdict("unknown", results.last.get(Answer.UNKNOWN, results.reason))
 
 
-def _replay_hold(frame: Frame, node_results: NodeResults, *, allows_gaps: bool) -> Hold:
-    """Find since when one node's condition has stayed true, by replaying its results into a new ``Hold``.
-
-    A long gap in the results counts as an unknown result, which restarts an incomplete hold. With
-    ``allows_gaps``, such gaps are ignored.
-    """
-    hold = frame.new_hold()
-    # A pass that is based on an average is backdated, and the backdated time must not count as held.
-    hold.length_s += node_results.hold_extension_s
-    previous_answer = None
-    for start, end, answer in _known_periods(node_results, frame.sample_s):
-        # Two periods with the same result are separate only if there was a long gap between them.
-        if answer is previous_answer and not allows_gaps:
-            hold.feed(start, _RESULTS[Answer.UNKNOWN])
-        hold.feed(start, _RESULTS[answer])
-        hold.feed(end, _RESULTS[answer])
-        previous_answer = answer
-    return hold
+def _node_recovery(window: Window, results: NodeResults, *, allows_gaps: bool) -> Recovery:
+    # The time by which an average was backdated does not count towards the hold.
+    frame = window.frame
+    if results.hold_extension_s:
+        frame = replace(frame, hold_s=frame.hold_s + results.hold_extension_s)
+    signal, periods = Signal(frame.sample_s, frame.least_hold_s), results.periods()
+    for start, end, answer in periods:
+        signal.feed(start, _RESULTS[answer])
+        signal.feed(end, _RESULTS[answer], continues=True)
+    known = [t for start, end, answer in periods if answer is not Answer.UNKNOWN for t in (start, end)]
+    watched = Spans([(min(known, default=frame.opens), max(known, default=frame.opens))])
+    return Evaluation(signal, frame, watched, inf if allows_gaps else 0.0).recovery
 
 
 def _had_forbidden_event(window: Window, node: str) -> bool:
@@ -191,25 +184,6 @@ def _node_result(finding: Finding, node: str) -> Answer:
         return Answer.UNKNOWN
     answer, _ = finding.nodes[node]
     return answer
-
-
-def _known_periods(node_results: NodeResults, sample_s: float) -> list[tuple[float, float, Answer]]:
-    """Return (start, end, result) for each period in which a node's result was held or violated.
-
-    Periods with an unknown result are dropped, which leaves gaps. A gap that is no longer than the resolution
-    is bridged if the result is the same on both sides. ``sample_s`` is the sampling interval, which
-    determines the resolution.
-    """
-    periods: list[tuple[float, float, Answer]] = []
-    for start, end, answer in node_results.periods():
-        if periods:
-            last_start, last_end, last_answer = periods[-1]
-            if last_answer is answer and not exceeds_resolution(start - last_end, sample_s):
-                periods[-1] = last_start, end, answer
-                continue
-        if answer is not Answer.UNKNOWN:
-            periods.append((start, end, answer))
-    return periods
 
 
 def summary(expectations: Iterable[ExpectationVerdict], proofs: Mapping[str, Proof]) -> dict[str, Any]:

@@ -8,11 +8,12 @@ from typing import NamedTuple
 
 from runner.predicates.evidence import Coverage
 from runner.predicates.predicate import Answer, Finding
-from runner.predicates.visibility import Span, exceeds_resolution
+from runner.predicates.visibility import Span
 from runner.records.cause import Cause
 
 EPSILON = 1e-6
 NOT_SAMPLED = "reduce the load on the runner's machine, or allow gaps with 'missing'"
+POLL_MORE = "poll more often ('every' in 'observe'), or lengthen 'within'"
 
 
 class SampleResult(NamedTuple):
@@ -46,6 +47,8 @@ class Resolution(NamedTuple):
     failed_at: float | None = None
     """The run-clock time of the failure that the reason describes, if it has one."""
     causes: tuple[Cause, ...] = ()
+    recurs: bool = False
+    """Whether the violation consists of brief failures that keep recurring."""
 
 
 def unknown(reason: str, remedy: str) -> Resolution:
@@ -54,12 +57,7 @@ def unknown(reason: str, remedy: str) -> Resolution:
 
 
 def append(marks: list[SampleResult], t: float, found: Finding) -> None:
-    """Append the result ``found`` at ``t`` to the sample results (``marks``), without its per-node details.
-
-    The result may also settle earlier gaps. For example, a node stops responding at 10 s (``silent_since``),
-    and the samples that follow are gaps. Once its silence has lasted long enough to decide the result, the
-    latest gaps, back to 10 s, get that result too.
-    """
+    """Append a result without its per-node details. One that a long silence decides also settles its gaps."""
     if found.nodes:
         found = found._replace(nodes={})
     if found.silent_since is not None and found.answer is not Answer.UNKNOWN:
@@ -77,48 +75,16 @@ def runs(
     return (list(run) for meets, run in groupby(marks, belongs) if meets)
 
 
-def without_excused_gaps(
-    marks: Sequence[SampleResult], spans: Sequence[Span], missing: float, sample_s: float
-) -> list[SampleResult]:
-    """Return a window's sample results without the observation gaps that may be ignored.
-
-    A gap that remains can make the expectation's result unknown. Gaps shorter than the time resolution are
-    always dropped. Longer gaps are dropped only if together they take at most the fraction ``missing`` of the
-    window: with 0.1 and a window of 60 s, up to 6 s. Otherwise they all remain.
-
-    ``marks`` are the sample results, ``spans`` the (start, end) periods of the window, and ``sample_s`` is
-    the sampling interval.
-    """
-    counted: list[SampleResult] = []
-    gaps_s = 0.0
-    for opens, closes in spans:
-        last_known_at = opens
-        gap_samples: list[SampleResult] = []
-        in_span = [sample for sample in marks if opens - EPSILON <= sample.t <= closes + EPSILON]
-        # The final None stands for the end of the span, so that a gap up to there is measured too.
-        for sample in [*in_span, None]:
-            if sample and sample.is_gap:
-                gap_samples.append(sample)
-                continue
-            t = sample.t if sample else closes
-            if exceeds_resolution(t - last_known_at, sample_s):
-                gaps_s += t - last_known_at - sample_s  # one sampling interval between results is normal
-                # A gap in which no sample was taken at all gets a stand-in result.
-                counted += gap_samples or [_unsampled(last_known_at, t)]
-            if sample:
-                counted.append(sample)
-            last_known_at, gap_samples = t, []
-    window_s = sum(closes - opens for opens, closes in spans)
-    if gaps_s <= missing * window_s + EPSILON:
-        return [sample for sample in counted if not sample.is_gap]
-    return counted
-
-
-def _unsampled(start: float, end: float) -> SampleResult:
-    """Return a gap for a period without any sample."""
-    return SampleResult(
-        start, Finding(Answer.UNKNOWN, f"no sample was taken for {end - start:.1f} s", remedy=NOT_SAMPLED)
-    )
+def gap_in(marks: Sequence[SampleResult], gap: Span) -> Finding:
+    """Return the unknown result that explains a gap: a sample's own, an old poll, or no sample at all."""
+    start, end = gap
+    for _, finding in (sample for sample in marks if start <= sample.t <= end):
+        if finding.answer is Answer.UNKNOWN:
+            return finding
+        if finding.polled is not None:
+            reason = f"{finding.reason} (not polled again for {end - start:.1f} s)"
+            return Finding(Answer.UNKNOWN, reason, remedy=POLL_MORE)
+    return Finding(Answer.UNKNOWN, f"no sample was taken for {end - start:.1f} s", remedy=NOT_SAMPLED)
 
 
 def nothing_examined(marks: Sequence[SampleResult]) -> Resolution:

@@ -1,17 +1,17 @@
 """An expectation's window: which samples count, and the results that they produced.
 
 Each member of a list has its own track of results, so that no member can vanish among the others.
-``invariant`` and ``deadline`` turn a track into the window's result.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from math import inf
 
 from runner.judge import sample_results as rules
+from runner.judge.evaluator import Evaluation
 from runner.judge.expressions import (
     awaits_witness,
     conjuncts,
@@ -27,19 +27,21 @@ from runner.judge.expressions import (
     required_nodes,
 )
 from runner.judge.frame import Frame as Frame
-from runner.judge.hold import Hold
 from runner.judge.node_results import NodeResults
 from runner.judge.sample_results import EPSILON, Resolution, SampleResult, unknown
+from runner.judge.signals import Signal
+from runner.predicates.fact_history import FactHistory
 from runner.predicates.logic import applicable, conjunction
 from runner.predicates.predicate import Answer, Finding
 from runner.predicates.snapshot import Snapshot
+from runner.predicates.spans import Spans
 from runner.predicates.view import View
 from runner.predicates.visibility import exceeds_resolution
 from runner.records.progress_limit import ProgressLimit
 from runner.scenario.model import Expectation, That
 
 
-@dataclass
+@dataclass(eq=False)
 class Track:
     """The results of one expression in a window."""
 
@@ -49,10 +51,6 @@ class Track:
     sample_results: list[SampleResult] = field(default_factory=list)
     last: Finding | None = None
     first_violated: float | None = None
-    counterexample: SampleResult | None = field(default=None, init=False)
-    """The first safety failure of a condition that can otherwise recover. Nothing excuses it."""
-    refuted_by: set[str] = field(default_factory=set, init=False)
-    """The nodes that had such a failure."""
     withdrawn: Finding | None = None
     """Set if the samples held provisionally, and the window closed before that was confirmed."""
     error: str = ""
@@ -61,13 +59,21 @@ class Track:
     """The time from which forbidden events count, if the window's samples begin later."""
     source: Track | None = None
     """A track with the same expression and window, whose latest result need not be computed again."""
+    later: list[SampleResult] = field(default_factory=list)
+    """The results after the window closed, which show how an undecided or late recovery went on."""
+    counterexample: SampleResult | None = None
+    """The first safety failure of a condition that can otherwise recover. Nothing excuses it."""
+    refuted_by: set[str] = field(default_factory=set)
+    """The nodes that had such a failure."""
+    steady_failures: float = 0.0
+    """The fraction of the samples before the first fault in which it failed, if that was looked up."""
 
     @property
     def awaits_witness(self) -> bool:
         """Whether the expression requires an event that may still occur."""
         return awaits_witness(self.that)
 
-    @property
+    @cached_property
     def is_irreversible(self) -> bool:
         """Whether the expression stays violated once it is."""
         return is_irreversible(self.that)
@@ -77,29 +83,23 @@ class Track:
         """Whether the expression selects nodes by their facts."""
         return has_where(self.that)
 
-    def needs_sample(self, view: View) -> bool:
-        """Return whether this sample must be evaluated for a condition on the window's whole history.
+    @property
+    def all_results(self) -> list[SampleResult]:
+        """The results in the window and after it."""
+        last_inside = self.sample_results[-1].t if self.sample_results else -inf
+        return self.sample_results + [sample for sample in self.later if sample.t > last_inside]
 
-        Such a condition is decided when the window ends, so most samples can be skipped. There are two
-        exceptions. A ``where`` may select other nodes at each sample. The time of the first violation must
-        also be found, unless the cheap check ``is_clean`` shows that there is none yet.
-        """
+    def needs_sample(self, view: View) -> bool:
+        """Return whether a cumulative condition needs this sample: for ``where``, or to date a failure."""
         return self.has_where or (self.first_violated is None and not is_clean(self.that, view))
 
     def evaluate(self, view: View) -> Finding:
-        """Evaluate the condition on a sample, record the result and return it.
-
-        Most conditions keep the result of every sample. A cumulative condition is about the window's whole
-        history, so it keeps only its last result and the time of its first violation.
-        """
+        """Evaluate the condition on a sample, record the result and return it."""
         source = self.source
-        # ``source`` is another track of this condition. If it has evaluated this sample, reuse its result.
         if source and source.last and source.sample_results[-1].t == view.now.t:
             self.last = source.last
-        elif self.since is None:
-            self.last = evaluate(self.that, view)
-        else:  # forbidden events count from ``since``, before the window's first sample
-            self.last = evaluate(self.that, replace(view, since=self.since))
+        else:
+            self.last = evaluate(self.that, view if self.since is None else replace(view, since=self.since))
         self.error = self.error or self.last.error
         if not self.cumulative:
             rules.append(self.sample_results, view.now.t, self.last)
@@ -115,11 +115,7 @@ class Window:
     """One expectation on one occurrence of a fault, fed with its samples in order."""
 
     def __init__(self, expectation: Expectation, frame: Frame, *, timing_only: bool = False) -> None:
-        """Create the window of an expectation, with the times in ``frame``.
-
-        Each condition of the expectation is a *member*, with its own track of results. A *hold* follows a
-        recovery until the condition has been met for long enough. ``timing_only`` skips per-node results.
-        """
+        """A window that is ``timing_only`` keeps no per-node results, and follows no late recovery."""
         self.expectation = expectation
         self.frame = frame
         self.phase = expectation.phase
@@ -133,10 +129,10 @@ class Window:
         self.stopped_unrecovered: dict[str, float] = {}
         """Node → when another fault stopped it, if it was not seen to comply before or since."""
         self._failing: set[str] = set()
-        """The nodes whose latest known result is a violation, if another fault may stop them."""
         self._never_sampled: list[str] = []
-        """The nodes that had only unknown results when the window closed."""
         self.last_snapshot: Snapshot | None = None
+        self.memory = FactHistory()
+        self.units: Mapping[str, float] = {}
         self.slow_starts: dict[str, float] = {}
         """Node → the longest extended start-up grace that it had used in this window, in seconds."""
         self.progress_limits: tuple[ProgressLimit, ...] = ()
@@ -144,166 +140,144 @@ class Window:
         """The nodes that restarted too shortly before the end of an ``always`` window to show a halt."""
         self.finished = False
         self.end = max((end for _, end in frame.spans), default=frame.opens)
-        """The time of the last sample that counts, unless a hold is extended."""
+        """The time of the last sample that counts, unless a recovery is undecided then."""
+        self.onset = min((frame.opens, *frame.onsets))
         self._edge_tracks = [
             track for track in self.member_tracks if track.cumulative and track.since is not None
         ]
         """The members that also count events just before and after the sampled spans, until that is over."""
         self._timing_only = timing_only
-        self.hold = frame.new_hold()
-        self.late_hold = replace(self.hold, limit=inf)
-        """The recovery without a deadline. It is followed beyond the window if the deadline was missed."""
-        has_several_recoveries = self.phase == "after" and len(self._sampled) > 1
-        self._member_holds = [(track, frame.new_hold()) for track in self._sampled if has_several_recoveries]
-        """A hold for each of several members, so that each is followed for as long as it would be alone."""
+        recovering = self.tracks() if self.phase == "after" else ()
+        self._signals = {track: Signal(frame.sample_s, frame.least_hold_s) for track in recovering}
+        self._evaluations: dict[Track, Evaluation] = {}
 
     def _track(self, expression: That) -> Track:
-        """Create the track that collects the results of one condition in this window.
-
-        A condition may forbid events, such as reorgs. These can count for a longer period than the samples
-        do: for example, from the first instant of a fault, before the window opens. The track then remembers
-        the start of that period.
-        """
-        since: float | None = None
-        event_period = self.frame.claimed
-        if event_period and counts_events(expression):
-            since, _ = event_period
+        period = self.frame.event_period if counts_events(expression) else None
         cumulative = self.phase in ("during", "always") and is_cumulative(expression)
-        return Track(expression, cumulative, since=since)
+        return Track(expression, cumulative, since=period[0] if period else None)
 
     def tracks(self) -> list[Track]:
         """Return the result series of all conditions that must hold, with their conjunction first."""
         return [self.joint_track, *self.member_tracks] if len(self._sampled) > 1 else self.member_tracks
 
+    def due(self, track: Track) -> Spans:
+        """Return the times at which a track's results were due."""
+        followed = [(self.end, sample.t) for sample in track.sample_results[-1:] if self.phase == "after"]
+        return Spans([*self.frame.spans, *followed]) or Spans([(self.frame.opens, self.frame.opens)])
+
+    def so_far(self, track: Track) -> Evaluation:
+        """Return the evaluation of a recovery up to the latest sample, without any doubt."""
+        if track not in self._evaluations:
+            missing = self.expectation.missing
+            self._evaluations[track] = Evaluation(self._signals[track], self.frame, self.due(track), missing)
+        return self._evaluations[track]
+
     def is_over(self, t: float) -> bool:
         """Return whether the window has closed by ``t``. An undecided recovery keeps it open."""
-        return t > self.end + EPSILON and not self._outlasts(self.hold, t)
-
-    def _outlasts(self, hold: Hold, t: float) -> bool:
-        """Return whether a recovery is still undecided at ``t``, so that it is followed beyond the window."""
-        return t <= self.frame.run_end and hold.outlasts(self.frame.closes, t)
+        if t <= self.end + EPSILON:
+            return False
+        may_stay_open = self.phase == "after" and t <= self.frame.run_end
+        return not (may_stay_open and self.so_far(self.joint_track).is_undecided(t))
 
     def closing_time(self, t: float) -> float | None:
-        """Return the time at which to ``finish`` the window, if that is due by ``t``; otherwise None.
+        """Return the time at which to ``finish`` the window, if that is due by ``t``.
 
-        A window is first finished at its end. Forbidden events, such as reorgs, may count for longer than
-        that. If a condition still watches for them, the window is finished a second time when their period
-        ends.
+        If forbidden events count for longer than samples do, it is finished again when their period ends.
         """
         if not self.finished:
             return self.end if self.is_over(t) else None
-        event_period = self.frame.claimed
-        if not (event_period and self._edge_tracks):
-            return None
-        _, events_count_until = event_period
-        return events_count_until if t > events_count_until else None
+        period = self.frame.event_period
+        return period[1] if period and self._edge_tracks and t > period[1] else None
 
     def wants(self, t: float) -> bool:
         """Return whether a sample taken at ``t`` must be fed to this window."""
-        if self._is_at_edge(t):  # just outside the sampled spans, forbidden events still count
+        if self._is_at_edge(t):
             return True
         if t <= self.end + EPSILON:
             return self.frame.covers(t)
-        # The window has ended, but a recovery may still need samples. That of a single condition may be
-        # undecided, or a recovery that missed its deadline is still being timed.
-        any_condition_undecided = any(self._outlasts(recovery, t) for _, recovery in self._member_holds)
-        if any_condition_undecided or self._awaits_late_recovery(t):
-            return True
-        # An undecided recovery of the whole expectation keeps the window itself open.
-        return not (self.finished or self.is_over(t))
+        return not (self.finished or self.is_over(t)) or self._follows(t)
 
     def _is_at_edge(self, t: float) -> bool:
         """Return whether ``t`` lies outside the sampled spans, but still counts for forbidden events."""
-        claimed = self.frame.claimed if self._edge_tracks else None
-        return claimed is not None and claimed[0] <= t <= claimed[1] and not self.frame.covers(t)
+        period = self.frame.event_period if self._edge_tracks else None
+        return period is not None and period[0] <= t <= period[1] and not self.frame.covers(t)
 
-    def _awaits_late_recovery(self, t: float) -> bool:
-        """Return whether the condition is unmet, and is followed further to time a late recovery."""
-        is_missed = self.phase == "after" and not self._timing_only and self.hold.start is None
-        return is_missed and not self.late_hold.complete and t < min(self.frame.disturbed, self.frame.run_end)
+    def _follows(self, t: float) -> bool:
+        """Return whether a closed window needs more samples: for one condition, or a late recovery."""
+        if self.phase != "after" or self._timing_only or t > self.frame.run_end:
+            return False
+        if any(
+            self.so_far(track).is_undecided(t) for track in self._sampled if track is not self.joint_track
+        ):
+            return True
+        joint = self.so_far(self.joint_track)
+        is_missed = joint.recovery.start is None and not joint.late_recovery.has_lasted
+        return t < self.frame.excused_from and (is_missed or joint.awaits_recurrence(joint.recovery))
 
     def feed(self, view: View) -> None:
-        """Evaluate the expectation on a sample, and record the results.
-
-        What is evaluated depends on the sample's time. While the window is open, every condition is. Just
-        before and after it, only the conditions that forbid events are. Once it has closed, samples serve
-        only to follow recoveries that are late or still undecided.
-        """
+        """Evaluate the expectation on a sample, and record the results."""
         t = view.now.t
+        self.memory, self.units = view.memory, view.units
         if self._is_at_edge(t):
-            for track in self._edge_tracks:
-                if track.needs_sample(view):
-                    track.evaluate(view)
-            return
-        # A sample up to the window's end counts even if a later event was journaled first and closed the
-        # window. After the end, an undecided recovery keeps the window open.
-        is_open = t <= self.end + EPSILON or not (self.finished or self.is_over(t))
-        if is_open:
+            self._feed_cumulative(self._edge_tracks, view)
+        # A sample up to the window's end counts even if a later event was journaled first and closed it.
+        elif t <= self.end + EPSILON or not (self.finished or self.is_over(t)):
             self._feed_tracks(view)
-        elif self._awaits_late_recovery(t):
-            _feed_known(self.late_hold, t, evaluate(self.expectation.that, view))
-        # With several conditions, the recovery of each is also followed separately.
-        for track, recovery in self._member_holds:
-            if is_open:
-                finding = track.last  # evaluated by ``_feed_tracks`` above
-            elif self._outlasts(recovery, t):  # still undecided, although the window has closed
-                finding = track.evaluate(view)
-            else:
-                continue
-            if finding:
-                _feed_known(recovery, t, finding)
+        elif self._follows(t):
+            # Forbidden events no longer count.
+            findings = [
+                track.last if track.is_irreversible and track.last else evaluate(track.that, view)
+                for track in self._sampled
+            ]
+            for track, finding in self._feed_signals(t, findings, conjunction(applicable(findings))).items():
+                rules.append(track.later, t, finding)
 
-    def _note_slow_starts(self, view: View) -> None:
-        for node, (began, until) in view.memory.states.slow_starts(view.now.t).items():
-            self.slow_starts[node] = max(self.slow_starts.get(node, 0.0), until - began)
-
-    def _feed_tracks(self, view: View) -> None:
-        """Evaluate the conditions on a sample inside the window, and record their results.
-
-        Each condition records its own result. The results are then combined into one, which is also recorded
-        for each node. In an ``after`` window, the combined result advances two recovery trackers: ``hold``
-        decides whether the deadline is met, and ``late_hold`` times the recovery even if it is not.
-        """
-        t = view.now.t
-        if not view.now.is_blind:  # the sample observed something
-            self.last_snapshot = view.now
-        if not view.has_deadline:  # only then do restarted nodes get a start-up grace
-            self._note_slow_starts(view)
-        # Cumulative conditions cover the window's whole history, so they can skip most samples.
-        for track in self.member_tracks:
+    @staticmethod
+    def _feed_cumulative(tracks: Iterable[Track], view: View) -> None:
+        for track in tracks:
             if track.cumulative and track.needs_sample(view):
                 track.evaluate(view)
+
+    def _feed_signals(self, t: float, findings: list[Finding], joint: Finding) -> dict[Track, Finding]:
+        by_track = dict(zip(self._sampled, findings, strict=True)) | {self.joint_track: joint}
+        for track, signal in self._signals.items():
+            signal.feed(t, by_track[track])
+        self._evaluations.clear()
+        return by_track
+
+    def _feed_tracks(self, view: View) -> None:
+        t = view.now.t
+        if not view.now.is_blind:
+            self.last_snapshot = view.now
+        if not view.has_deadline:
+            for node, (began, until) in view.memory.states.slow_starts(t).items():
+                self.slow_starts[node] = max(self.slow_starts.get(node, 0.0), until - began)
+        self._feed_cumulative(self.member_tracks, view)
         if not self._sampled:
             return
-        # The other conditions (``_sampled``) are evaluated at every sample, and combined into one result.
-        findings = applicable([track.evaluate(view) for track in self._sampled])
-        follows_node_recoveries = self.phase == "after" and not self._timing_only
-        if follows_node_recoveries:
+        findings = [track.evaluate(view) for track in self._sampled]
+        parts = applicable(findings)
+        follows_nodes = self.phase == "after" and not self._timing_only
+        if follows_nodes:
             # An unknown result applies to all running nodes. With a 'where', its nodes are not known either.
             nodes_if_unknown = () if any(track.has_where for track in self._sampled) else view.running()
-            findings = [_per_node(part, view, nodes_if_unknown) for part in findings]
-        finding = conjunction(findings)
+            parts = [_per_node(part, view, nodes_if_unknown) for part in parts]
+        finding = conjunction(parts)
         if len(self._sampled) > 1:
             rules.append(self.joint_track.sample_results, t, finding)
-        if self.phase == "after":
-            _feed_known(self.hold, t, finding)
-            _feed_known(self.late_hold, t, finding)
-        if follows_node_recoveries:
-            if self.frame.others.overlap:  # another fault may stop a failing node
-                self._follow_failing_nodes(view, finding)
-            # At the first sample after the deadline, keep the failures of the sample before it.
-            if self.failing_at_deadline is None and t > self.frame.limit + EPSILON:
-                self.failing_at_deadline = self._latest_failures()
+        self._feed_signals(t, findings, finding)
+        if follows_nodes and self.frame.others.overlap:
+            self._follow_failing_nodes(view, finding)
+        if follows_nodes and self.failing_at_deadline is None and t > self.frame.deadline + EPSILON:
+            self.failing_at_deadline = {
+                node: results.reason
+                for node, results in self.nodes.items()
+                if results.answer is Answer.VIOLATED
+            }
         self._record_nodes(t, finding)
 
-    def _latest_failures(self) -> dict[str, str]:
-        """Return the reason for each node whose latest recorded result is a violation."""
-        return {
-            node: results.reason for node, results in self.nodes.items() if results.answer is Answer.VIOLATED
-        }
-
     def _follow_failing_nodes(self, view: View, finding: Finding) -> None:
-        """Track the nodes that fail the condition, and note when another fault stops one of them."""
+        """Note when another fault stops a node that fails the condition."""
         for node, (answer, _) in finding.nodes.items():
             if answer is Answer.HELD:
                 self._failing.discard(node)
@@ -315,67 +289,46 @@ class Window:
                 self.stopped_unrecovered.setdefault(node, view.now.t)
 
     def finish(self, view: View) -> None:
-        """Close the window, and give its conditions their final results.
-
-        Some conditions forbid events, such as reorgs, for longer than the window lasts. The first call leaves
-        these (``_edge_tracks``) open. A second call closes them when their longer period ends.
-        """
-        closing_view = replace(view, window_has_closed=not self.frame.cut_short)
-        if self.finished:  # the second call
+        """Give the conditions their final results. The ``_edge_tracks`` get theirs at a second call."""
+        self.memory, self.units = view.memory, view.units
+        view = replace(view, window_has_closed=not self.frame.cut_short)
+        if self.finished:
             tracks, self._edge_tracks = self._edge_tracks, []
         else:
-            # Cumulative conditions are decided now, except those with a longer period (``since``).
             tracks = [track for track in self.member_tracks if track.cumulative and track.since is None]
-            self._record_evidence_limits(closing_view)
-            self._finish_sampled(closing_view)
+            self._record_evidence_limits(view)
+            self._finish_sampled(view)
             self._never_sampled = self.unchecked_nodes()
         self.finished = True
         for track in tracks:
-            # A window in which nothing was observed gets no final result, unless a violation was already
-            # seen.
             if self.last_snapshot is not None or track.first_violated is not None:
-                self._record_nodes(view.now.t, track.evaluate(closing_view))
+                self._record_nodes(view.now.t, track.evaluate(view))
 
     def _record_evidence_limits(self, view: View) -> None:
-        """Record what this closing window could not check, so that the verdict can mention it.
-
-        There are three such limits. A ``progress`` check overlooks halts up to a certain length. A node that
-        another fault stopped had no chance to meet the condition. A node that restarted shortly before the
-        window's end may have halted unnoticed.
-        """
+        """Record the halts that would pass, and the nodes that a stop or restart left unchecked."""
+        that, frame = self.expectation.that, self.frame
         if not self._timing_only:
-            self.progress_limits = progress_limits(self.expectation.that, view, self.frame.tolerate_s)
-            self._record_stopped_nodes(view)
+            self.progress_limits = progress_limits(that, view, frame.tolerate_s)
+            for node in frame.others.stopped and frame.others.stopped & required_nodes(that, view):
+                if node not in self.nodes or Answer.HELD not in self.nodes[node].first:
+                    self.stopped_unrecovered.setdefault(node, -inf)
         if self.phase == "always" and view.memory.down:
-            # For each restarted node that has made no progress yet: when that would become a violation.
-            due_by_node = progress_due(self.expectation.that, view, self.frame.tolerate_s)
+            due_by_node = progress_due(that, view, frame.tolerate_s)
             self.restarted_late = [node for node, due_at in due_by_node.items() if due_at > view.now.t]
 
     def _finish_sampled(self, view: View) -> None:
-        """Finalize the conditions that are evaluated at every sample, as the window closes.
-
-        The last sample is not always the final result. A forbidden event may have followed it, or the window
-        may not have been open long enough to decide.
-        """
         for track in self._sampled:
-            if self.phase == "after" and track.is_irreversible:  # one forbidden event violates it for good
+            if self.phase == "after" and track.is_irreversible:
                 self._record_last_events(track, view)
             else:
                 self._revise_last_result(track, view)
-        # If the last combined result of the conditions was too early to decide, combine them again.
         joint_results = self.joint_track.sample_results
         if len(self._sampled) > 1 and joint_results and joint_results[-1].finding.early:
-            last_findings = [track.sample_results[-1].finding for track in self._sampled]
-            finding = conjunction(applicable(last_findings))
+            finding = conjunction(applicable([track.sample_results[-1].finding for track in self._sampled]))
             joint_results[-1] = SampleResult(joint_results[-1].t, finding)
 
     def _revise_last_result(self, track: Track, view: View) -> None:
-        """Evaluate a condition once more as the window closes, if its last result was provisional.
-
-        Two results are provisional: one that came too early in the window to decide, and a pass in a
-        ``during`` window. If the new result is known, it replaces the old result of the same sample. If it is
-        still too early to decide, the window was too short, and a pass is withdrawn.
-        """
+        """Evaluate again a provisional last result: one that came too early, or a pass in ``during``."""
         if not track.last:
             return
         had_held = track.last.answer is Answer.HELD
@@ -388,36 +341,17 @@ class Window:
                 track.withdrawn = finding
 
     def _record_last_events(self, track: Track, view: View) -> None:
-        """Look for a forbidden event between the last sample and the window's close, and record a violation.
-
-        No sample covers that time, so the condition is evaluated once more. That is unnecessary if it is
-        already violated.
-        """
+        """Look for a forbidden event between the last sample and the window's close."""
         if track.last is not None and track.last.answer is Answer.VIOLATED:
             return
         until = min(view.until, self.frame.closes)
-        whole_window = replace(view, since=track.since or view.since, until=until)
-        finding = evaluate(track.that, whole_window)
-        # A failure that is only due to a node not responding is not an event.
+        finding = evaluate(track.that, replace(view, since=track.since or view.since, until=until))
         if finding.answer is Answer.VIOLATED and finding.silent_since is None:
             track.last = finding
-            # Sample results are ordered by time, so this one must not precede the last sample.
             rules.append(track.sample_results, max(until, view.now.t), finding)
             self._record_nodes(until, finding)
 
-    def _record_stopped_nodes(self, view: View) -> None:
-        """Record the nodes that another fault stopped, and that never met the condition in this window."""
-        stopped = self.frame.others.stopped
-        if not stopped:
-            return
-        for node in stopped & required_nodes(self.expectation.that, view):
-            answers_seen = self.nodes[node].first if node in self.nodes else {}
-            if Answer.HELD not in answers_seen:
-                # Without a known stop time, assume that the stop preceded any recovery.
-                self.stopped_unrecovered.setdefault(node, -inf)
-
     def _record_nodes(self, t: float, finding: Finding) -> None:
-        """Add each node's result in a finding to its record, unless the window only times a stage."""
         if self._timing_only:
             return
         for node, (answer, reason) in finding.nodes.items():
@@ -427,13 +361,8 @@ class Window:
             results.feed(t, answer, reason, finding.measured_from, is_average=finding.is_average)
 
     def unchecked_nodes(self) -> list[str]:
-        """Return the nodes whose result was unknown at every sample of this window.
-
-        The final evaluation, when the window closes, may give such a node a known result. The node still
-        counts as unchecked: ``_never_sampled`` has the list from just before that evaluation.
-        """
-        answers_by_node = {node: results.first.keys() for node, results in self.nodes.items()}
-        unchecked = [node for node, answers in answers_by_node.items() if answers == {Answer.UNKNOWN}]
+        """Return the nodes whose result was unknown at every sample, whatever the closing evaluation gave."""
+        unchecked = [node for node, results in self.nodes.items() if results.first.keys() == {Answer.UNKNOWN}]
         return list(dict.fromkeys([*self._never_sampled, *unchecked]))
 
     def incomplete(self) -> Resolution:
@@ -446,35 +375,12 @@ class Window:
         if not exceeds_resolution(self.end - last_sample_at, self.frame.sample_s):
             return None
         remedy = "check the runner's load and its connection to the agents, then repeat the run"
-        since_steady_state_s = last_sample_at - self.frame.zero
-        return unknown(f"nothing was observed from {since_steady_state_s:.1f} s on", remedy)
-
-
-def _feed_known(hold: Hold, t: float, finding: Finding) -> None:
-    """Feed a result to a recovery tracker, unless the result is an observation gap.
-
-    Gaps are judged later, because only the whole window shows whether one is brief enough to ignore.
-    """
-    if finding.answer is not Answer.UNKNOWN or finding.neutral:
-        hold.feed(t, finding)
+        return unknown(f"nothing was observed from {last_sample_at - self.frame.zero:.1f} s on", remedy)
 
 
 def _per_node(finding: Finding, view: View, nodes_if_unknown: tuple[str, ...]) -> Finding:
-    """Copy the overall result of a collective condition to each node, so that its recovery can be timed.
-
-    For example, "exactly one leader" holds or fails for all its targets together, so each target gets that
-    same result. If the finding names no nodes, all running nodes get the result. An unknown result goes to
-    ``nodes_if_unknown`` instead.
-    """
-    is_about_whole_run = finding.overall
-    has_no_running_target = finding.neutral and not finding.early
-    if finding.per_node or is_about_whole_run or has_no_running_target:
+    """Give each node the result of a collective condition, such as "one leader", to time its recovery."""
+    if finding.per_node or finding.overall or (finding.neutral and not finding.early):
         return finding
-    nodes: Iterable[str]
-    if finding.nodes:
-        nodes = finding.nodes
-    elif finding.answer is Answer.UNKNOWN:
-        nodes = nodes_if_unknown
-    else:
-        nodes = view.running()
+    nodes = finding.nodes or (nodes_if_unknown if finding.answer is Answer.UNKNOWN else view.running())
     return finding._replace(nodes=dict.fromkeys(nodes, (finding.answer, finding.reason)))

@@ -50,7 +50,7 @@ def frames_of(
     for frame in build_frames(expectation, index, proofs, units, rolling):
         # The run's observation ended (``index.closed``) more than one sample before the window's end.
         is_cut_short = index.closed < frame.closes - sample_s and expectation.phase in ("during", "after")
-        yield replace(
+        frame = replace(
             frame,
             tolerate_s=expectation.tolerate.seconds(units) if expectation.tolerate else 0.0,
             zero=index.start,
@@ -60,6 +60,7 @@ def frames_of(
             stall_s=float(index.learnt.get("hold_s") or HOLD_S),
             cut_short=(abnormal_end(index) or "the run ended") if is_cut_short else "",
         )
+        yield frame.among(frame.others)
 
 
 def _frames(
@@ -176,9 +177,7 @@ def _check_recovery_frame(
     _, watched_until = frame.spans[0]
     spans = ((opens, watched_until),)
     others = other_faults(index.occurrences.values(), ended_faults, opens, expectation.despite)
-    frame = frame.among(others)  # attach the other faults, which may excuse a relapse
-    # Move the start and the deadline (``limit``) back to where they belong.
-    return replace(frame, opens=opens, limit=opens + within_s, spans=spans, origin=origin)
+    return replace(frame, opens=opens, deadline=opens + within_s, spans=spans, origin=origin, others=others)
 
 
 def _counts_from_call(origin: str | None, within_s: float) -> bool:
@@ -206,7 +205,7 @@ def _recovery_frame(
     return Frame(
         fault_name,
         opens=opens,
-        limit=times.limit,
+        deadline=times.limit,
         closes=times.closes,
         hold_s=times.hold_s,
         fault_began_at=fault_began_at,
@@ -230,13 +229,13 @@ def _clipped(frame: Frame, opens: float, closes: float) -> Frame:
     _, end = spans[-1]
     # Forbidden events, such as crashes, count from the fault's injection, which precedes the first span.
     # Keep that early start only if the restricted window includes the time at which the fault took effect.
-    full_event_period = frame.claimed
+    full_event_period = frame.event_period
     event_period: Span | None = None
     if full_event_period is not None and opens <= frame.onsets[0]:
         events_from, _ = full_event_period
         event_period = events_from, end
     return replace(
-        frame, opens=start, limit=start, closes=closes, spans=spans, origin=CALL, claimed=event_period
+        frame, opens=start, deadline=start, closes=closes, spans=spans, origin=CALL, event_period=event_period
     )
 
 
@@ -280,7 +279,7 @@ def _before(expectation: Expectation, index: JournalIndex, units: Mapping[str, f
     return Frame(
         "faults",
         opens=opens,
-        limit=opens,
+        deadline=opens,
         closes=closes,
         hold_s=closes - opens,
         fault_began_at=opens,
@@ -296,7 +295,7 @@ def _always(index: JournalIndex) -> Frame:
     return Frame(
         "",
         opens=opens,
-        limit=opens,
+        deadline=opens,
         closes=closes,
         hold_s=0.0,
         fault_began_at=opens,
@@ -384,10 +383,9 @@ def _after(
     frame = _recovery_frame(expectation, index, fault_name, fault_began_at, opens=last_end, units=units)
     own_faults = {proof.occurrence.name for proof in temporary}
     others = other_faults(index.occurrences.values(), own_faults, frame.opens, expectation.despite)
-    frame = frame.among(others)  # attach the other faults, which may excuse a relapse
     # Forbidden events, such as crashes, count from the heal on, even before the window opens.
     event_period = _healed_at(index, temporary, frame.opens), frame.closes
-    return replace(frame, claimed=event_period)
+    return replace(frame, event_period=event_period, others=others)
 
 
 def _healed_at(index: JournalIndex, proofs: Sequence[Proof], opens: float) -> float:
@@ -444,13 +442,13 @@ def _during(
     return Frame(
         occurrence.name,
         opens=opens,
-        limit=opens,
+        deadline=opens,
         closes=closes,
         hold_s=0.0,
         fault_began_at=occurrence.start,
         spans=tuple(spans),
         onsets=tuple(onsets),
-        claimed=(events_from, events_until),
+        event_period=(events_from, events_until),
         caveats=caveats,
     )
 

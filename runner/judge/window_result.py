@@ -4,32 +4,27 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from runner.judge import doubts, host_stalls
 from runner.judge.causes import causes_of
-from runner.judge.deadline import resolve_deadline
-from runner.judge.invariant import resolve_invariant
+from runner.judge.invariant_result import resolve_invariant
+from runner.judge.recovery_result import resolve_recovery
 from runner.judge.sample_results import Resolution, samples, unknown
 from runner.judge.window import Window
 from runner.predicates.logic import SEVERITY
 from runner.predicates.predicate import Answer
 from runner.predicates.share import names
 from runner.predicates.soundness import FIX_CUSTOM_CODE
+from runner.predicates.visibility import RESOLUTION_S
 
 
 def resolve(window: Window) -> Resolution:
-    """Compute the result of an expectation's window that has received all its samples.
-
-    An expectation has one or more conditions. A track is a series of results, one per sample. Each condition
-    has a member track, and several conditions also have a joint track for "all of them at once". Judge each
-    track, take the worst result, and add the reasons and the evidence.
-    """
+    """Return the result of a finished window: the worst among its conditions and their conjunction."""
     frame = window.frame
     if frame.why_unknown:
         return unknown(frame.why_unknown, frame.remedy)
-    # A recovery must happen by a deadline. In any other window, the conditions must be true throughout.
     is_recovery = window.phase == "after"
-    resolve_track = resolve_deadline if is_recovery else resolve_invariant
+    resolve_track = resolve_recovery if is_recovery else resolve_invariant
     results = [resolve_track(window, track) for track in window.tracks()]
-    # Skip the joint track's result, which comes first if it is included.
     member_results = results[-len(window.member_tracks) :]
     errors = [unknown(track.error, FIX_CUSTOM_CODE) for track in window.member_tracks if track.error]
     resolution = worst([*errors, *results])
@@ -40,7 +35,34 @@ def resolve(window: Window) -> Resolution:
         resolution = _with_all_reasons(resolution, member_results)
     caveat_sources = results if is_recovery else member_results
     caveats = [text for part in caveat_sources for text in part.caveats]
-    return _with_evidence(window, resolution, member_results, caveats)
+    return _with_excuses(window, _with_evidence(window, resolution, member_results, caveats))
+
+
+def _with_excuses(window: Window, result: Resolution) -> Resolution:
+    """Apply the excuses that concern the whole expectation, and name stalls that probably caused a gap."""
+    frame = window.frame
+    if result.answer is Answer.HELD:
+        is_doubted = any(doubts.explains_idleness(window, track) for track in window.member_tracks)
+        return doubts.excused(result, window, window.onset, window.end) if is_doubted else result
+    if result.answer is Answer.VIOLATED:
+        failed_by = window.end if result.failed_at is None else result.failed_at
+        for row in frame.excuses:
+            if row.scope == "everything" and row.start <= failed_by:
+                reason = f"{result.reason}; not counted as a violation, because {row.cause}"
+                return result._replace(answer=Answer.UNKNOWN, reason=reason, remedy=row.remedy, causes=())
+        return result
+    stalls = [
+        stall for stall in frame.stalls.between(window.onset, window.end) if stall.cause != "unobserved"
+    ]
+    if (
+        result.remedy == host_stalls.REMEDY
+        or sum(one.lost_s for one in stalls if one.is_severe) < RESOLUTION_S
+    ):
+        return result
+    return result._replace(
+        reason=f"{result.reason} ({frame.stalls.describe(window.onset, window.end, frame.zero)})",
+        remedy="; otherwise ".join(filter(None, (host_stalls.REMEDY, result.remedy))),
+    )
 
 
 def _with_all_reasons(resolution: Resolution, member_results: Sequence[Resolution]) -> Resolution:
@@ -57,13 +79,9 @@ def _with_evidence(
     member_results: Sequence[Resolution],
     condition_caveats: Sequence[str],
 ) -> Resolution:
-    """Complete a window's result with its coverage, its caveats and the causes of a violation.
+    """Add the coverage, the caveats and the causes of a violation.
 
-    ``member_results`` are the results of the window's individual conditions.
-
-    A window may have held although some nodes were never checked. That normally adds a caveat. The result
-    becomes unknown instead if the window began with a gap in the observations, and the expectation does not
-    allow gaps.
+    A node that never had a result is a caveat, unless the window began with a gap that nothing allows.
     """
     sample_results = window.joint_track.sample_results
     sample_coverage = [samples(sample_results)] if sample_results else []
@@ -111,11 +129,6 @@ def _still_starting(window: Window) -> list[str]:
 
 
 def _starts_with_gap(window: Window) -> bool:
-    """Return whether the first sample of any of the window's conditions is a gap in the observations.
-
-    An unobserved node does not always cause a gap: a condition that needs only a ``share`` of the nodes can
-    be met without it.
-    """
     return any(sample.is_gap for track in window.tracks() for sample in track.sample_results[:1])
 
 

@@ -97,12 +97,11 @@ class Snapshot:
     Their reachability at this instant is arbitrary.
     """
     lost: str = ""
-    """An earlier host loss or failed command, which may affect the network; empty if none."""
+    """An earlier host loss, for custom predicates; the judge has its own table of excuses."""
     reported: Mapping[str, ReportedGraph] = field(default_factory=dict)
     """The graphs from the nodes' own peer lists, by name."""
     udp: Mapping[str, Any] | None = None
     """The journal's ``UdpStatus``, if UDP traffic is part of ``overlay`` and ``sockets``."""
-    lost_remedy: str = "restore the host and repeat the run"
 
     @cached_property
     def has_stopped_nodes(self) -> bool:

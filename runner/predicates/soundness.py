@@ -36,8 +36,7 @@ def decide(evidence: Evidence, view: View, needs: Needs) -> Finding:
     """Turn a predicate's evidence into its result: held, violated or unknown.
 
     A counterexample is enough for a violation. To hold, the predicate also needs enough observations, which
-    ``needs`` describes. After a lost host or a failed command (``view.now.lost``), a result that the loss
-    could explain becomes unknown.
+    ``needs`` describes.
     """
     finding = Finding(Answer.HELD, evidence.summary)
     if evidence.nodes is not None:
@@ -57,7 +56,7 @@ def decide(evidence: Evidence, view: View, needs: Needs) -> Finding:
         elif gap := coverage_gap(evidence):
             finding = Finding(Answer.UNKNOWN, gap.text, remedy=gap.remedy)
     # Copy the details that are reported whatever the result is.
-    finding = finding._replace(
+    return finding._replace(
         distance=evidence.distance,
         unit=evidence.unit,
         overall=evidence.overall,
@@ -72,7 +71,6 @@ def decide(evidence: Evidence, view: View, needs: Needs) -> Finding:
         outages=evidence.outages,
         allowed_s=evidence.allowed_s,
     )
-    return _allowing_for_lost_host(finding, view, needs) if view.now.lost else finding
 
 
 def coverage_gap(evidence: Evidence) -> Gap | None:
@@ -325,22 +323,3 @@ def _slow_polls(view: View, facts: Sequence[str]) -> tuple[str, ...]:
         if exceeds_resolution(interval_s, view.sample_s):
             caveats.append(f"{fact} was polled every {interval_s:.0f} s, so shorter defects can be missed")
     return tuple(caveats)
-
-
-def _allowing_for_lost_host(finding: Finding, view: View, needs: Needs) -> Finding:
-    """Turn a result into unknown if a lost host or a failed command could be its real cause.
-
-    For example, the nodes on a lost host produce no blocks, so "the chain advances" fails even on a correct
-    network. ``needs.when_idle`` says which result nodes produce by doing nothing, and that result is not
-    trusted. Neither is a result that depends on nodes that stopped responding.
-    """
-    idle_answer = {"fails": Answer.VIOLATED, "holds": Answer.HELD}.get(needs.when_idle)
-    depends_on_silent_nodes = finding.silent_since is not None
-    if finding.answer is not idle_answer and not depends_on_silent_nodes:
-        return finding
-    return finding._replace(
-        answer=Answer.UNKNOWN,
-        reason=f"{finding.reason}, but {view.now.lost}",
-        remedy=view.now.lost_remedy,
-        silent_since=None,
-    )

@@ -9,11 +9,12 @@ from pathlib import Path
 
 import pytest
 
-from runner.judge import hold, sample_results, window_result
+from runner.judge import signals, window_result, window_rules
 from runner.predicates import observations, soundness, workload_coverage
 from runner.predicates.bounds import GRAPH_FACTS
 from runner.predicates.node_bounds import COMPUTED_FACTS
 from runner.predicates.predicate import catalogue
+from runner.predicates.spans import ALWAYS, Spans
 from tests.truth.__main__ import main
 from tests.truth.expectations import GENERATORS, Check, Expectation
 from tests.truth.properties import ERROR, FALSE_HELD, broken_properties, generate, observe_and_judge
@@ -41,9 +42,9 @@ def nothing(*args):
 DISABLED_RULES = {
     "positive evidence": (soundness, "coverage_gap", nothing, {"nothing_lost", "finds nothing"}),
     "enough coverage: samples": (
-        sample_results,
-        "without_excused_gaps",
-        lambda results, *_: [mark for mark in results if not mark.is_gap],
+        signals.Signal,
+        "gaps",
+        lambda *_: Spans(),
         {"synced", "unsynced", "always", "hidden"},
     ),
     "enough coverage: history": (
@@ -68,7 +69,7 @@ DISABLED_RULES = {
         unchanged,
         {"nothing_lost", "loss", "hidden"},
     ),
-    "recovery lasts: relapse": (hold, "exceeds_resolution", nothing, {"facts", "after", "relapse"}),
+    "recovery lasts: relapse": (window_rules, "exceeds_resolution", nothing, {"facts", "after", "relapse"}),
     "decisive": (soundness, "coverage_gap", lambda evidence: soundness.NOTHING_EXAMINED, {"facts"}),
 }
 """Rule → its module and function, a replacement that disables it, and the features of runs that need it."""
@@ -186,7 +187,7 @@ def test_reference_model_catches_a_judge_that_accepts_a_recovery_without_progres
         return [name for name, _ in broken_properties([run])]
 
     assert not broken()
-    monkeypatch.setattr(hold, "is_confirmed", lambda *_: True)
+    monkeypatch.setattr(signals.Signal, "proofs", ALWAYS)
     assert broken() == [FALSE_HELD]
 
 

@@ -156,7 +156,7 @@ def _pop_recovered(waiting: dict[float, list[LiveRecovery]], timeline_start: flo
     recoveries = []
     for faults_end in recovered_rounds:
         # An expectation recovered when it began to hold, or else when its window opened.
-        recovery_times = [window.hold.start or window.opens for window in waiting.pop(faults_end)]
+        recovery_times = [window.state.start or window.opens for window in waiting.pop(faults_end)]
         recovered_at = max(recovery_times) - timeline_start
         recoveries.append((faults_end, max(faults_end, recovered_at)))
     return recoveries

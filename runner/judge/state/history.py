@@ -12,7 +12,6 @@ from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from math import inf
 
-from runner.judge.state import failed_commands
 from runner.judge.state.desired_state import model_of
 from runner.judge.state.graph_baselines import GraphBaselines
 from runner.judge.state.healthy_quorum import HealthyQuorums
@@ -310,7 +309,8 @@ class History(Timeline):
         An example is a node whose host is unreachable. The peer graphs are incomplete without such a node, so
         the returned snapshot then has none.
         """
-        snapshot = self._with_infrastructure_failure(snapshot)
+        if host_loss := self._index.outages.excuses(snapshot.t):
+            snapshot = replace(snapshot, lost=host_loss.text(self.zero or 0.0))
         hidden = self._unobservable_nodes(snapshot)
         self._record_hidden(snapshot, hidden)
         if not hidden:
@@ -320,20 +320,6 @@ class History(Timeline):
             # ``answers`` is None if it is unknown whether the node responds.
             nodes[name] = nodes[name]._replace(answers=None, why=reason)
         return replace(snapshot, nodes=nodes, overlay=None, sockets=None, reach=None)
-
-    def _with_infrastructure_failure(self, snapshot: Snapshot) -> Snapshot:
-        """Return the snapshot with any lost host, or failed stop or start command, described in ``lost``.
-
-        Either may explain a liveness failure.
-        """
-        host_loss = self._index.outages.excuses(snapshot.t)
-        if host_loss is not None:
-            steady_at = self.zero or 0.0
-            return replace(snapshot, lost=host_loss.text(steady_at))
-        for failed_command in self._index.commands:
-            if failed_command.since <= snapshot.t <= failed_command.until:
-                return replace(snapshot, lost=failed_command.text, lost_remedy=failed_commands.REMEDY)
-        return snapshot
 
     def _unobservable_nodes(self, snapshot: Snapshot) -> dict[str, str]:
         """Return the nodes that the runner cannot observe at the snapshot's time, each with the reason.

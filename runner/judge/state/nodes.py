@@ -148,8 +148,8 @@ class NodeTracker:
         self._former_heights: dict[str, float] = {}
         """Node → its height before a stop, until it has reached that again."""
         self._failure_reasons: dict[str, str] = {}
-        self._unready: dict[str, str] = {}
-        """Node → why its readiness check has not passed since its start."""
+        self._unready: dict[str, tuple[float, str]] = {}
+        """Node → since when its readiness check has not passed, and why."""
         self._with_ready_check: frozenset[str] = frozenset()
         self._responsive: dict[str, bool | None] = {}
         """The last reported responsiveness of each node. Samples contain only changes."""
@@ -171,13 +171,16 @@ class NodeTracker:
         if event.get("up"):
             self._unready.pop(event["node"], None)
         else:
-            self._unready[event["node"]] = str(event.get("why") or "")
+            self._unready[event["node"]] = float(event["t"]), str(event.get("why") or "")
 
     def down(self, event: DownEvent | ExitedEvent) -> None:
         """Record that a node's process ended."""
         self._states.record(event)
         if event["node"] in self._with_ready_check:
-            self._unready[event["node"]] = "its readiness check has not passed since it exited"
+            self._unready[event["node"]] = (
+                float(event["t"]),
+                "its readiness check has not passed since it exited",
+            )
 
     exited = down
 
@@ -299,7 +302,10 @@ class NodeTracker:
         for name in (unsettled | self._unsettled) & views.keys():
             view = views[name]
             status, grace = self._states.observe(name, t, horizon, responds=bool(view.answers))
-            views[name] = view._replace(status=status, unready=self._unready.get(name), grace=grace)
+            unready_since, unready = self._unready.get(name, (inf, None))
+            if any(unready_since < start.ready <= t for start in self._states.starts(name)):
+                unready = None  # the check has passed, but its event comes later in the journal
+            views[name] = view._replace(status=status, unready=unready, grace=grace)
             if downtimes := self._states.downtime(name).clip(self._first_sample).overlapping(-inf, t):
                 is_down = status != "running"
                 self._memory.down[name] = [

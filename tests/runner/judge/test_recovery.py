@@ -39,7 +39,7 @@ def background(events, name="wan", start=6.0, end=45.0, spans=None):
 
 def verified(monkeypatch):
     """Accept the harmless background fault without evidence."""
-    monkeypatch.setattr("runner.judge.judge._only_with_evidence", lambda found, *_: found)
+    monkeypatch.setattr("runner.judge.run_excuses.RunExcuses._unverified_faults", lambda *_: ())
 
 
 def test_recovery_is_violated_if_a_relapse_ends_after_the_deadline():

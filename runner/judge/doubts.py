@@ -1,0 +1,208 @@
+"""Applies the table of excuses to one condition: which of its failures prove nothing."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from itertools import dropwhile, pairwise
+from math import inf
+
+from runner.judge.evaluator import Evaluation
+from runner.judge.excuses import times_of
+from runner.judge.expressions import awaits_witness, conjuncts, is_cumulative, predicates
+from runner.judge.host_stalls import REMEDY
+from runner.judge.sample_results import EPSILON, Resolution, SampleResult, runs, unknown
+from runner.judge.signals import Seen, Signal
+from runner.judge.window import Track, Window
+from runner.predicates.block_interval import INTERVALS
+from runner.predicates.finding import Answer, Finding
+from runner.predicates.predicate import Predicate
+from runner.predicates.progress import MIN_STALL_S
+from runner.predicates.spans import ALWAYS, NEVER, Spans
+from runner.predicates.visibility import RESOLUTION_S
+from runner.scenario.model import Named, Not, That
+
+WITNESS_SHARE = 0.25
+"""The fraction of a window that must be in doubt to explain a missing log line."""
+
+
+def evaluation_of(window: Window, track: Track) -> Evaluation:
+    """Return the evaluation of a sampled condition, with the doubts that apply to it."""
+    frame, is_recovery = window.frame, window.phase == "after"
+    signal = Signal(frame.sample_s, frame.least_hold_s if is_recovery else None).extend(track.all_results)
+    # Outside a recovery, silence is a gap unless the condition is about responding.
+    counts_silence = is_recovery or all(_needs_response(leaf) for leaf in conjuncts(track.that))
+    doubt, noise = _doubt_of(window, track), _noise(track)
+    missing = window.expectation.missing
+    return Evaluation(
+        signal, frame, window.due(track), missing, doubt, noise, _notice_s(window, track), counts_silence
+    )
+
+
+def _noise(track: Track) -> Spans:
+    """Return the brief failures that polling a healthy network produces."""
+    samples = track.all_results
+    if track.steady_failures and failing_fraction(samples) <= 2 * track.steady_failures:
+        return ALWAYS
+    # Nodes are not polled at the same instant, so one of them can seem to be one block further behind.
+    return Spans(
+        (one.t, one.t)
+        for one, *more in runs(samples, lambda sample: sample.answer is Answer.VIOLATED)
+        if not more and one.finding.unit in ("heights", "lag") and one.finding.distance == 1
+    )
+
+
+def failing_fraction(samples: Sequence[SampleResult]) -> float:
+    """Return the fraction of the samples, from the first pass on, that failed or lacked a node's response."""
+    since_met = [
+        Seen.of(one.finding) for one in dropwhile(lambda one: one.answer is not Answer.HELD, samples)
+    ]
+    return sum(seen in (Seen.FAILED, Seen.SILENT) for seen in since_met) / max(1, len(since_met))
+
+
+def _doubt_of(window: Window, track: Track) -> Spans:
+    """Return the times at which a failure of a sampled condition proves nothing."""
+    doubt, delays = _doubt(window), times_of(window.frame.excuses, "delay", "liveness")
+    if not doubt and not delays:
+        return NEVER
+    if track is window.joint_track and track not in window.member_tracks:
+        # A list fails for certain wherever one of its conditions does.
+        members = [member for member in window.member_tracks if not member.cumulative]
+        doubts = [_doubt_of(window, member) for member in members]
+        certain = [_failed(member.all_results) - own for member, own in zip(members, doubts, strict=True)]
+        return Spans(span for own in doubts for span in own) - Spans(span for one in certain for span in one)
+    if window.phase != "after" and _expects_idleness(track.that):
+        return ALWAYS if _rose_only_in(delays, track.sample_results) else NEVER
+    lookbacks = (
+        RESOLUTION_S if check.uses_workload else check.lookback_s(window.memory, window.units)
+        for check in predicates(track.that)
+    )
+    return (doubt.grow(0.0, max(lookbacks, default=0.0)) | delays) - _counterexamples(window, track)
+
+
+def _doubt(window: Window) -> Spans:
+    return times_of(window.frame.excuses, "doubt", "liveness")
+
+
+def _failed(samples: Sequence[SampleResult]) -> Spans:
+    return Spans((run[0].t, run[-1].t) for run in runs(samples, lambda one: one.answer is Answer.VIOLATED))
+
+
+def _counterexamples(window: Window, track: Track) -> Spans:
+    """Return the times of the failures that no delay can cause, such as a fork of finalized blocks."""
+    is_safe = _is_safety(track.that)
+    on_finality = any(getattr(one, "fact", "") == "finalized" for one in predicates(track.that))
+
+    def is_counterexample(sample: SampleResult) -> bool:
+        finding = sample.finding
+        forks = on_finality and any(cause.kind == "fork" for cause in finding.causes)
+        return finding.answer is Answer.VIOLATED and (forks or (is_safe and finding.silent_since is None))
+
+    spans = [(run[0].t, run[-1].t) for run in runs(track.all_results, is_counterexample)]
+    if _needs_response(track.that):  # a node that has crashed does not respond
+        for crash in (crash for crash in window.memory.processes.crashes if crash.node in window.nodes):
+            restarts = window.memory.restarts.get(crash.node, ())
+            spans.append((crash.t, min((t for t in restarts if t > crash.t), default=inf)))
+    return Spans(spans).grow(EPSILON, EPSILON)
+
+
+def _rose_only_in(delays: Spans, samples: Sequence[SampleResult]) -> bool:
+    """Return whether a fact that should stand still rose only while the nodes were making up for a stall."""
+    failures = [sample for sample in samples if sample.answer is Answer.VIOLATED]
+    # Samples keep failing after the last rise, but no longer miss the bound by more than before.
+    rises = failures[:1] + [
+        later
+        for earlier, later in pairwise(failures)
+        if later.finding.distance is None or later.finding.distance > (earlier.finding.distance or 0.0)
+    ]
+    return all(sample.t in delays for sample in rises)
+
+
+def _notice_s(window: Window, track: Track) -> float:
+    """Return for how long the nodes have been halted when a condition on progress first fails."""
+    intervals = [
+        check.rise_interval_s(window.memory, window.units)
+        for check in predicates(track.that)
+        if check.required_rise()
+    ]
+    return (2 if window.phase == "during" else 1) * INTERVALS * max(intervals, default=0.0)
+
+
+def explains_history(window: Window, track: Track, finding: Finding) -> bool:
+    """Return whether the excuses explain the failure of a condition on the window's whole history."""
+    frame, check = window.frame, _predicate(track.that)
+    doubt = _doubt(window) | times_of(frame.excuses, "delay", "liveness")
+    if not (doubt or frame.stalls) or _is_safety(track.that):
+        return False
+    if check and check.forbids_changes:
+        (fact,) = check.needs().facts
+        changes = [
+            t
+            for node in window.nodes
+            for (_, old), (t, new) in pairwise(window.memory.values(fact, node, frame.opens))
+            if old != new and t <= window.end
+        ]
+        seen_in = doubt.grow(0.0, window.memory.visibility.poll_interval_s(fact))
+        return bool(changes) and all(t in seen_in for t in changes)
+    if finding.outages:
+        return all(_free_s(window, *outage) <= finding.allowed_s for outage in finding.outages)
+    free = _free_s(window, window.onset, window.end) / max(window.end - window.onset, EPSILON)
+    shortfall = finding.distance or 0.0
+    if doubt.overlapping(inf) and doubt[-1][0] <= window.end:  # nothing bounds the effect of a lost host
+        return True
+    if check and (rise := check.required_rise()) and rise.gain:
+        # Extrapolate the gain to the whole window. A count that rose at all may be one short by rounding.
+        gained = rise.gain - shortfall
+        return free < 0.5 or (free < 1 - EPSILON and (gained + min(1, gained)) / free > rise.gain)
+    return 0 < shortfall <= 100 * (1 - free) if finding.unit == "%" else 1 - free >= WITNESS_SHARE
+
+
+def _free_s(window: Window, start: float, end: float) -> float:
+    """Return for how long in a period the nodes ran undisturbed."""
+    free = Spans([(start, end)]) - _doubt(window)
+    return free.total - sum(window.frame.stalls.lost_s(*span) for span in free)
+
+
+def explains_idleness(window: Window, track: Track) -> bool:
+    """Return whether a required standstill may be due to the host: a frozen host makes no blocks either."""
+    if not _expects_idleness(track.that):
+        return False
+    (check,) = predicates(track.that)
+    needed_s = max(MIN_STALL_S, INTERVALS * check.rise_interval_s(window.memory, window.units))
+    start = window.frame.opens - needed_s if window.phase == "after" else window.onset
+    doubted_s = _doubt(window).clip(start, window.end).total
+    return doubted_s > 0 and window.end - start - doubted_s < needed_s - window.frame.sample_s
+
+
+def excused(result: Resolution, window: Window, start: float, end: float) -> Resolution:
+    """Make a result unknown, and name the excuse that covers most of the period that decided it."""
+    rows = (row for row in window.frame.excuses if row.effect != "exempt" and row.scope != "everything")
+    row = max(rows, key=lambda row: min(row.end, end) - max(row.start, start), default=None)
+    cause = row.cause if row else window.frame.stalls.describe(start, end, window.frame.zero)
+    verdict = "but that proves nothing" if result.answer is Answer.HELD else "not counted as a violation"
+    return unknown(f"{result.reason}; {verdict}, because {cause}", row.remedy if row else REMEDY)
+
+
+def _predicate(expression: That) -> Predicate | None:
+    return expression.predicate if isinstance(expression, Named) else None
+
+
+def _needs_response(expression: That) -> bool:
+    return isinstance(expression, Named) and expression.predicate.needs().kind == "response"
+
+
+def _is_safety(expression: That) -> bool:
+    """Return whether a correct network meets a condition however slow it is."""
+    check = _predicate(expression)
+    if check and check.delay_can_violate:
+        return False
+    if is_cumulative(expression):
+        return not awaits_witness(expression)
+    return check is not None and check.needs().when_idle == "neither"
+
+
+def _expects_idleness(expression: That) -> bool:
+    """Return whether nodes meet a condition by doing nothing."""
+    if isinstance(expression, Not):
+        inner = _predicate(expression.inner)
+        return inner is not None and inner.requires_activity
+    return isinstance(expression, Named) and expression.predicate.requires_idleness

@@ -1,0 +1,198 @@
+"""The one evaluator: decides a condition's window from its signal, the window's rule and the excuses.
+
+The condition is held if it meets the rule with every unknown time counted as a failure. It is violated if it
+breaks the rule with every unknown or doubted time counted as a pass. Otherwise it is unknown.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from functools import cached_property
+from math import inf
+
+from runner.judge.excuses import times_of
+from runner.judge.frame import Frame
+from runner.judge.host_stalls import HostStalls
+from runner.judge.sample_results import EPSILON
+from runner.judge.signals import Seen, Signal
+from runner.judge.window_rules import Reading, Recovers, Recovery, Throughout, keeps_recurring, recurs_until
+from runner.predicates.finding import Answer
+from runner.predicates.spans import NEVER, Span, Spans
+from runner.predicates.visibility import resolution_s
+
+
+@dataclass(frozen=True)
+class Evaluation:
+    """One signal in one window."""
+
+    signal: Signal
+    frame: Frame
+    window: Spans
+    """The times at which results were due."""
+    missing: float = 0.0
+    """The fraction of the window that may be unobserved."""
+    doubt: Spans = NEVER
+    """The times at which a failure of this condition proves nothing."""
+    noise: Spans = NEVER
+    """The brief failures that do not add up, because healthy networks show them too."""
+    notice_s: float = 0.0
+    """How long a failure has been going on when the condition first fails."""
+    counts_silence: bool = True
+    """Whether a brief silence is a failure rather than a gap."""
+
+    # -- readings
+
+    @cached_property
+    def gaps(self) -> Spans:
+        """The gaps that neither the resolution nor ``missing`` excuses."""
+        gaps = self.signal.gaps(self.window)
+        unobserved_s = gaps.total - len(gaps) * self.frame.sample_s  # one interval between results is normal
+        return NEVER if unobserved_s <= self.missing * (self.window.total + EPSILON) + EPSILON else gaps
+
+    @cached_property
+    def seen(self) -> Reading:
+        """What was observed. A gap restarts an unfinished hold, and is no failure otherwise."""
+        breaks = Spans((start, start) for start, _ in self.gaps)
+        return replace(self.worst(), failed=self.signal.spans(Seen.FAILED) | breaks)
+
+    def worst(self, margin_s: float = 0.0) -> Reading:
+        """Count each gap as a failure, which a sample would have shown only ``margin_s`` inside it."""
+        signal, gaps = self.signal, self.gaps.grow(-margin_s, -margin_s)
+        silences = signal.spans(Seen.SILENT) - self.gaps if self.counts_silence else NEVER
+        met, failed = signal.spans(Seen.MET), signal.spans(Seen.FAILED) | gaps
+        return Reading(met, failed, signal.proofs, silences, gaps, self._owed_s)
+
+    def best(self, *, doubt_passes: bool) -> Reading:
+        """Count each unknown time as a pass. Doubted failures pass too, or else are only left out."""
+        signal, worst = self.signal, self.worst()
+        failed = signal.spans(Seen.FAILED)
+        assumed = signal.maybe_met(self.window | Spans([(self.window[-1][1], signal.last_sample)]))
+        assumed |= Spans((start + EPSILON, end - EPSILON) for start, end in self._unwatched)
+        if doubt_passes:
+            assumed |= (failed.grow(0.0, self.frame.sample_s) & self.doubt).grow(-EPSILON, -EPSILON)
+        proofs = signal.proofs | (assumed - worst.met)
+        return Reading(
+            assumed, failed - self.doubt, proofs, worst.silences - self.doubt, NEVER, self._certain_s
+        )
+
+    @cached_property
+    def _unwatched(self) -> Spans:
+        """The times between the flaps of a fault."""
+        return Spans([(self.window[0][0], self.window[-1][1])]) - self.window
+
+    @cached_property
+    def _not_owed(self) -> Spans:
+        return self._unwatched | self.signal.spans(Seen.IDLE)
+
+    def _owed_s(self, start: float, end: float) -> float:
+        return (Spans([(start, end)]) - self._not_owed).total
+
+    def _certain_s(self, start: float, end: float) -> float:
+        certain = Spans([(start, end)]) - self.doubt
+        # A stall that is too mild to cause a failure can still prolong one.
+        lost_s = sum(self.frame.stalls.lost_s(*span) for span in certain) if self.frame.tolerate_s else 0.0
+        return certain.total - lost_s
+
+    def without_doubt(self) -> Evaluation:
+        """Return the evaluation as if there were no doubts, to show what they changed."""
+        exempt = tuple(row for row in self.frame.excuses if row.effect == "exempt")
+        return replace(self, doubt=NEVER, frame=replace(self.frame, excuses=exempt, stalls=HostStalls()))
+
+    def without_gaps(self) -> Evaluation:
+        """Return the evaluation as if all gaps were excused."""
+        return replace(self, missing=inf)
+
+    def _adding_up(self, lapses: list[Span]) -> list[Span]:
+        return [lapse for lapse in lapses if lapse[0] not in self.noise]
+
+    # -- throughout
+
+    def throughout(self, *, is_open_ended: bool = False) -> tuple[Answer, list[Span]]:
+        """Decide a window in which the condition must hold throughout; also return the failures that decide.
+
+        With ``is_open_ended``, a failure that is in progress at the window's end may go on for ever.
+        """
+        frame, best = self.frame, self.best(doubt_passes=False)
+        if violations := list(Throughout(frame.tolerate_s, self.notice_s).violations(best)):
+            return Answer.VIOLATED, violations
+        worst = self.worst(frame.sample_s)
+        for answer, reading in ((Answer.VIOLATED, best), (Answer.UNKNOWN, worst)):
+            silences = [] if frame.tolerate_s else self._adding_up(list(reading.silences))
+            if keeps_recurring(silences, self.window[-1][1], frame.sample_s):
+                return answer, silences
+        possible = list(Throughout(frame.tolerate_s).violations(worst))
+        if is_open_ended:
+            passing = self.signal.spans(Seen.MET, Seen.EARLY, Seen.IDLE)
+            possible += [failure for failure in worst.failures()[-1:] if not passing.overlapping(failure[1])]
+        return (Answer.UNKNOWN if possible else Answer.HELD), possible
+
+    # -- recovers
+
+    @cached_property
+    def recovery(self) -> Recovery:
+        """The recovery as observed, which gives its time."""
+        return self.frame.recovers.recovery(self.seen)
+
+    def recovers(self) -> Answer:
+        """Decide a window in which the condition must recover."""
+        worst = self.frame.recovers.recovery(self.worst())
+        if worst.has_lasted and not self._may_recur(worst):
+            return Answer.HELD
+        rule = self._lenient_rule()
+        best = rule.recovery(self.best(doubt_passes=True))
+        is_past_deadline = self.signal.last_sample + self.frame.sample_s > rule.deadline + EPSILON
+        is_missed = best.start is None and is_past_deadline and bool(self.signal.spans(Seen.FAILED))
+        return (
+            Answer.VIOLATED if is_missed or (best.has_lasted and self.is_recurring(best)) else Answer.UNKNOWN
+        )
+
+    def _lenient_rule(self) -> Recovers:
+        """Return the rule that gives the nodes back the time that is in doubt."""
+        frame = self.frame
+        delay_s = (times_of(frame.excuses, "delay", "liveness") & self.doubt).total
+        closes = frame.closes + delay_s
+        doubt_ends = (
+            end + frame.sample_s for _, end in self.doubt.overlapping(frame.opens, closes) if end < inf
+        )
+        return replace(
+            frame.recovers,
+            deadline=frame.deadline + delay_s,
+            closes=max([closes, *doubt_ends]),
+            doubted=times_of(frame.excuses, "doubt", "relapse"),
+        )
+
+    def is_recurring(self, recovery: Recovery) -> bool:
+        """Return whether the brief failures of a recovery recur until the window closes or a fault begins."""
+        lapses = [lapse for lapse in self._adding_up(recovery.lapses) if lapse[0] < self.frame.excused_from]
+        closes = min(self.frame.closes, self.frame.excused_from, self.frame.run_end)
+        return keeps_recurring(lapses, closes, self.frame.sample_s)
+
+    def awaits_recurrence(self, recovery: Recovery) -> bool:
+        """Return whether a recovery has had two brief failures, and a third is not overdue yet."""
+        lapses = self._adding_up(recovery.lapses)
+        is_pair = len(lapses) == 2 and lapses[-1][0] <= self.frame.closes
+        return is_pair and recurs_until(lapses, self.frame.sample_s) > self.signal.last_sample
+
+    def _may_recur(self, recovery: Recovery) -> bool:
+        is_unsettled = self.awaits_recurrence(recovery) and recovery.lapses[-1][0] > self.frame.deadline
+        return self.is_recurring(recovery) or (is_unsettled and self.frame.excused_from > self.frame.closes)
+
+    def is_undecided(self, t: float) -> bool:
+        """Return whether the window must stay open at ``t``, for a failure in progress or more blocks."""
+        recovery, last = self.recovery, self.signal.periods[-1:]
+        failing_since = recovery.failing_since
+        if (
+            recovery.has_lasted
+            and last
+            and last[0].seen is Seen.SILENT
+            and last[0].start < self.frame.excused_from
+        ):
+            failing_since = failing_since or last[0].start
+        if failing_since is not None and failing_since <= self.frame.closes:
+            return t - failing_since <= 2 * resolution_s(self.frame.sample_s) + self.frame.sample_s
+        return recovery.start is not None and not recovery.has_lasted and self.signal.awaits_proof
+
+    @cached_property
+    def late_recovery(self) -> Recovery:
+        """The recovery if there is no deadline."""
+        return replace(self.frame.recovers, deadline=inf, closes=inf).recovery(self.seen)

@@ -1,0 +1,166 @@
+"""The result of a ``before``, ``during`` or ``always`` window in words: its reason, remedy and caveats."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from runner.judge import doubts
+from runner.judge import sample_results as rules
+from runner.judge.evaluator import Evaluation
+from runner.judge.expressions import conjuncts, predicates, progress_fact
+from runner.judge.sample_results import EPSILON, Resolution, SampleResult, unknown
+from runner.judge.window import Track, Window
+from runner.predicates.predicate import Answer
+from runner.predicates.spans import Span, Spans
+
+
+def resolve_invariant(window: Window, track: Track) -> Resolution:
+    """Decide whether one condition held throughout its window."""
+    if track.cumulative:
+        return _resolve_cumulative(window, track)
+    evaluation = doubts.evaluation_of(window, track)
+    answer, failures = evaluation.throughout(is_open_ended=window.phase == "always")
+    if answer is Answer.VIOLATED:
+        return _violation(window, track, failures)
+    if failure := track.counterexample:  # however brief, it is not tolerated
+        return Resolution(Answer.VIOLATED, _timed_reason(window, failure), failed_at=failure.t)
+    if answer is Answer.UNKNOWN:
+        plain_answer, violations = evaluation.without_doubt().throughout()
+        if plain_answer is Answer.VIOLATED:
+            return doubts.excused(_violation(window, track, violations), window, *violations[0])
+    if window.frame.cut_short:
+        return window.incomplete()
+    if answer is Answer.UNKNOWN:
+        return _possible_violation(window, track, evaluation, failures[0])
+    if track.withdrawn:
+        return unknown(track.withdrawn.reason, track.withdrawn.remedy)
+    return _undecided_flaps(window, track.sample_results) or _held(window, track)
+
+
+def _held(window: Window, track: Track) -> Resolution:
+    samples = track.sample_results
+    last = next((sample.finding for sample in reversed(samples) if sample.answer is Answer.HELD), None)
+    if last is None:
+        nothing = rules.nothing_examined(samples)
+        return nothing._replace(remedy=nothing.remedy or "lengthen the window, or shorten 'tolerate'")
+    caveats = list(last.caveats)
+    if tolerated := sum(sample.answer is Answer.VIOLATED for sample in samples):
+        caveats.append(f"the condition failed in {tolerated} samples, within 'tolerate'")
+    if window.frame.tolerate_s and any(progress_fact(part) for part in conjuncts(track.that)):
+        caveats.append("'tolerate' adds to the time that 'progress' waits for a rise")
+    if idle := sum(sample.finding.neutral and not sample.finding.early for sample in samples):
+        caveats.append(f"there was no node to check in {idle} of {len(samples)} samples")
+    return Resolution(Answer.HELD, last.reason, distance=0.0, coverage=last.coverage, caveats=tuple(caveats))
+
+
+def _samples_in(track: Track, failures: Sequence[Span]) -> list[SampleResult]:
+    """Return the samples that show these failures, which may be dated by an earlier poll."""
+    spans = Spans(failures)
+    return [
+        sample
+        for sample in track.sample_results
+        if (sample.answer is Answer.VIOLATED or sample.is_gap)
+        and spans.overlapping(min(sample.t, sample.finding.polled or sample.t), sample.t)
+    ]
+
+
+def _violation(window: Window, track: Track, failures: Sequence[Span]) -> Resolution:
+    """Return a violation with the time and reason of its first sample, and the greatest distance of any."""
+    samples = _samples_in(track, failures) or _samples_in(
+        track, [(failures[0][0] - window.frame.sample_s, window.end)]
+    )
+    failed = [sample for sample in samples if sample.answer is Answer.VIOLATED] or samples
+    worst = max((sample.finding for sample in failed), key=lambda finding: finding.distance or 0.0)
+    text = _timed_reason(window, failed[0])
+    if len(failed) > 1:
+        text += (
+            f" (in {len(failed)} of {sum(not one.finding.neutral for one in track.sample_results)} samples)"
+        )
+    if window.frame.tolerate_s:
+        text += f", for longer than the tolerated {window.frame.tolerate_s:g} s"
+    failed_at, recurs = _failure_time(failed[0]), failed[0].is_gap
+    return Resolution(
+        Answer.VIOLATED, text, distance=worst.distance, unit=worst.unit, failed_at=failed_at, recurs=recurs
+    )
+
+
+def _possible_violation(window: Window, track: Track, evaluation: Evaluation, failure: Span) -> Resolution:
+    """Explain a failure that may have broken the rule in a gap, between flaps, or after the run."""
+    seen = [sample for sample in _samples_in(track, [failure]) if sample.answer is Answer.VIOLATED]
+    gaps = evaluation.gaps.overlapping(*failure)
+    gap = rules.gap_in(track.sample_results, gaps[0] if gaps else failure)
+    if not seen or (gaps and any(sample.is_gap for sample in _samples_in(track, gaps))):
+        at = next(
+            (sample.t for sample in _samples_in(track, gaps or [failure]) if sample.is_gap),
+            (gaps or [failure])[0][0],
+        )
+        return unknown(_timed_reason(window, SampleResult(at, gap)), gap.remedy)
+    if gaps:
+        remedy = "poll more often ('every' in 'observe')"
+    elif window.phase == "always":
+        remedy = "lengthen the run with an 'after' expectation"
+    else:
+        remedy = "lengthen the flaps, or check the condition with 'always'"
+    return unknown(f"{_timed_reason(window, seen[0])}; the end of this failure was not observed", remedy)
+
+
+def _undecided_flaps(window: Window, samples: Sequence[SampleResult]) -> Resolution | None:
+    """Return unknown if consecutive flaps, each too short for a result, could hide a violation."""
+    frame, undecided_s = window.frame, 0.0
+    for opens, closes in frame.spans if len(frame.spans) > 1 else ():
+        findings = [
+            one.finding for one in samples if opens - EPSILON <= one.t <= closes + EPSILON and not one.is_gap
+        ]
+        undecided_s = undecided_s + closes - opens if all(finding.early for finding in findings) else 0.0
+        if findings and undecided_s > max(frame.stall_s, frame.tolerate_s):
+            text = f"no result in the flaps up to {closes - frame.zero:.1f} s: {findings[-1].reason}"
+            return unknown(text, "lengthen the flaps, or check the condition with 'always'")
+    return None
+
+
+def _resolve_cumulative(window: Window, track: Track) -> Resolution:
+    """Decide a condition on the window's whole history by its last result.
+
+    An event that was seen is certain. That none was seen counts only if the window was observed to its end.
+    """
+    finding, frame = track.last, window.frame
+    if finding is None:
+        return window.incomplete() if frame.cut_short else rules.nothing_examined(())
+    unobserved = window.incomplete() if frame.cut_short else window.unobserved_end()
+    # With ``exactly`` or ``at most``, an unobserved event could change the result either way.
+    if unobserved and not frame.cut_short and any(one.has_capped_share() for one in predicates(track.that)):
+        return unobserved
+    if finding.answer is Answer.VIOLATED:
+        if track.awaits_witness and not frame.ran_to_plan:
+            return unknown(f"the run ended early: {finding.reason}", "repeat the run and let it finish")
+        if track.awaits_witness and unobserved:
+            return unobserved
+        first = SampleResult(track.first_violated or frame.closes, finding)
+        result = Resolution(
+            Answer.VIOLATED,
+            _timed_reason(window, first),
+            distance=finding.distance,
+            unit=finding.unit,
+            caveats=finding.caveats,
+            failed_at=_failure_time(first),
+        )
+        is_doubted = doubts.explains_history(window, track, finding)
+        return doubts.excused(result, window, window.onset, window.end) if is_doubted else result
+    if frame.cut_short:
+        return window.incomplete()
+    if finding.answer is not Answer.HELD:
+        return unknown(finding.reason, finding.remedy)._replace(coverage=finding.coverage)
+    if unobserved and not track.awaits_witness:
+        return unobserved
+    return Resolution(
+        Answer.HELD, finding.reason, distance=0.0, coverage=finding.coverage, caveats=finding.caveats
+    )
+
+
+def _failure_time(sample: SampleResult) -> float | None:
+    return None if sample.finding.overall else sample.t
+
+
+def _timed_reason(window: Window, sample: SampleResult) -> str:
+    when = "" if sample.finding.overall else f"at {sample.t - window.frame.zero:.1f} s: "
+    return when + sample.finding.reason
