@@ -16,14 +16,12 @@ from runner.networks.description import Network, Observe
 from runner.observers.expression_checks import problems
 from runner.observers.facts import json_paths
 from runner.plan.model import Plan
-from runner.predicates.block_interval import INTERVALS
 from runner.predicates.bounds import GRAPH_FACTS
-from runner.predicates.layers import SLOT, Layers
+from runner.predicates.layers import Layers
 from runner.scenario.fact_types import COUNT_FACTS
 from runner.scenario.layers import declarations
 from runner.scenario.model import All, Expectation, Is, Named, Not, That
 from runner.scenario.observe import facts_of, points_in, queries_of
-from runner.scenario.windows import HOLD_S
 
 HASH_PREDICATES = frozenset({"no_conflict", "prefix_intact"})
 """Predicates that compare hashes at heights."""
@@ -250,19 +248,7 @@ def _count_proposers(plan: Plan) -> int | None:
 
 
 def _window_s(expectation: Expectation, plan: Plan) -> float:
-    """Estimate the length of an expectation's window in seconds; infinite if it is not known.
-
-    An ``after`` window has the time allowed for recovery (``within``), plus the time for which the condition
-    must then stay true (``hold``). A ``during`` window is taken to last as long as the step's longest
-    occurrence.
-    """
-    units = plan.scenario.network.units
-    if expectation.phase == "after" and expectation.within:
-        # The default ``hold`` covers several block intervals, for which the slot time is the best estimate.
-        default_hold_s = max(HOLD_S, INTERVALS * units.get(SLOT, 0.0))
-        within_s = expectation.within.seconds(units)
-        hold_s = expectation.hold.seconds(units) if expectation.hold else default_hold_s
-        return within_s + hold_s
+    """Return how long a ``during`` window lasts at most. Other windows stay open as long as necessary."""
     if expectation.phase != "during":
         return inf
     durations_s = (
