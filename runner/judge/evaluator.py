@@ -56,8 +56,9 @@ class Evaluation:
         return replace(self.worst(), failed=self.signal.spans(Seen.FAILED) | breaks)
 
     def worst(self, margin_s: float = 0.0) -> Reading:
-        """Count each gap as a failure, which a sample would have shown only ``margin_s`` inside it."""
-        signal, gaps = self.signal, self.gaps.grow(-margin_s, -margin_s)
+        """Count each gap as a failure, which a sample would have shown only ``margin_s`` after the last."""
+        signal = self.signal
+        gaps = self.gaps - signal.known.grow(margin_s, margin_s)
         silences = signal.spans(Seen.SILENT) - self.gaps if self.counts_silence else NEVER
         met, failed = signal.spans(Seen.MET), signal.spans(Seen.FAILED) | gaps
         return Reading(met, failed, signal.proofs, silences, gaps, self._owed_s)
@@ -136,10 +137,11 @@ class Evaluation:
     def recovers(self) -> Answer:
         """Decide a window in which the condition must recover."""
         worst = self.frame.recovers.recovery(self.worst())
-        if worst.has_lasted and not self._may_recur(worst):
-            return Answer.HELD
         rule = self._lenient_rule()
         best = rule.recovery(self.best(doubt_passes=True))
+        if worst.has_lasted and not self._may_recur(worst):
+            # A gap that restarts the hold also takes brief failures out of the count.
+            return Answer.UNKNOWN if self.gaps and self.is_recurring(best) else Answer.HELD
         is_past_deadline = self.signal.last_sample + self.frame.sample_s > rule.deadline + EPSILON
         is_missed = best.start is None and is_past_deadline and bool(self.signal.spans(Seen.FAILED))
         return (

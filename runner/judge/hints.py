@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from math import inf
 
 from runner.judge.expressions import predicates
 from runner.judge.state.index import JournalIndex
@@ -36,3 +37,18 @@ def wall_clock_hint(window: Window, index: JournalIndex, nodes: Mapping[str, Nod
         f"; the clock of {listing} was skewed by '{fault}': a wall-clock timer set during the skew may "
         "fire late by as much as the clock was ahead"
     )
+
+
+def slow_start_advice(window: Window, nodes: Mapping[str, NodeVerdict]) -> str:
+    """Name the setting that covers a slow start, if a node that did not pass became ready after its grace."""
+    needed_s = {
+        node: start.ready - start.began
+        for node, verdict in nodes.items()
+        if verdict.verdict != "held" and window.phase in ("during", "always")
+        for start in window.memory.states.starts(node)
+        if start.grace_end < min(start.ready, window.end) and window.frame.opens < start.ready < inf
+    }
+    if not needed_s:
+        return ""
+    needed = f"{max(needed_s.values()):.0f} s"
+    return f"set 'ready.within' above the {needed} that {names(list(needed_s))} needed to become ready"

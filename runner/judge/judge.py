@@ -20,7 +20,7 @@ from runner.judge.expressions import (
 )
 from runner.judge.fault_verification import Proof, prove
 from runner.judge.frame import Frame
-from runner.judge.hints import wall_clock_hint
+from runner.judge.hints import slow_start_advice, wall_clock_hint
 from runner.judge.host_stalls import HostStalls
 from runner.judge.incidents import incidents
 from runner.judge.outcome import conclude, gaps, remedies
@@ -470,6 +470,11 @@ def _verdict(
     nodes = recovery.node_verdicts(window, result)
     if result.answer is not Answer.HELD:
         result = result._replace(reason=result.reason + wall_clock_hint(window, index, nodes))
+    if result.answer is not Answer.HELD and (advice := slow_start_advice(window, nodes)):
+        if result.answer is Answer.UNKNOWN:
+            result = result._replace(remedy=f"{advice}; otherwise {result.remedy}")
+        else:
+            result = result._replace(caveats=(*result.caveats, f"if so slow a start is normal, {advice}"))
     within_s = expectation.within.seconds(units) if expectation.within else None
     distance = None if result.distance is None else BoundDistance(result.distance, result.unit)
 

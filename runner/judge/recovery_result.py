@@ -107,7 +107,8 @@ def _failure(window: Window, track: Track, evaluation: Evaluation) -> Resolution
     frame, samples, recovery = window.frame, track.all_results, evaluation.without_gaps().recovery
     if recovery.has_lasted and recovery.lapses:
         lapses = recovery.lapses
-        last = next(sample for sample in samples if sample.t >= lapses[-1][0] - EPSILON)
+        last_inside = max((start for start, _ in lapses if start <= frame.closes), default=lapses[0][0])
+        last = next(sample for sample in samples if sample.t >= last_inside - EPSILON)
         text = (
             f"met {_when(frame, recovery.start or 0.0)}, but kept failing: {len(lapses)} times, "
             f"from {lapses[0][0] - frame.opens:.1f} s to {lapses[-1][1] - frame.opens:.1f} s"
@@ -159,9 +160,7 @@ def _undecided(window: Window, track: Track, evaluation: Evaluation) -> Resoluti
             f"met {_when(frame, recovery.start or 0.0)}, but not seen to last: {gap.reason}", gap.remedy
         )
     if recovery.has_lasted:
-        text = (
-            f"met {_when(frame, recovery.start or 0.0)}, but then failed briefly {len(recovery.lapses)} times"
-        )
+        text = f"met {_when(frame, recovery.start or 0.0)}, but failed briefly several times"
         return unknown(f"{text}, and was not seen to stop doing so", "lengthen 'within'")
     if frame.cut_short:
         last_seen = f"; last seen: {samples[-1].finding.reason}" if samples else ""

@@ -136,12 +136,16 @@ class Signal:
         """The instants at which a pass had all that its recovery needs, apart from lasting long enough."""
         return Spans((t, t) for t in self._proofs)
 
+    @property
+    def known(self) -> Spans:
+        """The times at which there was a result, or none was due."""
+        return self.spans(Seen.MET, Seen.FAILED, Seen.EARLY, Seen.IDLE)
+
     def gaps(self, window: Spans) -> Spans:
         """Return the times of a window without a due result for longer than the resolution."""
-        known = self.spans(Seen.MET, Seen.FAILED, Seen.EARLY, Seen.IDLE)
         return Spans(
             (start + EPSILON, end - EPSILON)
-            for start, end in _between(known, window)
+            for start, end in _between(self.known, window)
             if exceeds_resolution(end - start, self.sample_s)
         )
 

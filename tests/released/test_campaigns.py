@@ -15,7 +15,10 @@ from tests.runner.campaigns.builders import put
 
 SIGNED, INTERRUPTED = (f"{name}/20261225-023957-release" for name in ("gate", "interrupted"))
 KINDS = ("gate", "interrupted", "sweep", "explore")
-CAMPAIGNS = [*(("655a1e8", kind) for kind in (*KINDS, "watch")), *(("7b6cc70a", kind) for kind in KINDS)]
+CAMPAIGNS = [
+    *(("655a1e8", kind) for kind in (*KINDS, "watch")),
+    *((release, kind) for release in ("7b6cc70a", "30c1310d") for kind in KINDS),
+]
 
 
 def unpack(release, folder):
