@@ -311,6 +311,8 @@ def _progress_checks(expression: That, view: View) -> Iterator[tuple[Predicate, 
         if check.required_rise() and _is_per_layer(check):
             for part in _parts(view, check, check.needs()):
                 yield check, part.view
+        elif check.reviews_window:
+            yield check, view
 
 
 def progress_fact(expression: That) -> str:

@@ -21,6 +21,7 @@ from runner.judge.expressions import (
     is_clean,
     is_cumulative,
     is_irreversible,
+    predicates,
     progress_due,
     progress_limits,
     refuting_nodes,
@@ -332,6 +333,9 @@ class Window:
         if not track.last:
             return
         had_held = track.last.answer is Answer.HELD
+        if any(check.reviews_window for check in predicates(track.that)):
+            review = evaluate(track.that, view)
+            track.withdrawn = review if review.overall and review.answer is Answer.UNKNOWN else None
         if track.last.early or (self.phase == "during" and had_held):
             finding = evaluate(track.that, view)
             if finding.answer is not Answer.UNKNOWN and track.sample_results[-1].t == view.now.t:

@@ -21,7 +21,7 @@ from runner.predicates.layers import Layers
 from runner.predicates.log_index import LogIndex
 from runner.predicates.node_states import NodeStates
 from runner.predicates.process_index import ProcessIndex
-from runner.predicates.quorum_period import QuorumPeriod
+from runner.predicates.quorum_period import FaultQuorum, QuorumPeriod
 from runner.predicates.reorgs import Reorgs
 from runner.predicates.sample_changes import Change, PointGroup, SampleChanges
 from runner.predicates.snapshot import GraphBaseline, Point
@@ -152,9 +152,9 @@ class FactHistory:
         """Probe results by key. With a stored journal, this includes future results."""
         self.loads = WorkloadHistories()
         """The outcomes of workload requests. With a stored journal, this includes future requests."""
-        self.quorum_at: Callable[[float], QuorumPeriod] = QuorumPeriod
+        self.quorum_at: Callable[..., QuorumPeriod] = lambda t, without=(): QuorumPeriod(t)
         """Returns the fault model's healthy quorum at a time."""
-        self.quorum_by_fault: Callable[[float, float], Mapping[str, float]] = lambda start, end: {}
+        self.quorum_by_fault: Callable[[float, float], Mapping[str, FaultQuorum]] = lambda start, end: {}
         """Returns the longest unchanged period with a healthy quorum of each fault in a time range."""
         self.unfollowed: Mapping[str, str] = {}
         """Nodes whose processes are unobserved because their host has no agent yet, with the reason."""

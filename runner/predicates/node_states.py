@@ -101,6 +101,10 @@ class NodeStates:
         """Return the starts that faults caused at a node, in order."""
         return ()
 
+    def unsettled(self, start: float, end: float) -> list[str]:
+        """Return the nodes that may be absent, stopped, stopping or starting at some time in a period."""
+        return []
+
     def slow_starts(self, now: float) -> Mapping[str, Span]:
         """Return the nodes that are in an extended start-up grace at ``now``, with the part used so far."""
         return {}

@@ -66,6 +66,8 @@ class Predicate(Values):
     """Whether the predicate requires an event to occur, so that it can still become true."""
     requires_activity: ClassVar[bool] = False
     """Whether idle nodes meet the negation, so that a host stall could make ``not`` hold."""
+    reviews_window: ClassVar[bool] = False
+    """Whether it is examined again as its window closes, when an ``overall`` gap withdraws its passes."""
     requires_idleness: ClassVar[bool] = False
     """Whether idle nodes meet the predicate itself."""
     delay_can_violate: ClassVar[bool] = False

@@ -18,5 +18,27 @@ class QuorumPeriod(NamedTuple):
     """False if ``healthy`` holds a quorum only for some outcomes of an unconfirmed membership change."""
     since: float = -inf
     """When the previous period ended. ``start`` is later by the time that the change took."""
-    slowed: tuple[str, ...] = ()
-    """If no nodes are ``healthy``: those that would be without link, clock and resource faults."""
+    is_slowed: bool = False
+    """Whether ``healthy`` is a quorum only if link, clock and resource faults are ignored."""
+    gateways: tuple[str, ...] = ()
+    """The helpers that run unimpaired, with no fault between them and ``healthy``."""
+    helpers: tuple[str, ...] = ()
+    """All running helpers that reach ``healthy``."""
+
+    @property
+    def is_healthy(self) -> bool:
+        """Whether there is a quorum that no fault slows down."""
+        return bool(self.healthy) and not self.is_slowed
+
+
+class FaultQuorum(NamedTuple):
+    """The longest period with a quorum during a fault of some ``kind``. It is empty if there was none."""
+
+    kind: str
+    period: QuorumPeriod
+    end: float
+
+    @property
+    def length_s(self) -> float:
+        """How long the period lasted."""
+        return self.end - self.period.start

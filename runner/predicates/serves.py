@@ -20,7 +20,7 @@ from faults.fields import (
     parse_duration,
     problem,
 )
-from runner.predicates.evidence import Coverage, Evidence, Gap
+from runner.predicates.evidence import Coverage, Evidence, Gap, Observed
 from runner.predicates.request_baseline import ExpectedService, expected_service, measure_baseline, total
 from runner.predicates.service_start import failed_after_serving, failing_period, service_start
 from runner.predicates.share import PercentField, names
@@ -34,7 +34,7 @@ from runner.workload.history import Baseline, Stream, Tally, WorkloadHistory, ta
 LATE_S = 0.25
 """If the load generator was later than this, failures are not blamed on the network."""
 BUSY = 0.8
-"""Above this CPU pressure, slow responses are not blamed on the network."""
+"""In journals that predate host stalls, CPU pressure above this explains slow responses."""
 MAX_BASELINE_S = 60.0
 """The longest baseline before the first fault."""
 FASTEST = 0.01
@@ -93,7 +93,7 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
     It evaluates the last second, or the last ten requests plus one per target if those take longer. The
     targets' requests are pooled, so select a single node to check it by itself.
 
-    The result is unknown if a crashed client, a late load generator or CPU pressure above 80% can explain a
+    The result is unknown if a crashed client, a late load generator or a host stall can explain a
     failure. If the host was busy before the faults, a relative ``latency`` may be undecidable; use a
     duration.
     """
@@ -135,7 +135,6 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
             text = f"only {recent.due} requests were due yet, {MIN_REQUESTS} are needed"
             return Evidence(pending=Gap(text, sending_remedy(load)))
 
-        # Compare the recent requests with those before the faults.
         baseline = self._baseline(load, recipients, view)
         if isinstance(baseline, Gap):
             return Evidence(gaps=(baseline,))
@@ -145,9 +144,15 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
             return Evidence(pending=Gap(text, sending_remedy(load)))
         late_s = load.late_s(recipients, start, now)
         evidence = self._compare_with_baseline(load, recent, expected, late_s, view)
-        cpu_pressure = load.busy_share(start, now)
-        if gap := self._busy_host_gap(evidence, recent, expected, baseline, cpu_pressure, view):
-            return gap
+        # A busy host makes the baseline worse, and so easier to match.
+        is_doubtful = evidence.summary and baseline.busy
+        if is_doubtful and not self._passes_best_baseline(recent, expected, baseline.late_s, view):
+            text = "but the host was short of CPU before the faults, so the baseline is unreliable"
+            return _gap(f"{evidence.summary}; {text}", MORE_CPU)
+        pressure = load.busy_share(start, now)
+        if evidence.counterexample and pressure > BUSY and self._timeouts_explain(recent, expected.outcomes):
+            text = f"but the load generator's host was short of CPU (CPU pressure {in_percent(pressure)})"
+            return _gap(f"{evidence.counterexample}; {text}", MORE_CPU)
 
         limit_ms = self._limit_ms(expected.latencies.median_ms, view)
         if evidence.summary and view.phase != "before":
@@ -162,7 +167,7 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
             if evidence.summary:  # a summary means a pass
                 evidence = replace(evidence, measured_from=resumed, is_average=True)
             elif (
-                start < resumed <= view.deadline
+                start < resumed <= view.deadline + load.every  # the last failure precedes the deadline
                 and not failed_after_serving(spans.values(), limit_ms)
                 and self._passes_since(resumed, spans, load, baseline, view)
             ):
@@ -173,40 +178,10 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
         if evidence.counterexample:
             note = _failing_nodes_note(recent_by_node)
             evidence = replace(evidence, counterexample=evidence.counterexample + note)
+            if view.phase == "after" and len(view.memory.loads) == 1:
+                evidence = _by_node(evidence, load.name, recent_by_node, limit_ms)
         requests = Coverage("requests per sample", recent.due - recent.missed)
         return replace(evidence, coverage=(requests,))
-
-    def _busy_host_gap(
-        self,
-        evidence: Evidence,
-        recent: Tally,
-        expected: ExpectedService,
-        baseline: Baseline,
-        cpu_pressure: float,
-        view: View,
-    ) -> Evidence | None:
-        """Return a gap if ``evidence`` is unreliable because the load generator lacked CPU, else None.
-
-        A pass is unreliable if the host was busy before the faults (``baseline.busy``). That makes the
-        baseline worse, and so easier to match. A failure is unreliable if ``cpu_pressure`` was high during
-        the ``recent`` requests, because the host itself may have delayed them.
-        """
-        has_passed = bool(evidence.summary)
-        if (
-            has_passed
-            and baseline.busy
-            and not self._passes_best_baseline(recent, expected, baseline.late_s, view)
-        ):
-            text = "but the host was short of CPU before the faults, so the baseline is unreliable"
-            return _gap(f"{evidence.summary}; {text}", MORE_CPU)
-        if (
-            evidence.counterexample
-            and cpu_pressure > BUSY
-            and self._timeouts_explain(recent, expected.outcomes)
-        ):
-            text = f"but the load generator's host was short of CPU (CPU pressure {in_percent(cpu_pressure)})"
-            return _gap(f"{evidence.counterexample}; {text}", MORE_CPU)
-        return None
 
     def _passes_since(
         self,
@@ -216,24 +191,16 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
         baseline: Baseline,
         view: View,
     ) -> bool:
-        """Return whether the requests that were due from ``since`` on are served as well as the baseline.
-
-        No minimum number of requests applies here. If they cannot be compared yet, nothing has failed, so the
-        result is True. ``spans`` has each node's requests, with the start and end of the evaluated period.
-        """
+        """Return whether the requests from ``since`` on, however few, are served as well as the baseline."""
         by_node = {node: tally([(stream, since, end)]) for node, (stream, _, end) in spans.items()}
         requests, expected = total(by_node.values()), expected_service(baseline, by_node)
-        if expected is None or not requests.due:  # these requests cannot be compared yet
+        if expected is None or not requests.due:
             return True
         evidence = self._compare_with_baseline(load, requests, expected, late_s=0.0, view=view)
         return bool(evidence.summary)  # only a pass has a summary
 
     def _baseline(self, load: WorkloadHistory, recipients: list[str], view: View) -> Baseline | Gap:
-        """Return the outcomes of the requests to ``recipients`` before the first fault, to compare with.
-
-        Return a gap if too few requests were due then, or none was acknowledged. The baseline is empty in the
-        ``before`` phase, which has nothing earlier to compare with.
-        """
+        """Return the outcomes of the requests to ``recipients`` before the first fault, if enough."""
         if view.phase == "before":
             return Baseline()
         fault_free_from, first_fault = view.memory.loads.fault_free
@@ -263,14 +230,7 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
     def _compare_with_baseline(
         self, load: WorkloadHistory, recent: Tally, expected: ExpectedService, late_s: float, view: View
     ) -> Evidence:
-        """Judge the success rate and the median latency of the ``recent`` requests against the baseline.
-
-        The result is a pass (a summary), a failure (a counterexample) or a gap. It is a gap if the load
-        generator itself can explain the failure: requests were not sent or recorded (``missed``), or were
-        sent up to ``late_s`` seconds late.
-
-        ``expected`` has the baseline. It is empty before the faults.
-        """
+        """Judge the ``recent`` requests. A failure is a gap if the load generator can explain it."""
         usual_rate, usual_ms = expected.outcomes.success_rate, expected.latencies.median_ms
         required_acks = self.share * usual_rate * recent.due - _ROUNDING_TOLERANCE
         median_ms, limit_ms = recent.median_ms, self._limit_ms(usual_ms, view)
@@ -285,7 +245,6 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
         if recent.acknowledged >= required_acks and not is_slow:
             return Evidence(summary=text, distance=0.0, unit="%")
 
-        # The check has failed. Do not blame the network if the load generator can explain that.
         if recent.acknowledged + recent.missed >= required_acks and recent.missed:
             remedy = sending_remedy(load) if load.client_failure else CHECK_AGENT
             return _gap(f"{text}; {recent.missed} were not sent or have no recorded response", remedy)
@@ -297,7 +256,6 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
         if lateness_explains or slow_only_by_lateness:
             return _gap(f"{text}; but the load generator was up to {late_s:.2f} s late", MORE_CPU)
 
-        # Report a failure, with its distance from the limit that was missed.
         if too_few_acked:
             text += f"; {in_percent(self.share * usual_rate)} wanted"
             shortfall = 100 * (required_acks - recent.acknowledged) / recent.due
@@ -306,12 +264,7 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
         return Evidence(counterexample=text, distance=(median_ms or 0.0) - limit_ms, unit="ms")
 
     def _timeouts_explain(self, recent: Tally, before: Tally) -> bool:
-        """Return whether a low success rate could be due to timeouts alone, rather than to error responses.
-
-        A busy host causes timeouts, but cannot make a node reject a request. So count every ``recent``
-        request that was not rejected as a success. Then check whether they reach the required ``share`` of
-        the success rate from ``before`` the faults.
-        """
+        """Return whether a failure could be due to timeouts alone: a busy host rejects no request."""
         required = self.share * before.success_rate * recent.due - _ROUNDING_TOLERANCE
         return recent.due - recent.rejected >= required
 
@@ -342,12 +295,7 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
 
 
 def evaluation_time(load: WorkloadHistory, nodes: Iterable[str], view: View) -> float:
-    """Return the time up to which the workload's requests to these nodes can be evaluated.
-
-    Responses are reported with a delay, so this is the latest time, up to now, for which all are recorded. In
-    a finished run, a sample shortly after the workload stopped is evaluated at that stop. The time is never
-    moved back by more than ``SILENT_S`` for that.
-    """
+    """Return the time up to which these nodes' responses are recorded, or the workload's recent stop."""
     now = min(view.now.t, load.known_until(nodes))
     if load.run_has_finished and now > load.stopped:
         return max(load.stopped, now - SILENT_S)
@@ -375,8 +323,20 @@ def _failing_nodes_note(by_node: Mapping[str, Tally]) -> str:
     return f"; requests failed only at {names(failing)}" if 0 < len(failing) < len(by_node) else ""
 
 
+def _by_node(failure: Evidence, name: str, by_node: Mapping[str, Tally], limit_ms: float) -> Evidence:
+    """Blame a failure only on the nodes at which a request failed or was slow, if there are others."""
+    serving = {
+        node: (Observed.MATCH, "served every request")
+        for node, requests in by_node.items()
+        if requests.acknowledged == requests.due > 0 and (requests.quantile_ms(1.0) or 0.0) <= limit_ms
+    }
+    if not 0 < len(serving) < len(by_node):
+        return failure
+    nodes = dict.fromkeys(by_node, (Observed.MISMATCH, failure.counterexample)) | serving
+    return replace(failure, counterexample="", mismatch=f"{name}: {failure.counterexample}", nodes=nodes)
+
+
 def _gap(text: str, remedy: str) -> Evidence:
-    """Return evidence that consists of one coverage gap."""
     return Evidence(gaps=(Gap(text, remedy),))
 
 

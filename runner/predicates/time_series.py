@@ -85,7 +85,7 @@ class Column:
         return self._series_by_node
 
     def highs(self) -> Mapping[str, Series[float]]:
-        """Return each node's running maximum, across wipes. That is its own series if its value never fell."""
+        """Return each node's running maximum, across wipes: its own series, if its value never fell."""
         series = self.series()
         return series | self._highs if self._highs else series
 

@@ -298,7 +298,7 @@ class WorkloadHistory:
     about: str = ""
     node_read_backs: dict[str, NodeReadBack] = field(default_factory=dict)
     busy: list[tuple[float, float]] = field(default_factory=list)
-    """CPU pressure on the load generator's host, as (end of the period, fraction)."""
+    """The host's CPU pressure as (end of the period, fraction), if the journal predates host stalls."""
     has_final_audit: bool = False
     """Whether the run had controls and a final audit; false for old journals."""
     ready: float | None = None

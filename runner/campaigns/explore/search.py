@@ -37,8 +37,8 @@ from runner.campaigns.explore.upstream_report import error_lines, upstream_repor
 from runner.campaigns.gate.folder import TRIALS
 from runner.engine.clock import RunClock
 from runner.judge.early_result import is_proved
+from runner.judge.host_stalls import REMEDY as MORE_RESOURCES
 from runner.plan.model import Plan
-from runner.predicates.available import MORE_CPU
 from runner.records.journal import JournalError, Reader
 from runner.records.run_directory import RunDirectory
 from runner.records.verdict import FaultVerdict
@@ -64,7 +64,7 @@ class Search(TrialRunner):
     """One finding per symptom, the most convincing first."""
     coverage: Coverage = field(default_factory=Coverage)
     unresolved: list[str] = field(default_factory=list)
-    """Failures that are no violation, because of unverified faults or CPU pressure."""
+    """Failures that are no violation, because of unverified faults or host stalls."""
     pace: Pace = field(default_factory=Pace, kw_only=True)
     _clock: RunClock = field(default_factory=RunClock)
     _failures: dict[Schedule, Trial] = field(default_factory=dict)
@@ -187,7 +187,7 @@ class Search(TrialRunner):
         self._rerun_if_a_node_lagged(trial)
         if trial.unexplained_outage:
             self.unresolved.append(f"trial {trial.result.trial.number}: {trial.unexplained_outage}")
-            self.note(f"possible finding in {self.unresolved[-1]}; {MORE_CPU}")
+            self.note(f"possible finding in {self.unresolved[-1]}; {MORE_RESOURCES}")
         self._save()
 
     def _retry_with_verified_faults(self, trial: Trial) -> Trial | None:

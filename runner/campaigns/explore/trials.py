@@ -24,9 +24,9 @@ from runner.campaigns.trial_processes import POLL_INTERVAL_S, Processes, Process
 from runner.engine.run import RunOptions
 from runner.engine.trial_request import TrialRequest
 from runner.input_files import read_json
+from runner.judge.host_stalls import REMEDY as MORE_RESOURCES
 from runner.judge.outcome import UNVERIFIED
 from runner.networks.drivers import nodes_of
-from runner.predicates.available import MORE_CPU
 from runner.records.exit_codes import ABORTED, BAD_INPUT, NOT_HEALED
 from runner.records.migration.verdicts import symptom
 from runner.records.run_directory import RunDirectory, folder_name
@@ -101,10 +101,10 @@ class Trial:
         """Describe an outage that may be due to an overloaded host, as "NAME: REASON"; "" if there is none.
 
         The judge does not count such an outage as a violation. It can be recognized by its remedy,
-        ``MORE_CPU``, on an ``always`` expectation.
+        that of a host stall, on an ``always`` expectation.
         """
         expectations = self.verdict.expectations if self.verdict else ()
-        outages = (e for e in expectations if (e.phase, e.remedy) == ("always", MORE_CPU))
+        outages = (e for e in expectations if (e.phase, e.remedy) == ("always", MORE_RESOURCES))
         return next((f"{e.name}: {e.reason}" for e in outages), "")
 
     @property

@@ -13,13 +13,16 @@ from runner.judge.state.desired_state import AppliedState, ModelTimeline
 from runner.judge.state.membership import Members
 from runner.judge.state.occurrences import Occurrence
 from runner.judge.state.timeline import Timeline
-from runner.predicates.quorum_period import QuorumPeriod
+from runner.predicates.node_states import Duty, NodeStates
+from runner.predicates.node_states import State as NodeState
+from runner.predicates.quorum_period import FaultQuorum, QuorumPeriod
 from runner.records.events.run import RunEvent
 from runner.records.participants import participants_of
 
 State = Mapping[str, Any]
 _HARMLESS = ("power_loss", "backup")
 """The disk operations that leave all synced data intact."""
+_GONE = (NodeState.ABSENT, NodeState.STOPPED)
 _CUTS = ("cuts", "port_cuts")
 _SLOWDOWNS = ("links", "clocks", "limits")
 
@@ -39,47 +42,38 @@ class _Assumption(NamedTuple):
 class HealthyQuorums:
     """Finds the healthy quorum at any time of a run. ``timeline`` and ``line`` may still grow."""
 
-    def __init__(self, header: RunEvent, timeline: Timeline, line: ModelTimeline) -> None:
-        """Prepare to find the quorums of the run whose first event is ``header``.
-
-        ``timeline`` has the run's fault occurrences. ``line`` is the model timeline: the states into which
-        those faults should put the network.
-        """
-        self._timeline, self._model_timeline = timeline, line
+    def __init__(self, header: RunEvent, timeline: Timeline, line: ModelTimeline, states: NodeStates) -> None:
+        self._timeline, self._model_timeline, self._states = timeline, line, states
         self._participants = participants_of(header)
         self._nodes = [node["name"] for node in header.get("nodes", ()) if not node.get("helper")]
+        self._helpers = [node["name"] for node in header.get("nodes", ()) if node.get("helper")]
         self._quorum = float(header.get("quorum") or 2 / 3)
         self._periods: dict[object, QuorumPeriod] = {}
-        """The cache of ``at``."""
-        self._longest_s_by_span: dict[tuple[float, float], float] = {}
-        """The cache of ``by_fault``."""
+        self._longest: dict[str, tuple[float, FaultQuorum]] = {}
 
-    def at(self, t: float) -> QuorumPeriod:
+    def at(self, t: float, without: frozenset[str] = frozenset()) -> QuorumPeriod:
         """Return the period around ``t`` in which nothing changes, with its healthy quorum if there is one.
 
-        A new period begins when a fault or the membership changes, and when an activity starts or ends. There
-        are two kinds of activity. A ``request`` step impairs its targets while it runs. A Chaos Toolkit
-        activity has an unknown effect, so there is no healthy quorum while it runs.
+        The nodes in ``without`` count as impaired, like the targets of a running ``request`` step. A Chaos
+        Toolkit activity has an unknown effect, so there is no healthy quorum while it runs.
         """
-        # ``start`` becomes the latest membership change, or start or end of an activity.
         start = self._model_timeline.membership.since(t)
-        busy_nodes = frozenset[str]()
         for activity, end in self._activities_started_by(t):
             if end <= t:
                 start = max(start, end)
             elif activity.kind == "request":
-                busy_nodes = busy_nodes.union(activity.targets)
+                without = without.union(activity.targets)
                 start = max(start, activity.start)
             else:
                 return QuorumPeriod(activity.start, since=activity.start)
-        change_index = self._model_timeline.index(t)  # of the fault model's last change; -1 without any
-        period = self._cached_period(t, change_index, busy_nodes)
-        # A change of the faults takes time to apply. The previous period ends when the change begins, and
-        # this period starts when the change is done.
-        previous_period_end = start
-        if change_index >= 0:
-            previous_period_end = max(start, self._model_timeline.changes[change_index].at)
-        return period._replace(start=max(period.start, start), since=previous_period_end)
+        index = self._model_timeline.index(t)
+        states = self._states
+        idle = frozenset(n for n in states.unsettled(t, t) if t in states.exempt(n, Duty.RESPOND))
+        stopped = frozenset(n for n in idle if any(t in states.spans(n, state) for state in _GONE))
+        period = self._cached_period(t, index, without | idle, stopped)
+        # The previous period ends when a change begins, and this one starts when the change is done.
+        since = max(start, self._model_timeline.changes[index].at) if index >= 0 else start
+        return period._replace(start=max(period.start, start), since=since)
 
     def _activities_started_by(self, t: float) -> Iterator[tuple[Occurrence, float]]:
         """Yield each request or Chaos Toolkit activity that started by ``t``, and its end (inf if unknown).
@@ -97,111 +91,81 @@ class HealthyQuorums:
             else:
                 yield occurrence, max(float(result["t"]), occurrence.end)
 
-    def _cached_period(self, t: float, change_index: int, busy_nodes: frozenset[str]) -> QuorumPeriod:
-        """Return the quorum period at ``t``, which is computed once for each state of the network.
-
-        ``change_index`` is the index of the fault model's last change by ``t``. ``busy_nodes`` are handling a
-        request.
-
-        If there is no healthy quorum, the search is repeated without the link, clock and resource faults,
-        which only slow nodes down. A quorum that is found then is stored in the period's ``slowed``.
-        """
-        membership = self._model_timeline.membership
-        # The key has everything that the quorum depends on. The lengths change while a live run goes on.
-        key = (
-            change_index,
-            len(self._model_timeline.changes),
-            membership.since(t),
-            len(membership.times),
-            busy_nodes,
-        )
+    def _cached_period(
+        self, t: float, index: int, without: frozenset[str], stopped: frozenset[str]
+    ) -> QuorumPeriod:
+        changes, membership = self._model_timeline.changes, self._model_timeline.membership
+        # The lengths change while a live run goes on.
+        key = index, len(changes), membership.since(t), len(membership.times), without, stopped
         if key not in self._periods:
-            changes = self._model_timeline.changes[: change_index + 1]
-            possible_members = membership.at(t)
-            period = self._period(changes, possible_members, busy_nodes)
+            changes = changes[: index + 1]
+            period = self._period(changes, membership.at(t), without, stopped)
             if changes and not period.healthy:
-                unslowed_changes = [*changes[:-1], self._without_slowdowns(changes)]
-                unslowed_period = self._period(unslowed_changes, possible_members, busy_nodes)
-                period = period._replace(slowed=unslowed_period.healthy)
+                unslowed = [*changes[:-1], self._without_slowdowns(changes)]
+                period = self._period(unslowed, membership.at(t), without, stopped)._replace(is_slowed=True)
             self._periods[key] = period
         return self._periods[key]
 
-    def by_fault(self, start: float, end: float) -> dict[str, float]:
-        """Return, for each fault that starts in a time range, its longest period with a healthy quorum.
+    def by_fault(self, start: float, end: float) -> dict[str, FaultQuorum]:
+        """Return the quorum of each fault in a time range. A fault without an end lasts until ``end``."""
+        quorums = {}
+        for name, fault in self._timeline.occurrences.items():
+            until = end if fault.end is None else fault.end
+            if start <= fault.start < until <= end:
+                if name not in self._longest or self._longest[name][0] != until:
+                    self._longest[name] = until, self._longest_period(fault, until)
+                quorums[name] = self._longest[name][1]
+        return quorums
 
-        The periods are in seconds. A fault without an end is measured until ``end``. A fault that ends after
-        ``end`` is omitted.
-        """
-        longest_s = {}
-        for occurrence in self._timeline.occurrences.values():
-            if occurrence.end is None and start <= occurrence.start < end:
-                longest_s[occurrence.name] = self._longest_s(occurrence.start, end)
-            elif occurrence.end is not None and start <= occurrence.start < occurrence.end <= end:
-                span = occurrence.start, occurrence.end
-                if span not in self._longest_s_by_span:
-                    self._longest_s_by_span[span] = self._longest_s(*span)
-                longest_s[occurrence.name] = self._longest_s_by_span[span]
-        return longest_s
-
-    def _longest_s(self, start: float, end: float) -> float:
-        """Return the longest unchanged period with a healthy quorum in a time range, scanning backwards."""
-        longest_s = 0.0
-        while end > start:
-            period = self.at(nextafter(end, -inf))  # the period just before ``end``
+    def _longest_period(self, fault: Occurrence, end: float) -> FaultQuorum:
+        found = [FaultQuorum(fault.kind, QuorumPeriod(end), end)]
+        while end > fault.start:
+            period = self.at(nextafter(end, -inf))
             if period.healthy:
-                longest_s = max(longest_s, end - max(period.start, start))
-            # Continue with the previous period, which ended at ``since``.
+                found.append(
+                    FaultQuorum(fault.kind, period._replace(start=max(period.start, fault.start)), end)
+                )
             end = period.since
-        return longest_s
+        return max(found, key=lambda quorum: quorum.length_s)
 
     def _period(
-        self, changes: Sequence[AppliedState], possible: Members, busy: frozenset[str]
+        self,
+        changes: Sequence[AppliedState],
+        possible: Members,
+        without: frozenset[str],
+        stopped: frozenset[str],
     ) -> QuorumPeriod:
-        """Search for a healthy quorum in the state that follows the fault model's ``changes``.
-
-        A healthy quorum is a set of nodes that run, are not impaired, have no faulty link between them, and
-        hold enough stake. If there is none, the returned period has no ``healthy`` nodes. The ``busy`` nodes
-        are handling a request and count as impaired.
-
-        A node's stake is uncertain after an unconfirmed membership request, so ``possible`` has its lowest
-        and highest value. The worst case is tried first. A quorum that exists only in the best case is marked
-        as uncertain.
-        """
+        """Search for a healthy quorum in the state that follows the fault model's ``changes``."""
         last_change = changes[-1] if changes else AppliedState(-inf, -inf, -inf, {})
         join_times = self._model_timeline.joins()
-        state = last_change.state
+        # A node that may have left counts as absent, but the assumptions decide whether it did.
+        unsure = possible.away - _certainly_departed(possible) - last_change.status().keys()
+        without, stopped = without - unsure, stopped - unsure
         started = [node for node in self._nodes if join_times.get(node, -inf) <= last_change.at]
         # The total stake is that of the started nodes and of those that a membership request has touched.
         members = [*started, *(node for node in self._nodes if node in possible.highest)]
-        down_or_paused = last_change.status()
-        running = [node for node in started if node not in down_or_paused]
-        links = _Links(state, self._baseline(changes))
-        with_lost_data = {node for change in changes for node in _lost_data(change)}
-        impaired = _impaired(state) | busy | with_lost_data
+        running = [node for node in started if node not in stopped]
+        links = _Links(last_change.state, self._baseline(changes))
+        impaired = _impaired(last_change.state).union(without, *map(_lost_data, changes))
         departed = _certainly_departed(possible)
-
         for assumption in _assumptions(possible):
-            candidates = [
-                node for node in running if node not in impaired and node not in assumption.departed
-            ]
+            candidates = [n for n in running if n not in impaired and n not in assumption.departed]
             for clique in links.cliques(candidates):
                 if not self._is_quorum(clique, members, assumption):
                     continue
-                healthy = tuple(node for node in running if node in clique)
-                # An impaired node is still connected if it has an uncut link to the quorum.
-                linked = [node for node in running if node in clique or links.reaches(node, clique)]
-                connected = tuple(node for node in linked if node not in departed)
+                linked = (n for n in running if n in clique or links.reaches(n, clique))
+                helpers = tuple(n for n in self._helpers if n not in stopped and links.reaches(n, clique))
                 return QuorumPeriod(
-                    last_change.done, healthy, connected=connected, is_certain=assumption.is_worst_case
+                    last_change.done,
+                    healthy=tuple(n for n in running if n in clique),
+                    connected=tuple(n for n in linked if n not in departed),
+                    is_certain=assumption.is_worst_case,
+                    gateways=tuple(n for n in helpers if n not in impaired and links.is_intact(n, clique)),
+                    helpers=helpers,
                 )
         return QuorumPeriod(last_change.done)
 
     def _is_quorum(self, clique: frozenset[str], members: Sequence[str], assumption: _Assumption) -> bool:
-        """Return whether the nodes in ``clique`` hold enough of the stake of ``members`` to be a quorum.
-
-        Some stakes may be uncertain because of a membership request. ``assumption`` has two values for each
-        of them: one to use if the node votes with the clique, and one to use if it does not.
-        """
         voters = {*self._participants.whole(clique)}  # all clients of the clique's participants
         stakes = {
             node: assumption.voter_stakes[node] if node in voters else assumption.other_stakes[node]
@@ -233,12 +197,7 @@ def _certainly_departed(possible: Members) -> frozenset[str]:
 
 
 def _assumptions(possible: Members) -> Iterator[_Assumption]:
-    """Yield the ways to resolve uncertain stakes when testing whether some nodes (the voters) are a quorum.
-
-    The worst case comes first: the voters have their lowest possible stakes, all other nodes have their
-    highest, and every node that may have left has left. The best case is the opposite. It is yielded only if
-    some stake is uncertain.
-    """
+    """Yield the worst case for the tested nodes' stakes and, if some stake is uncertain, the best case."""
     yield _Assumption(
         is_worst_case=True,
         departed=possible.away,
@@ -274,11 +233,6 @@ class _Section:
     """One kind of link condition, as blocks of nodes and the conditions between them."""
 
     def __init__(self, state: State, kind: str) -> None:
-        """Index the link conditions of one ``kind``, such as ``cuts``, for lookup by pair of nodes.
-
-        ``state`` stores them compactly. It groups the nodes whose links are alike into numbered blocks. A row
-        ``[0, 1, …]`` then gives the condition of every link from a node in block 0 to a node in block 1.
-        """
         described = state.get(kind) or {}
         self.block = {
             node: index for index, block in enumerate(described.get("blocks", ())) for node in block
@@ -303,11 +257,12 @@ class _Links:
 
     def _is_unchanged(self, a: str, b: str, kinds: Iterable[str]) -> bool:
         """Return whether the link between two nodes is as before the faults, for these kinds of condition."""
-        for kind in kinds:
-            now, before_faults = self._sections[kind]
-            if now.between(a, b) != before_faults.between(a, b):
-                return False
-        return True
+        sections = map(self._sections.__getitem__, kinds)
+        return all(now.between(a, b) == before.between(a, b) for now, before in sections)
+
+    def is_intact(self, node: str, others: Collection[str]) -> bool:
+        """Return whether none of a node's links to the others has a fault."""
+        return all(self._is_unchanged(node, other, self._sections) for other in others)
 
     def reaches(self, node: str, others: Collection[str]) -> bool:
         """Return whether a node has an uncut link to one of the others, however slow or lossy."""
@@ -328,9 +283,7 @@ class _Links:
                 continue
             chosen = [seed]
             for group in groups:
-                if group is seed:
-                    continue
-                if all(self._is_unchanged(group[0], other[0], self._sections) for other in chosen):
+                if group is not seed and self.is_intact(group[0], [other[0] for other in chosen]):
                     chosen.append(group)
             cliques.append(frozenset(node for group in chosen for node in group))
         return sorted(cliques, key=len, reverse=True)
@@ -340,8 +293,6 @@ class _Links:
 
         If the links within a group have a fault, only its first node is kept: a clique cannot contain two.
         """
-        # Each section (a kind of link condition, now or before the faults) divides the nodes into blocks.
-        # Nodes that share their block in every section have the same links.
         nodes_by_blocks: dict[tuple[int | None, ...], list[str]] = {}
         for node in nodes:
             blocks = tuple(section.block.get(node) for pair in self._sections.values() for section in pair)

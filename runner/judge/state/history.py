@@ -120,7 +120,7 @@ class History(Timeline):
         self._set_up_layers()
         self.units = event.get("units") or {}
         self.memory.has_final_audit = bool(event.get("audits"))
-        quorums = HealthyQuorums(event, self, self.model_timeline)
+        quorums = HealthyQuorums(event, self, self.model_timeline, self.memory.states)
         self.memory.quorum_at, self.memory.quorum_by_fault = quorums.at, quorums.by_fault
 
     def _set_up_layers(self) -> None:

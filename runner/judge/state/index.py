@@ -368,7 +368,7 @@ class JournalIndex(Timeline):
         workload_writes.begin(self.loads, event)
 
     def _load(self, event: workloads.LoadEvent) -> None:
-        workload_writes.record_outcomes(self.loads, event)
+        workload_writes.record_outcomes(self.loads, event, has_stalls="records_effects" in self.header)
 
     def _found(self, event: workloads.FoundEvent) -> None:
         """Record the written keys that a workload's read-back returned at one node."""

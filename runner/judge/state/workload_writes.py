@@ -68,16 +68,18 @@ def begin(loads: WorkloadHistories, event: WorkloadEvent) -> None:
     )
 
 
-def record_outcomes(loads: WorkloadHistories, event: LoadEvent) -> None:
+def record_outcomes(loads: WorkloadHistories, event: LoadEvent, *, has_stalls: bool = False) -> None:
     """Record a ``load`` event: the load generator's report on the requests to each node since its last one.
 
     A node's report has the total of requests ``sent``, the numbers of the ``acked``, ``refused`` and
     ``unknown`` ones, and the latencies of the acknowledged ones (``ms``).
+
+    CPU pressure includes the nodes' own use, so it excuses nothing if the journal records host stalls.
     """
     load = loads[event["load"]]
     t = float(event["t"])
     late_s = float(event.get("late_s") or 0.0)
-    if (cpu_pressure := event.get("busy")) is not None:
+    if not has_stalls and (cpu_pressure := event.get("busy")) is not None:
         load.busy.append((t, float(cpu_pressure)))
     for node, report in event["nodes"].items():
         stream = load.streams[node]

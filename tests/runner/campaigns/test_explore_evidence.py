@@ -13,8 +13,8 @@ from runner.campaigns.explore.search_space import GeneratedStep, SearchSpace
 from runner.campaigns.explore.trials import Trial
 from runner.campaigns.model import GateTrial, Result
 from runner.campaigns.trial_processes import ProcessExit
+from runner.judge.host_stalls import REMEDY
 from runner.judge.outcome import UNVERIFIED
-from runner.predicates.available import MORE_CPU
 from runner.records.verdict import ExpectationVerdict, FaultVerdict, Interval, Verdict
 from runner.scenario import load
 from tests.runner.campaigns.reference_model import KillTrials
@@ -47,7 +47,7 @@ class Modelled(Search):
                 after = replace(after, verdict="unknown", remedy=UNVERIFIED)
             outcome = "inconclusive" if "fsync" in used else after.verdict
             outcome, reason = ("violated", "lost") if self.loses in used else (outcome, "stuck")
-            outage = [ExpectationVerdict("available", "always", "unknown", "outage", remedy=MORE_CPU)]
+            outage = [ExpectationVerdict("available", "always", "unknown", "outage", remedy=REMEDY)]
             expectations = (after, *(outage if self.starves in used else ()))
             verdict = Verdict("", "", {}, 1, outcome, 0, (reason,), expectations, faults)
             result = Result(GateTrial("explore", self.trials), "", outcome, 0, (reason,))

@@ -106,7 +106,7 @@ def test_quorum_is_certain_only_if_all_possible_orders_of_membership_changes_agr
         change(journal, *changes[-1])
     journal.ends = False
     index = index_of(journal.events())[0]
-    period = HealthyQuorums(index.header, index, index.model_timeline).at(now)
+    period = HealthyQuorums(index.header, index, index.model_timeline, index.states).at(now)
     outcomes = set()
     for size in range(len(changes) + 1):
         for order in itertools.permutations(changes, size):

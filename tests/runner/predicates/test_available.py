@@ -7,8 +7,10 @@ import pytest
 from runner.judge.judge import judge
 from runner.judge.state.desired_state import AppliedState, ModelTimeline
 from runner.judge.state.healthy_quorum import HealthyQuorums
+from runner.judge.state.node_timeline import NodeTimeline
+from runner.predicates.finding import Answer
 from runner.scenario import load
-from tests.builders.journals import Journal, World, expect, names, scenario
+from tests.builders.journals import Journal, World, expect, found, names, scenario
 from tests.builders.workload_events import Load
 from tests.runner.predicates.test_linearizable import editing, recorded
 from tests.runner.scenario import scenario_texts
@@ -31,8 +33,12 @@ def quorum(*states, quorum=0.5, baseline=None):
     changes = [AppliedState(t, t, t, state) for t, state in enumerate([baseline or {}, *states])]
     timeline = SimpleNamespace(occurrences={"f": SimpleNamespace(start=1.0, claims=())})
     header = {"nodes": [{"name": name} for name in N], "quorum": quorum}
-    period = HealthyQuorums(header, timeline, ModelTimeline(changes)).at(99.0)
-    return tuple("".join(name[1:] for name in nodes) for nodes in (period.healthy, period.connected))
+    line = ModelTimeline(changes)
+    states = NodeTimeline(line)
+    states.record_header(header)
+    period = HealthyQuorums(header, timeline, line, states).at(99.0)
+    unslowed = (period.healthy, period.connected) if period.is_healthy else ((), ())
+    return tuple("".join(name[1:] for name in nodes) for nodes in unslowed)
 
 
 @pytest.mark.parametrize(
@@ -175,11 +181,9 @@ def test_lagging_node_that_is_catching_up_does_not_count_as_chain_progress():
     assert result(journal, {"within": "10s", "fact": "height"}).verdict == "unknown"
 
 
-@pytest.mark.parametrize(
-    ("why", "verdict"), [(("unknown", "timeout"), "unknown"), (("refused", "no"), "violated")]
-)
-def test_refused_requests_violate_availability_under_cpu_pressure_but_timeouts_do_not(why, verdict):
-    assert result(served(lambda node, t: 15 < t < 40, why=why, busy=lambda t: 0.95)).verdict == verdict
+@pytest.mark.parametrize("why", [("unknown", "timeout"), ("refused", "no")])
+def test_cpu_pressure_does_not_excuse_an_outage(why):
+    assert result(served(lambda node, t: 15 < t < 40, why=why, busy=lambda t: 0.95)).verdict == "violated"
 
 
 def test_available_predicate_is_unknown_if_an_outage_coincides_with_a_host_stall():
@@ -202,3 +206,29 @@ def test_available_predicate_is_rejected_without_a_workload_or_a_fact(fields, pr
     assert (
         len(load(scenario_texts.scenario(expect=f"{{always: {{available: {fields}}}}}")).problems) == problems
     )
+
+
+def test_available_predicate_holds_during_a_link_fault_under_which_the_network_works():
+    journal = Journal(World(list(N)), until=50.0).step("slow", "link", 15, 40, targets=N, claims=())
+    journal.model(15, slow(2)).model(40, {})
+    assert found(journal, {"available": {"within": "5s", "fact": "height"}}, at=30).answer is Answer.HELD
+
+
+@pytest.mark.parametrize(("halt_s", "verdict"), [(1, "held"), (4, "unknown")])
+def test_halt_until_the_end_of_the_only_fault_is_unknown_although_the_fault_is_short(halt_s, verdict):
+    world = World(list(N), facts=lambda t, node: {"height": int(2 * (t - min(max(t - 15, 0), halt_s)))})
+    journal = Journal(world, until=25.0).split(15, 19, [N[:4], N[4:]])
+    assert result(journal, {"within": "5s", "fact": "height"}).verdict == verdict
+
+
+@pytest.mark.parametrize(
+    ("outage_ends", "cut_off", "verdict"), [(18, "n4", "held"), (40, "n4", "violated"), (40, "n5", "unknown")]
+)
+def test_requests_to_a_helper_count_while_it_reaches_the_quorum(outage_ends, cut_off, verdict):
+    journal = split([[node for node in N if node != cut_off], [cut_off]])
+    Load(
+        ["n5"], until=49.5, answer=lambda _, t: ("refused", "no") if 15 < t < outage_ends else ("ok", 4.0)
+    ).write(journal)
+    events = journal.events()
+    events[0]["nodes"][4] |= {"helper": True, "stake": 0.0}
+    assert judge(scenario(expect("always", {"available": "10s"})), events).expectations[0].verdict == verdict

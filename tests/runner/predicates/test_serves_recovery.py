@@ -156,3 +156,26 @@ def test_held_result_has_a_caveat_if_its_average_is_coarse_or_hides_a_slow_node(
     assert "6.5 s" in coarse
     [slow_node] = recovery(lambda node, t: FAILURES["slow"] if node == "n2" else OK, rate=50.0).caveats
     assert "n2" in slow_node
+
+
+@pytest.mark.parametrize(("rate", "outage_s"), [(1.5, 7.0), (2.0, 7.4)])
+def test_recovery_is_not_violated_if_no_request_failed_after_the_deadline(rate, outage_s):
+    assert recovery(outage_until(outage_s), rate=rate).verdict != "violated"
+
+
+def test_only_the_nodes_at_which_requests_fail_have_not_recovered():
+    result = recovery(lambda node, t: FAILURES["refused"] if node == "n2" else OK, rate=50.0)
+    assert [node for node, found in result.nodes.items() if found.verdict == "violated"] == ["n2"]
+
+
+@pytest.mark.parametrize(("header", "verdict"), [({}, "unknown"), ({"records_effects": True}, "violated")])
+def test_cpu_pressure_excuses_timeouts_only_in_a_journal_without_host_stalls(header, verdict):
+    journal = Journal(World(list(NODES)), until=40.0)
+    answers = outage_until(5, FAILURES["timeout"])
+    journal.split(25, HEALED_AT, [NODES[:1], NODES[1:]])
+    Load(NODES, 39.0, answer=lambda n, t: answers(n, abs(t - 30)), busy=lambda t: float(t > 24)).write(
+        journal
+    )
+    events = journal.events()
+    events[0] |= header
+    assert judge(scenario(expect("always", "serves")), events).expectations[0].verdict == verdict
