@@ -353,11 +353,25 @@ class LiveRun:
             self.journal_containers()
             if not self._end_on_problem(time_limit_s, max_sample_gap_s):
                 self.if_reachable(self._tick)
-        self._timeout_s = inf
         self._set_quiet(False)
+        if self.ended_by in ("plan", "decided"):
+            self._await_observations()
+        self._timeout_s = inf
         # Re-read the nodes' blocks after a complete run, or if a step timed out after all faults had healed.
         if self.ended_by in ("plan", "decided") or self.stalled:
             run_audit(self)
+
+    def _await_observations(self) -> None:
+        """Keep observing until the safety claims have seen each node since the last fault, or given up."""
+        until, examined = self.clock.now() + self._start_wait_s, None
+        while self.clock.now() < until and not (self.is_abandoned or self.agent_lost):
+            if self.watch.history.snapshot is not examined:
+                examined = self.watch.history.snapshot
+                if not self.watch.awaits_observation(self.scenario_to_judge.expect):
+                    return
+            self.process_events()
+            self.activities.poll_probes()
+            self.if_reachable(self._keep_observing)
 
     def _end_on_problem(self, time_limit_s: float, max_sample_gap_s: float) -> bool:
         """End the run after a signal, an error, a timeout or a long gap in the samples.
@@ -381,7 +395,14 @@ class LiveRun:
         return True
 
     def _tick(self) -> None:
-        """Do the periodic work: renew the lease, poll readiness, follow moved nodes, and advance the run."""
+        self._keep_observing()
+        if self.clock.zero is None:  # the steady state has not been reached
+            self._steady_state.check()
+        else:
+            self._advance_timeline()
+
+    def _keep_observing(self) -> None:
+        """Renew the lease, poll readiness, and follow moved nodes."""
         self.lease.renew_if_due()
         self.readiness.poll()
         # A node has moved to another host, which must be told to observe it.
@@ -390,10 +411,6 @@ class LiveRun:
             self._start_observing()
             self.reachability.watch(self.scheduler.plan, restart=True)
             self.agent_events.has_moved_node = False
-        if self.clock.zero is None:  # the steady state has not been reached
-            self._steady_state.check()
-        else:
-            self._advance_timeline()
 
     def if_reachable(self, work: Callable[[], None]) -> None:
         """Run ``work``, which sends requests to the agents, unless they are unreachable at the moment.

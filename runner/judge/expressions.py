@@ -9,15 +9,17 @@ from math import inf
 from typing import Any, TypeGuard, cast
 
 from faults.fields import Targets
-from runner.predicates import earlier_predicates, layer_split, soundness
+from runner.predicates import after_fault, earlier_predicates, layer_split, soundness
 from runner.predicates.bounds import examine_bound, needs_of
-from runner.predicates.evidence import Evidence, Needs, Observed
+from runner.predicates.evidence import Evidence, Needs, NodeEvidence, Observed
 from runner.predicates.logic import applicable, conjunction, negation
 from runner.predicates.node_bounds import DEPTHS, examine_value
 from runner.predicates.node_predicate import NodePredicate
+from runner.predicates.node_states import State
+from runner.predicates.observations import source_of
 from runner.predicates.predicate import Answer, Finding, Predicate
 from runner.predicates.reported import graph_needs
-from runner.predicates.share import parse_share
+from runner.predicates.share import grouped, parse_share
 from runner.predicates.view import View
 from runner.predicates.visibility import resolution_s
 from runner.predicates.where import over_selections
@@ -236,6 +238,63 @@ def _deep_reorgs(leaf: Is, finding: Finding, view: View, *, negated: bool) -> se
     matching, total = sum(outcome is Observed.MATCH for outcome in settled.values()), len(finding.nodes)
     possible = soundness.possible_results(parse_share(leaf.share), matching, total - len(settled), total)
     return set(settled) if possible == {negated} else set()
+
+
+def unchecked(that: That, view: View) -> Finding | None:
+    """Return why a safety claim cannot hold without more observations from after the last fault, if so.
+
+    ``view`` has the run's latest sample and the times of the claim's window. The finding is ``early`` if the
+    run should wait for them, and violated if the latest observations refute the claim.
+    """
+    findings = []
+    for leaf in conjuncts(that):
+        if not isinstance(leaf, Is | Named) or not (nodes := _unchecked_nodes(leaf, view)):
+            continue
+        subject = _subject(leaf)
+        share = parse_share(vars(subject).get("share", "all"))
+        total = len({*nodes, *(view.judged(subject) if isinstance(subject, Targets) else ())})
+        if share.is_capped or share.accepts(total - len(nodes), total):
+            continue
+        outcomes = [outcome for outcome, _ in nodes.values()]
+        is_refuted = not share.accepts(total - outcomes.count(Observed.MISMATCH), total)
+        blamed = {
+            node: text for node, (kind, text) in nodes.items() if kind is Observed.MISMATCH or not is_refuted
+        }
+        answer = Answer.VIOLATED if is_refuted else Answer.UNKNOWN
+        findings.append(
+            Finding(
+                answer,
+                f"at the end of the run: {grouped(blamed)}",
+                nodes={node: (answer, text) for node, text in blamed.items()},
+                early=not is_refuted and Observed.PENDING in outcomes,
+                remedy="check the logs of these nodes; if they are only slow, lengthen the run with 'after'",
+            )
+        )
+    return min(findings, key=lambda one: (one.answer is Answer.UNKNOWN, not one.early), default=None)
+
+
+def _unchecked_nodes(leaf: Is | Named, view: View) -> dict[str, NodeEvidence]:
+    subject = _subject(leaf)
+    needs = needs_of(leaf.bound, leaf.graph) if isinstance(leaf, Is) else leaf.predicate.needs()
+    is_split = isinstance(subject, Is) or _is_per_layer(subject)
+    is_about_history = (
+        view.phase == "always" and counts_events(leaf) and (needs.kind == "history" or isinstance(leaf, Is))
+    )
+    nodes: dict[str, NodeEvidence] = {}
+    for part in _parts(view, cast(Targets, subject), needs) if is_split else [layer_split.Part(view)]:
+        if part.lacks:
+            continue
+        check = _in_head_units(part.view, subject) if isinstance(subject, NodePredicate) else subject
+        if isinstance(check, Predicate):
+            nodes |= check.unchecked(part.view)
+        if is_about_history and isinstance(check, Targets):
+            due = after_fault.owing(part.view, part.view.targets(check))
+            for fact in check.needs().facts if isinstance(check, Predicate) else needs.facts:
+                nodes |= after_fault.unreported(part.view, due, source_of(part.view, fact))
+            if isinstance(check, Is):  # a node that is replaying its chain may yet replace it
+                behind = (node for node in due if after_fault.is_in(view, node, [State.CATCHING_UP]))
+                nodes |= dict.fromkeys(behind, (Observed.PENDING, "is still catching up"))
+    return nodes
 
 
 def counts_events(expression: That) -> bool:

@@ -389,9 +389,13 @@ def _replay(
     """Replay the journal, passing each expectation window and stop condition its relevant samples."""
     # ``spans`` are the periods in which a window's samples count. A window without any needs no samples.
     windows = [window for case in cases for window in case.windows() if window.frame.spans]
+    claims = [case.window for case in cases if case.window.frame.spans and case.window.phase != "before"]
     for number, event in enumerate(journal, 1):
         for window in windows:
             _finish_if_ended(window, event["t"], history, units)
+        if event["event"] == "heal":  # the final heal is no fault
+            _check_run_end(claims, history, units)
+            claims = []
         try:
             snapshots = history.feed(event)
         except (KeyError, TypeError, ValueError, AttributeError, IndexError) as e:
@@ -408,6 +412,14 @@ def _replay(
                     condition.feed(_stop_condition_view(condition, history, snapshot, units))
     for window in windows:
         _finish_if_ended(window, inf, history, units)
+    _check_run_end(claims, history, units)
+
+
+def _check_run_end(windows: Iterable[Window], history: History, units: Mapping[str, float]) -> None:
+    if history.snapshot is not None:
+        for window in windows:
+            until = inf if window.phase == "always" else window.frame.closes
+            window.check_run_end(_window_view(window, history, history.snapshot, units, until=until))
 
 
 def _finish_if_ended(window: Window, t: float, history: History, units: Mapping[str, float]) -> None:

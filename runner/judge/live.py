@@ -7,13 +7,20 @@ once per sample.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from math import inf
 from typing import Any, Literal
 
 from faults.node_pool import Adjacency, ChoiceError
-from runner.judge.expressions import evaluate, facts_needing_interval, patterns, progress_due, random_facts
+from runner.judge.expressions import (
+    evaluate,
+    facts_needing_interval,
+    patterns,
+    progress_due,
+    random_facts,
+    unchecked,
+)
 from runner.judge.judge import view_of
 from runner.judge.live_recovery import NOTHING_SEEN, SLACK_S, LiveRecovery
 from runner.judge.other_faults import EDGE_S, OtherFaults, other_faults
@@ -441,6 +448,35 @@ class LiveJudge:
                 continue
             tolerate_s = expectation.tolerate.seconds(self._units) if expectation.tolerate else 0.0
             yield from progress_due(expectation.that, view, tolerate_s).values()
+
+    def awaits_observation(self, expectations: Iterable[Expectation]) -> bool:
+        """Return whether the run must continue, because a safety claim has not seen a node since a fault."""
+        history, zero = self.history, self.history.zero
+        if history.snapshot is None or zero is None:
+            return False
+        for expectation in expectations:
+            windows = [("", zero, zero, inf)] if expectation.phase == "always" else []
+            if expectation.phase == "after":
+                windows = [
+                    (name, opens, began, self._times(expectation, began, opens).closes or inf)
+                    for name, opens, began in self._opened_windows(expectation)
+                ]
+            elif expectation.phase == "during":
+                windows = [(o.name, o.start, o.start, o.end or inf) for o in self._occurrences(expectation)]
+            for name, since, begun, until in windows:
+                view = view_of(
+                    history,
+                    history.snapshot,
+                    phase=expectation.phase,
+                    since=since,
+                    begun=begun,
+                    units=self._units,
+                    until=until,
+                    occurrence=name,
+                )
+                if (finding := unchecked(expectation.that, view)) and finding.early:
+                    return True
+        return False
 
     @property
     def awaits_start(self) -> bool:

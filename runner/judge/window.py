@@ -26,6 +26,7 @@ from runner.judge.expressions import (
     progress_limits,
     refuting_nodes,
     required_nodes,
+    unchecked,
 )
 from runner.judge.frame import Frame as Frame
 from runner.judge.node_results import NodeResults
@@ -139,6 +140,8 @@ class Window:
         self.progress_limits: tuple[ProgressLimit, ...] = ()
         self.restarted_late: list[str] = []
         """The nodes that restarted too shortly before the end of an ``always`` window to show a halt."""
+        self.unchecked: Finding | None = None
+        """Why a safety claim was not seen to survive the last fault, as of the end of the run."""
         self.finished = False
         self.end = max((end for _, end in frame.spans), default=frame.opens)
         """The time of the last sample that counts, unless a recovery is undecided then."""
@@ -304,6 +307,12 @@ class Window:
         for track in tracks:
             if self.last_snapshot is not None or track.first_violated is not None:
                 self._record_nodes(view.now.t, track.evaluate(view))
+
+    def check_run_end(self, view: View) -> None:
+        """Check that the safety claims have seen each node since the last fault."""
+        self.unchecked = unchecked(self.expectation.that, view)
+        if self.unchecked and self.unchecked.answer is Answer.VIOLATED:
+            self._record_nodes(view.now.t, self.unchecked)
 
     def _record_evidence_limits(self, view: View) -> None:
         """Record the halts that would pass, and the nodes that a stop or restart left unchecked."""

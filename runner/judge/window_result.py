@@ -27,7 +27,8 @@ def resolve(window: Window) -> Resolution:
     results = [resolve_track(window, track) for track in window.tracks()]
     member_results = results[-len(window.member_tracks) :]
     errors = [unknown(track.error, FIX_CUSTOM_CODE) for track in window.member_tracks if track.error]
-    resolution = worst([*errors, *results])
+    owed = [Resolution(one.answer, one.reason, remedy=one.remedy) for one in [window.unchecked] if one]
+    resolution = worst([*errors, *results, *owed])
     if window.phase == "before" and resolution.answer is Answer.VIOLATED:
         # A network that was unhealthy to begin with shows nothing about its fault tolerance.
         return unknown(f"no steady state: {resolution.reason}", "fix the network, or relax 'before: faults'")

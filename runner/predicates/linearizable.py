@@ -10,8 +10,9 @@ from math import inf
 from typing import ClassVar
 
 from faults.agent.workload.register_operations import OK, READ, origin
+from runner.predicates import after_fault
 from runner.predicates import workload_coverage as rules
-from runner.predicates.evidence import Coverage, Evidence, Gap
+from runner.predicates.evidence import Coverage, Evidence, Gap, NodeEvidence
 from runner.predicates.recovering_reads import recoveries, recovery_caveats
 from runner.predicates.share import names
 from runner.predicates.view import View
@@ -61,6 +62,9 @@ class Linearizable(WorkloadPredicate, name="linearizable", short="load"):
     2 s plus two of its read intervals. All nodes are excused for 10 s after a fault begins or ends. A node
     that was stopped or had no quorum is excused until the longest ``after`` deadline.
 
+    The result is unknown unless each running node with a quorum has served a read since the last fault. The
+    run waits for that. The reads at a member that has left the network are not checked.
+
     The result is unknown unless the hosts' clocks agree within 2 s. It is also unknown if a compare-and-set
     was rejected although its key certainly had the expected value.
     """
@@ -80,6 +84,16 @@ class Linearizable(WorkloadPredicate, name="linearizable", short="load"):
         evidence: Evidence = load.register_evidence or _evidence(load, load.register, view)
         load.register_evidence = evidence
         return evidence
+
+    def unchecked(self, view: View) -> dict[str, NodeEvidence]:
+        """Return the nodes that have served no read since the last fault."""
+        return {
+            node: after_fault.awaited(view, node, since, "has served no read", interval_s=2 * load.every)
+            for load in view.memory.loads.values()
+            if load.register and self.selects(load.name, is_register=True)
+            for node, since in after_fault.owing(view, load.streams, after_fault.NOT_SERVING).items()
+            if load.register.last_reads.get(node, -inf) < since
+        }
 
 
 def _evidence(load: WorkloadHistory, history: RegisterHistory, view: View) -> Evidence:
@@ -183,7 +197,7 @@ def _failed_controls(load: WorkloadHistory, history: RegisterHistory) -> Iterato
         yield Gap("two hosts sent the same request after a node had moved", "repeat the run")
     if history.cas_problem:
         yield Gap(history.cas_problem, _CHECK_CAS)
-    elif operation := needless_rejection(history.operations):  # a compare-and-set that should have passed
+    elif operation := needless_rejection(history.binding_operations):
         text = f"key {operation.key} had the expected value, but {operation.describe()}"
         yield Gap(text, "check whether the store rejects on contention; if it does not, this is a defect")
     # Two hosts' clocks can be off in opposite directions, which doubles the error.

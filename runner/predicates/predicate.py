@@ -14,7 +14,7 @@ from pydantic import model_validator
 from faults.fields import Values
 from faults.plugins import PluginError
 from faults.registry import LazyRegistry, Registry
-from runner.predicates.evidence import Evidence, Needs
+from runner.predicates.evidence import Evidence, Needs, NodeEvidence
 from runner.predicates.finding import Answer as Answer
 from runner.predicates.finding import Finding as Finding
 
@@ -132,6 +132,10 @@ class Predicate(Values):
         Only a ``per_layer`` predicate is asked. A cumulative one need not answer, as it remembers failures.
         """
         return False
+
+    def unchecked(self, view: View) -> Mapping[str, NodeEvidence]:
+        """Return the nodes that still owe an observation at the end of the run; see ``after_fault``."""
+        return {}
 
     def is_per_layer(self) -> bool:
         """Return whether the predicate is split by layer. This may depend on the fields."""

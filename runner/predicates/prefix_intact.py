@@ -3,19 +3,24 @@
 from __future__ import annotations
 
 from bisect import bisect_left
-from dataclasses import replace
+from functools import cached_property
 from itertools import islice, takewhile
+from math import inf
 from typing import TYPE_CHECKING, ClassVar
 
+from runner.predicates import after_fault
+from runner.predicates.after_fault import last_restart
 from runner.predicates.baselines import fault_starts
 from runner.predicates.block_ledger import Ledger
 from runner.predicates.chain_safety import NO_HASH, no_points
+from runner.predicates.confirmations import Denial
 from runner.predicates.evidence import Coverage, Evidence, Gap, Needs, NodeEvidence, Observed
 from runner.predicates.hashes import short
 from runner.predicates.node_predicate import FactField, NodePredicate
 from runner.predicates.share import parse_share
 from runner.predicates.snapshot import EMPTY
 from runner.predicates.stored_finality import lost_only_unstored
+from runner.predicates.visibility import STARTUP_GRACE_S
 
 if TYPE_CHECKING:
     from runner.predicates.view import View
@@ -25,8 +30,6 @@ VALID_SAMPLES = 10
 FIRST_SAMPLES = 4
 """Samples within which the first confirmation is expected."""
 RECENT_BLOCKS = 4
-_NO_TIP = -1, ""
-"""The (height, hash) of a node that has reported no block."""
 WAIT = "wait for {} to rise in 'before: faults'"
 INTACT = Observed.MATCH, "prefix intact"
 
@@ -38,10 +41,13 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
     query by ``$height``, or lists of recent blocks that overlap. In ``always``, the check covers the blocks
     finalized before each fault, from the start of that fault on.
 
-    A lower height or a replaced block is a violation even if it is restored later, unless ``fact`` is
-    ``head``. But a restarted or wiped node may catch up: until the deadline, or indefinitely if a later fault
-    restarted it. A node that no longer returns an old block passes if it shares a later block with a node
-    that does.
+    A lower height, a replaced block or a block that the node now denies is a violation even if it is restored
+    later, unless ``fact`` is ``head``. But a restarted or wiped node may catch up until the deadline. If
+    there is none, or a later fault restarted the node, it may take 10 s, or longer while ``fact`` keeps
+    rising, and the run waits for it. A wiped node then has no limit.
+
+    A node that prunes old blocks, or was wiped, passes if it shares a later block with a node that returns
+    the old one. A node does not count as pruning if it has returned a deeper and older block.
     """
 
     per_layer: ClassVar[bool] = True
@@ -58,23 +64,13 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
         return (self.fact,)
 
     def examine(self, view: View) -> Evidence:
-        """Check that each target still has the blocks that it finalized before the fault.
-
-        A node fails if it has lost or replaced such a block. But a pass needs positive proof, which the
-        node's anchor gives: its last finalized block from before the fault. A hash covers all earlier blocks,
-        so an anchor that is read again and found unchanged confirms the whole prefix. A node also passes if
-        it shares a later block with a confirmed node.
-        """
-        ledger = view.memory.ledgers.get(self.fact)
-        if ledger is None:
+        """Check that each target still has the blocks that it finalized before the fault."""
+        if (prefixes := self._prefixes(view)) is None:
             return no_points(self.fact)
-        ledger.flush()
-        fault_times = self._fault_starts(view)
-        # The anchors are those of the latest fault, so make it the window's fault (``begun``).
-        view = replace(view, begun=fault_times[-1])
         summary = "the blocks finalized before the fault are unchanged"
-        # A node's refutation is a mismatch (it lost or replaced a block), a gap (it reports none), or None.
-        refutations = {node: self._refute(view, ledger, node, fault_times) for node in self.judged(view)}
+        refutations = {node: prefixes.refutation(node) for node in self.judged(view)}
+        if view.phase in ("always", "during"):
+            refutations = {n: one for n, one in refutations.items() if not (one and prefixes.may_recover(n))}
 
         # No anchors are read again in an old journal without audits, or in a window without a fault.
         if not view.memory.has_final_audit or view.phase in ("before", "trigger"):
@@ -82,26 +78,20 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
             nodes = {node: refutation or INTACT for node, refutation in refutations.items()}
             return Evidence(summary=summary, nodes=nodes, share=self.share, caveats=(caveat,))
 
-        # If nothing was finalized before the fault, there is no prefix that could have been lost.
-        nothing_is_refuted = refutations and not any(refutations.values())
-        if nothing_is_refuted and not any(self._anchor(view, n) for n in view.running()):
+        if refutations and not any(refutations.values()) and not any(map(prefixes.anchor, view.running())):
             gap = Gap(f"no {self.fact} block above height 0 preceded the fault", WAIT.format(self.fact))
             return Evidence(nodes=dict.fromkeys(refutations, INTACT), pending=gap)
 
-        confirmed = {
-            n for n in view.running() if not refutations.get(n) and self._is_confirmed(view, ledger, n)
+        confirmed = {n for n in view.running() if not refutations.get(n) and prefixes.is_confirmed(n)}
+        # If intact prefixes fail the expectation, the wait at the window's start could hide that failure.
+        is_strict = view.phase != "after" and (view.negated or parse_share(self.share).is_capped)
+        outcomes = {
+            node: refutation or (INTACT if node in confirmed else prefixes.unread(node, confirmed, is_strict))
+            for node, refutation in refutations.items()
         }
-        outcomes: dict[str, NodeEvidence] = {}
-        for node, refutation in refutations.items():
-            if refutation:
-                outcomes[node] = refutation
-            elif node in confirmed:
-                outcomes[node] = INTACT
-            elif outcome := self._unconfirmed(view, ledger, node, confirmed):  # None: the node is exempt
-                outcomes[node] = outcome
         return Evidence(
             summary=summary,
-            nodes=outcomes,
+            nodes={node: outcome for node, outcome in outcomes.items() if outcome},
             share=self.share,
             coverage=(Coverage("nodes with a pre-fault block read again", len(confirmed), minimum=0),),
             remedy=f"query {self.fact} by $height in 'observe', so that old blocks can be read again",
@@ -109,198 +99,247 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
 
     def has_counterexample(self, view: View, node: str) -> bool:
         """Return whether a node has replaced a finalized block, or lost one other than by restarting."""
-        ledger = view.memory.ledgers.get(self.fact)
         # Head blocks are not final, so a node may leave their branch and return to it.
-        if self.fact == "head" or ledger is None or node not in ledger.latest:
+        if self.fact == "head" or (prefixes := self._prefixes(view)) is None:
             return False
-        fault_times = self._fault_starts(view)
-        if self._replaced_block(ledger, node, fault_times):
-            return True
-        height = view.memory.number(self.fact, node, view.now.t)
-        height_before = self._anchor(replace(view, begun=fault_times[-1]), node)
-        if height is None or height_before is None or height >= height_before:
-            return False
-        return not self._is_catching_up(view, node, height_before)
+        return bool(prefixes.refutation(node)) and prefixes.is_permanent(node)
 
-    def _is_catching_up(self, view: View, node: str, height: float) -> bool:
-        """Return whether a node has restarted, and has not been seen to reach ``height`` since."""
-        restarts = view.memory.restarts.get(node)
-        if not restarts:
-            return False
-        reports = view.memory.values(self.fact, node, restarts[-1])
-        return all(value < height for t, value in reports if t > restarts[-1] and not isinstance(value, str))
+    def unchecked(self, view: View) -> dict[str, NodeEvidence]:
+        """Return the nodes whose prefix has not been seen intact since the last fault.
 
-    def _fault_starts(self, view: View) -> list[float]:
-        """Return the start times of the faults before which the finalized blocks must be kept, in order.
-
-        In ``always``, these are all faults so far. In ``after``, they are the window's own fault and those
-        that began before the window opened. Otherwise it is only the window's own fault (``view.begun``).
+        In other windows than ``always``, these are only the nodes that restarted before the window closed.
         """
-        if view.phase == "always":
-            return fault_starts(view, view.now.t)
-        # Other faults do not count for ``head``: a head block that one produced may be replaced when it ends.
-        if view.phase == "after" and self.fact != "head":
-            window_opened_at = view.since
-            return fault_starts(view, window_opened_at)
-        return [view.begun]
+        due = after_fault.owing(view, view.targets(self))
+        if view.phase != "always":
+            due = {node: t for node in due if (t := last_restart(view, node, view.until)) >= view.begun}
+        if not due or (prefixes := self._prefixes(view)) is None:
+            return {}
+        outcomes = {node: prefixes.debt(node, since) for node, since in due.items()}
+        return {node: outcome for node, outcome in outcomes.items() if outcome}
 
-    def _anchor(self, view: View, node: str) -> float | None:
-        """Return the last height that the node reported before the fault, even if it was wiped since.
-
-        ``view.begun`` is the start of the fault. Return None if the node reported no height by then.
-        """
-        height = view.memory.number(self.fact, node, view.begun)
-        if height is not None:
-            return height
-        # A wipe resets the series that ``number`` reads. ``values`` spans wipes, and begins with the last
-        # value up to the given time, if there is one.
-        reports = view.memory.values(self.fact, node, view.begun)
-        if not reports:
+    def _prefixes(self, view: View) -> _Prefixes | None:
+        if (ledger := view.memory.ledgers.get(self.fact)) is None:
             return None
-        reported_at, value = reports[0]
-        if reported_at <= view.begun and not isinstance(value, str):
-            return float(value)
+        ledger.flush()
+        fault_times = [view.begun]
+        if view.phase == "always":
+            fault_times = fault_starts(view, view.now.t)
+        elif view.phase == "after" and self.fact != "head":  # another fault's head block may be replaced
+            fault_times = fault_starts(view, view.since)
+        return _Prefixes(view, self.fact, ledger, fault_times)
+
+
+class _Prefixes:
+    """The nodes' blocks from before the faults that began at ``fault_times``, as of one sample.
+
+    A node's *anchor* is its last block from before those faults. A hash covers all earlier blocks, so an
+    anchor that is read again and found unchanged confirms the whole prefix.
+    """
+
+    def __init__(self, view: View, fact: str, ledger: Ledger, fault_times: list[float]) -> None:
+        self._view, self._memory, self._fact, self._ledger = view, view.memory, fact, ledger
+        self._fault_times = fault_times
+
+    def anchor(self, node: str) -> float | None:
+        """Return the height of a node's anchor, even if it was wiped since; None if it reported none."""
+        heights = [self._reported(node, t) for t in self._anchor_times(node)]
+        return max((height for height in heights if height is not None), default=None)
+
+    def _anchor_times(self, node: str) -> list[float]:
+        # A restarted node may still have been catching up when the latest fault began.
+        return self._fault_times if node in self._memory.restarts else self._fault_times[-1:]
+
+    def _reported(self, node: str, t: float) -> float | None:
+        if (height := self._memory.number(self._fact, node, t)) is not None:
+            return height
+        reports = self._memory.values(self._fact, node, t)[:1]  # unlike ``number``, this spans wipes
+        return next((float(value) for at, value in reports if at <= t and not isinstance(value, str)), None)
+
+    def refutation(self, node: str) -> NodeEvidence | None:
+        """Return a mismatch if a node has lost or replaced a block, or a gap if it reports none."""
+        if (height := self._height(node)) is None:
+            return self._view.lacks(node, self._fact)
+        if replaced := self._replaced_block(node):
+            return replaced
+        if (former := self._former_height(node)) is not None:
+            return Observed.MISMATCH, f"{self._fact} is at {height:g}, at {former:g} before"
+        if node not in self._ledger.latest:
+            return Observed.GAP, NO_HASH.format(self._fact)
+        if lost := self._lost_block(node):
+            return Observed.MISMATCH, f"no longer has its {self._fact} block at height {lost.block[0]}"
         return None
 
-    def _refute(self, view: View, ledger: Ledger, node: str, fault_times: list[float]) -> NodeEvidence | None:
-        """Return a mismatch if a node lost or replaced a finalized block, or a gap if it reports none.
+    def is_permanent(self, node: str) -> bool:
+        """Return whether a node's mismatch is one that catching up after a restart cannot explain."""
+        if self._replaced_block(node):
+            return True
+        if (former := self._former_height(node)) is None:
+            lost = self._lost_block(node)
+            return lost is not None and lost.restart is None
+        restart = last_restart(self._view, node)
+        reports = self._memory.values(self._fact, node, restart)
+        return restart == -inf or any(
+            t > restart and not isinstance(value, str) and value >= former for t, value in reports
+        )
 
-        Otherwise return None. ``fault_times`` has the starts of the faults in order, and ``view.begun`` is
-        the last of them.
+    def may_recover(self, node: str) -> bool:
+        """Return whether a refuted node has restarted, and still has time to catch up."""
+        view, restart = self._view, last_restart(self._view, node)
+        if restart == -inf or self._height(node) is None or self.is_permanent(node):
+            return False
+        if self._former_height(node) is not None:
+            restart = max(restart, self._memory.series(self._fact)[node].unchanged_since())
+        return view.now.t < restart + STARTUP_GRACE_S or after_fault.is_in(view, node, after_fault.STARTING)
+
+    def _height(self, node: str) -> float | None:
+        return self._memory.number(self._fact, node, self._view.now.t)
+
+    def _former_height(self, node: str) -> float | None:
+        """Return the height from before a fault below which a node has fallen, unless it was wiped since."""
+        now, height = self._view.now.t, self._height(node)
+        for t in reversed(self._anchor_times(node)):
+            former = self._memory.number(self._fact, node, t)
+            has_fallen = former is not None and height is not None and height < former
+            if has_fallen and not lost_only_unstored(self._view, self._fact, node, t, now):
+                return former
+        return None
+
+    def _denied_anchors(self, node: str) -> list[Denial]:
+        """Return the node's denials of its last block before a fault, unless it was wiped since."""
+        return [
+            denial
+            for denial in self._memory.confirmations[self._fact, node].denials()
+            for t in self._fault_times
+            if t < denial.t and self._memory.number(self._fact, node, t) == denial.block[0]
+        ]
+
+    def _lost_block(self, node: str) -> Denial | None:
+        rereads = self._memory.confirmations[self._fact, node]
+        denials = self._denied_anchors(node)
+        return next((one for one in denials if rereads.is_loss(one, self._memory, self._fact, node)), None)
+
+    def _replaced_block(self, node: str) -> NodeEvidence | None:
+        """Return a mismatch if the node has replaced a block that was finalized before a fault.
+
+        A finalized block that it has since restored counts too if it had restarted, because its first
+        responses may precede the window's first sample.
         """
-        node_height = view.memory.number(self.fact, node, view.now.t)
-        height_before = view.memory.number(self.fact, node, view.begun)
-        if node_height is None:
-            return view.lacks(node, self.fact)
-        if (
-            height_before is not None
-            and node_height < height_before
-            and not lost_only_unstored(view, self.fact, node, view.begun, view.now.t)
-        ):
-            return Observed.MISMATCH, f"{self.fact} is at {node_height:g}, at {height_before:g} before"
-        if node not in ledger.latest:
-            return Observed.GAP, NO_HASH.format(self.fact)
-        return self._replaced_block(ledger, node, fault_times)
-
-    @staticmethod
-    def _replaced_block(ledger: Ledger, node: str, fault_times: list[float]) -> NodeEvidence | None:
-        """Return a mismatch if the node has replaced a block that was finalized before a fault, or else None.
-
-        ``fault_times`` has the starts of the faults in order. For example, some node reports hash X for
-        height 7 at 5 s, and a fault starts at 10 s. If ``node`` now has a hash for height 7 that no node had
-        reported by 10 s, it has replaced X.
-        """
-        for height in ledger.forked:  # only these heights have more than one hash
-            # Hash → when any node first reported it at this height.
-            first_reported = {
-                digest: min(reporters.values()) for digest, reporters in ledger.reports[height].items()
-            }
+        view, ledger = self._view, self._ledger
+        is_lasting = self._fact != "head" and last_restart(view, node) >= view.begun
+        for height in ledger.forked:
+            reports = ledger.reports[height]
+            first_reported = {digest: min(reporters.values()) for digest, reporters in reports.items()}
             # Take the first fault after this height was first reported, or else the last fault.
-            next_fault = bisect_left(fault_times, min(first_reported.values()))
-            fault_start = fault_times[min(next_fault, len(fault_times) - 1)]
-            pre_fault_hashes = {digest for digest, t in first_reported.items() if t <= fault_start}
-            current_hash = ledger.latest[node].get(height)
-            if pre_fault_hashes and current_hash is not None and current_hash not in pre_fault_hashes:
-                return (
-                    Observed.MISMATCH,
-                    f"has {short(current_hash, pre_fault_hashes)} at height {height} "
-                    f"instead of {short(min(pre_fault_hashes), [current_hash])}",
-                )
+            next_fault = bisect_left(self._fault_times, min(first_reported.values()))
+            fault_start = self._fault_times[min(next_fault, len(self._fault_times) - 1)]
+            old = {digest for digest, t in first_reported.items() if t <= fault_start}
+            own = {ledger.latest.get(node, {}).get(height)}
+            if is_lasting:
+                own |= {digest for digest in reports if reports[digest].get(node, -inf) >= view.begun}
+            new = sorted(digest for digest in own - old if digest is not None)
+            # No sample from before the fault has this height, but the node's prefix had only one block there.
+            if not old and len(new) > 1 and height <= (self.anchor(node) or -1):
+                old = {new.pop(0)}
+            if old and new:
+                text = f"has {short(new[0], old)} at height {height} instead of {short(min(old), new[:1])}"
+                return Observed.MISMATCH, text
         return None
 
-    @staticmethod
-    def _earliest(view: View, node: str) -> float:
-        """Return the earliest time at which re-reading a pre-fault block proves it intact.
+    def _counts_from(self, node: str) -> float:
+        """Return the earliest time at which reading a pre-fault block again proves it intact."""
+        return max(self._view.span_start, self._fault_times[-1], last_restart(self._view, node))
 
-        That is the latest of the window's opening, the fault's start and the node's last restart.
-        """
-        restarts = view.memory.restarts.get(node)
-        return max(view.span_start, view.begun, restarts[-1] if restarts else view.begun)
+    def _decreased_after(self, node: str, t: float) -> bool:
+        newest_first = reversed(self._memory.decreases.get(self._fact, []))
+        return any(one.node == node for one in takewhile(lambda one: one.t > t, newest_first))
 
-    def _decreased_after(self, view: View, node: str, t: float) -> bool:
-        """Return whether the fact fell, or a block was replaced, at the node after the time ``t``."""
-        newest_first = reversed(view.memory.decreases.get(self.fact, []))
-        later = takewhile(lambda decrease: decrease.t > t, newest_first)
-        return any(decrease.node == node for decrease in later)
+    def _intact_until(self, node: str, anchor: float) -> float:
+        rereads = self._memory.confirmations[self._fact, node]
+        return rereads.intact_until(node, anchor, self._fault_times[-1], self._ledger)
 
-    def _is_confirmed(self, view: View, ledger: Ledger, node: str) -> bool:
-        """Return whether there is current proof that a node still has its blocks from before the fault.
-
-        The proof concerns the node's anchor, its last block from before the fault. Either the anchor is still
-        the node's tip, or it was recently read again and found unchanged.
-        """
-        anchor, tip = self._anchor(view, node), ledger.tip.get(node)
+    def is_confirmed(self, node: str) -> bool:
+        """Return whether a node's anchor is still its tip, or was recently read again and found unchanged."""
+        view, anchor, tip = self._view, self.anchor(node), self._ledger.tip.get(node)
         if anchor is None or tip is None:
             return False
-        tip_height, tip_hash = tip
-        fault_start = view.begun
-        if tip_height >= anchor:
-            tip_first_reported_at = ledger.reports[tip_height][tip_hash][node]
-            if tip_first_reported_at <= fault_start:
-                return True  # the tip is still the anchor
-        rereads = view.memory.confirmations[self.fact, node]
-        confirmed_until = rereads.intact_until(node, anchor, fault_start, ledger)
-        if self._decreased_after(view, node, confirmed_until):
-            return False  # the node has replaced blocks since, to an unknown depth
-        # The confirmation must be from inside the window, after any restart, and within the last few samples.
-        oldest_valid = max(self._earliest(view, node), view.now.t - VALID_SAMPLES * view.sample_s)
-        return confirmed_until >= oldest_valid
+        if tip[0] >= anchor and self._ledger.reports[tip[0]][tip[1]][node] <= self._fault_times[-1]:
+            return True
+        confirmed_until = self._intact_until(node, anchor)
+        oldest_valid = max(self._counts_from(node), view.now.t - VALID_SAMPLES * view.sample_s)
+        return confirmed_until >= oldest_valid and not self._decreased_after(node, confirmed_until)
 
-    def _unconfirmed(self, view: View, ledger: Ledger, node: str, confirmed: set[str]) -> NodeEvidence | None:
-        """Decide the outcome of a node whose anchor, its last pre-fault block, has not been read again.
+    def unread(self, node: str, confirmed: set[str], is_strict: bool = False) -> NodeEvidence | None:
+        """Return the outcome of a node whose anchor has not been read again; None if the node is exempt.
 
-        A node that is below its anchor's height is still catching up after a wipe. That is a mismatch in an
-        ``after`` window. In other windows, return None, which leaves the node out of the check.
-
-        Any other node gets a few samples for its anchor to be read again. After that, it passes only if it
-        shares a recent block with one of the ``confirmed`` nodes, whose anchors were found unchanged.
+        It gets a few samples for that read. Afterwards it passes only if it shares a recent block with one of
+        the ``confirmed`` nodes. With ``is_strict``, a wait that begins with the window is a gap.
         """
-        anchor = self._anchor(view, node)
-        height, _ = ledger.tip.get(node, _NO_TIP)
-        if anchor is not None and height < anchor:
-            behind_text = f"{self.fact} is at {height}, at {anchor:g} before"
-            return (Observed.MISMATCH, behind_text) if view.phase == "after" else None
-        text = f"did not return its {self.fact} block from before the fault again"
-        # Reports count from the window's opening, the fault's start or the node's restart, whichever is last.
-        counts_from = self._earliest(view, node)
-        if anchor is not None and view.now.t - counts_from < FIRST_SAMPLES * view.sample_s:
-            return self._outcome_before_reread(view, counts_from), text
-        if self._decreased_after(view, node, view.begun):
+        view, anchor = self._view, self.anchor(node)
+        height, _ = self._ledger.tip.get(node, (-1, ""))
+        if anchor is not None and height < anchor:  # it is catching up after a wipe
+            text = f"{self._fact} is at {height}, at {anchor:g} before"
+            return (Observed.MISMATCH, text) if view.phase == "after" else None
+        text = f"did not return its {self._fact} block from before the fault again"
+        since = self._counts_from(node)
+        if anchor is not None and view.now.t - since < FIRST_SAMPLES * view.sample_s:
+            has_just_opened = since == max(view.span_start, self._fault_times[-1])
+            return Observed.GAP if is_strict and has_just_opened else Observed.PENDING, text
+        if self._decreased_after(node, self._fault_times[-1]):
             return Observed.GAP, text  # after a rewrite, other nodes' confirmations may be outdated too
-        if self._shares_block(ledger, node, confirmed, min_height=anchor or 0, since=counts_from):
+        if self._shares_block(node, confirmed, min_height=anchor or 0, since=since):
             return Observed.MATCH, "shares a later block with a node whose prefix is intact"
         return Observed.GAP, text
 
-    def _outcome_before_reread(self, view: View, waiting_since: float) -> Observed:
-        """Return the outcome of a node that is still waiting for its pre-fault block to be read again.
+    def _shares_block(self, node: str, others: set[str], *, min_height: float, since: float) -> bool:
+        """Return whether one of the ``others`` has reported the node's tip, or a block that it has just had.
 
-        The outcome is normally pending, which is harmless. But under ``not``, or with a share such as "at
-        most 1", the expectation fails if prefixes are intact. They might be intact only while the window's
-        first samples are still pending. So a wait that began (``waiting_since``) with the window is then a
-        gap, except in an ``after`` window.
+        Only blocks from ``min_height`` up count, and below the tip only those reported from ``since`` on.
         """
-        intact_is_failure = view.negated or parse_share(self.share).is_capped
-        window_start = max(view.span_start, view.begun)
-        window_just_opened = view.phase != "after" and waiting_since == window_start
-        return Observed.GAP if intact_is_failure and window_just_opened else Observed.PENDING
-
-    @staticmethod
-    def _shares_block(
-        ledger: Ledger, node: str, others: set[str], *, min_height: float, since: float
-    ) -> bool:
-        """Return whether one of the ``others`` has reported a block that the node currently has.
-
-        A hash covers all earlier blocks, so both nodes then have the same chain up to that block. The block
-        must be at ``min_height`` or above. The candidates are the node's tip and its last few blocks. A block
-        other than the tip counts only if the node first reported it at the time ``since`` or later, because
-        an older report may be outdated.
-        """
-        tip_height, tip_hash = ledger.tip.get(node, _NO_TIP)
-        last_blocks = islice(reversed(ledger.latest[node].items()), RECENT_BLOCKS)
-        for height, digest in ((tip_height, tip_hash), *last_blocks):
-            # Node → when it first reported this block.
+        ledger = self._ledger
+        tip = ledger.tip.get(node, (-1, ""))
+        for height, digest in (tip, *islice(reversed(ledger.latest[node].items()), RECENT_BLOCKS)):
             reporters = ledger.reports.get(height, {}).get(digest, {})
-            is_current = height == tip_height or reporters[node] >= since
+            is_current = height == tip[0] or reporters[node] >= since
             if is_current and digest != EMPTY and height >= min_height and not others.isdisjoint(reporters):
                 return True
         return False
+
+    @cached_property
+    def _confirmed(self) -> set[str]:
+        return set(filter(self.is_confirmed, self._view.running()))
+
+    def debt(self, node: str, since: float) -> NodeEvidence | None:
+        """Return a node's outcome at the end of the run, unless its prefix was intact after ``since``."""
+        view, anchor = self._view, self.anchor(node)
+        is_always = view.phase == "always"
+        series = self._memory.series(self._fact).get(node)
+        if anchor is not None and series and series.times[0] > self._anchor_times(node)[-1]:
+            return None  # a wiped node has no prefix to keep
+        denials = [one for one in self._denied_anchors(node) if one.restart and one.restart <= view.until]
+        is_confirmed = anchor is not None and self._intact_until(node, anchor) >= since
+        # An ``after`` window has judged the restarts that opened it, unless a denial was still undecided.
+        is_judged = view.phase == "after" and since <= view.since + view.sample_s
+        if not (is_always or denials) and (is_confirmed or is_judged):
+            return None
+        if unreported := after_fault.unreported(view, {node: since}, self._fact):
+            return unreported[node]
+        if refutation := self.refutation(node):
+            outcome, text = refutation
+            if self.may_recover(node):
+                return Observed.PENDING, text
+            is_in_window = self._fact != "head" and last_restart(view, node) <= view.until
+            return outcome if is_in_window else Observed.GAP, text
+        if denials:  # newer blocks will show whether the node prunes
+            return Observed.PENDING, f"has lost or pruned its block at height {denials[0].block[0]}"
+        if is_confirmed or not self._memory.has_final_audit:
+            return None
+        # Until the node has had its anchor's height for a few samples, it may not have been asked for it.
+        asked_from = view.now.t - FIRST_SAMPLES * view.sample_s
+        was_asked = self._memory.visibility.first_current(node, self._fact, since) <= asked_from and (
+            self._memory.number(self._fact, node, asked_from) or 0
+        ) >= (anchor or 0)
+        outcome_now = INTACT if node in self._confirmed else self.unread(node, self._confirmed)
+        is_tip = self._ledger.tip.get(node, (-1, ""))[0] == anchor
+        if outcome_now is None or (outcome_now[0] is Observed.MATCH and (was_asked or is_tip)):
+            return None
+        return after_fault.awaited(view, node, since, f"has not returned its earlier {self._fact} block")

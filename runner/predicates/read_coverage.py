@@ -7,7 +7,9 @@ from itertools import pairwise
 from math import ceil, inf
 from typing import TYPE_CHECKING
 
-from runner.predicates.evidence import Coverage, Evidence, Gap
+from runner.predicates import after_fault
+from runner.predicates.evidence import Coverage, Evidence, Gap, NodeEvidence
+from runner.predicates.node_states import State
 from runner.predicates.recovering_reads import recoveries, recovery_caveats
 from runner.predicates.visibility import RESOLUTION_S, STARTUP_GRACE_S, Span, subtract
 from runner.predicates.workload_coverage import STOPPED_S, faults_within, per_fault, sending_remedy
@@ -15,6 +17,7 @@ from runner.predicates.workload_coverage import STOPPED_S, faults_within, per_fa
 if TYPE_CHECKING:
     from runner.predicates.view import View
     from runner.workload.history import WorkloadHistory
+    from runner.workload.lookups import StaleRead
 
 _EDGE_S = 0.25
 """Writes acknowledged this close to the edge of an interval may have been read outside it."""
@@ -58,6 +61,34 @@ def read_coverage(load: WorkloadHistory, view: View) -> Evidence:
     )
 
 
+def stale_reads(load: WorkloadHistory, view: View) -> list[StaleRead]:
+    """Return the stale reads in the window, except at nodes that had left the network."""
+    return [
+        read
+        for read in load.reads.stale
+        if view.since <= read.t <= view.now.t
+        and read.t not in view.memory.states.spans(read.reader, State.ABSENT)
+    ]
+
+
+def unread_since_fault(load: WorkloadHistory, view: View) -> dict[str, NodeEvidence]:
+    """Return the readers that have served no current read since the fault; in ``always``, the last fault."""
+    if view.phase not in ("always", "after"):
+        return {}
+    reads, outcomes = load.reads, {}
+    turn_s = load.every * len(reads.readers) / max(1, reads.fanout * len(load.streams)) + reads.rotation_s
+    for reader, last_fault in after_fault.owing(view, reads.readers, after_fault.NOT_SERVING).items():
+        since = last_fault if view.phase == "always" else view.since
+        pairs = reads.times_by_reader.get(reader, {}).values()
+        first = min((t for times in pairs for t in times.times(since, inf)[:1]), default=inf)
+        # If the window closed before that read, nothing else has checked that it was not stale.
+        if first == inf or (
+            first > view.until and any(r.reader == reader and r.t >= since for r in reads.stale)
+        ):
+            outcomes[reader] = after_fault.awaited(view, reader, since, "has served no current read", turn_s)
+    return outcomes
+
+
 def _readers_of(load: WorkloadHistory, writer: str) -> int:
     """Count the nodes that read a writer's keys: all others, or the writer if it is the only reader."""
     return max(1, len(load.reads.readers) - (writer in load.reads.readers))
@@ -71,14 +102,10 @@ def _recoveries(load: WorkloadHistory, view: View, reader: str) -> list[Span]:
     returned, if they overlap the window.
     """
     loads = view.memory.loads
-    # ``excused`` has the intervals in which each node was stopped, starting or without a quorum.
     if loads.recovery_s <= STARTUP_GRACE_S or reader not in loads.excused:
         return []
-    reads_by_writer = load.reads.times_by_reader.get(reader, {})
-    read_times: list[float] = []
-    for pair_reads in reads_by_writer.values():
-        read_times.extend(pair_reads.times(-inf, inf))
-    read_times.sort()
+    pairs = load.reads.times_by_reader.get(reader, {}).values()
+    read_times = sorted(t for pair_reads in pairs for t in pair_reads.times(-inf, inf))
     return [
         (start, end)
         for start, end in recoveries(loads, reader, read_times)
@@ -95,9 +122,7 @@ def _unread_pairs(load: WorkloadHistory, view: View, recovering: Mapping[str, li
     """
     reads = load.reads
     for writer, stream in load.streams.items():
-        readers_per_write = reads.fanout
-        writes_per_turn = ceil(_readers_of(load, writer) / readers_per_write)
-        min_writes = 2 * writes_per_turn
+        min_writes = 2 * ceil(_readers_of(load, writer) / reads.fanout)
         if len(stream.acknowledged) < min_writes:
             continue
         for reader in reads.readers:
@@ -148,13 +173,8 @@ def _ended_early(load: WorkloadHistory, view: View) -> Iterator[Gap]:
     one by one.
     """
     until = min(view.now.t, load.stopped)
-    last_read_of_each_pair: list[float] = []
-    for reads_by_writer in load.reads.times_by_reader.values():
-        for pair_reads in reads_by_writer.values():
-            times_in_window = pair_reads.times(view.since, view.now.t)
-            if times_in_window:
-                last_read_of_each_pair.append(times_in_window[-1])
-    last_read = max(last_read_of_each_pair, default=until)
+    pairs = (pair for by_writer in load.reads.times_by_reader.values() for pair in by_writer.values())
+    last_read = max((t for pair in pairs for t in pair.times(view.since, view.now.t)[-1:]), default=until)
     unread = sum(stream.acknowledged_between(last_read, until) for stream in load.streams.values())
     # Require both a long silence and many writes that were acknowledged during it.
     if until - last_read > load.timeout + STOPPED_S and unread >= _MIN_UNREAD_WRITES:

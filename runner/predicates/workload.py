@@ -11,9 +11,9 @@ from pydantic import Field
 
 from faults.fields import Duration, DurationField
 from runner.predicates import workload_coverage as rules
-from runner.predicates.evidence import Coverage, Evidence, Gap
+from runner.predicates.evidence import Coverage, Evidence, Gap, NodeEvidence
 from runner.predicates.predicate import Predicate
-from runner.predicates.read_coverage import read_coverage
+from runner.predicates.read_coverage import read_coverage, stale_reads, unread_since_fault
 from runner.predicates.share import PercentField, names
 from runner.records.cause import Cause
 from runner.workload.inclusion import inclusion
@@ -215,6 +215,7 @@ class NoStaleRead(WorkloadPredicate, name="no_stale_read", short="load"):
     It uses the workload's 'read', across all writer-reader pairs. A failed read is not stale, but the result
     is unknown if a running node with a quorum answers no read of one writer's keys for more than 2 s. A node
     that was stopped or had no quorum has 10 s to serve again, or until the longest ``after`` deadline.
+    The run waits for that read. The reads at a member that has left the network are not checked.
     """
 
     cumulative: ClassVar[bool] = True
@@ -227,11 +228,16 @@ class NoStaleRead(WorkloadPredicate, name="no_stale_read", short="load"):
         first_stale_reads = (load.reads.stale[0] for load in view.memory.loads.values() if load.reads.stale)
         return all(read.t > view.now.t for read in first_stale_reads)
 
+    def unchecked(self, view: View) -> dict[str, NodeEvidence]:
+        """Return the readers that have served no read since the fault."""
+        loads = (load for load in view.memory.loads.values() if self.load in (None, load.name))
+        return dict(item for load in loads for item in unread_since_fault(load, view).items())
+
     def examine_load(self, load: WorkloadHistory, view: View) -> Evidence:
         """Report the first stale read since the window opened."""
         evidence = rules.extended(read_coverage(load, view), caveats=rules.value_caveats(load, "read"))
         total = load.reads.count(view.since, view.now.t)
-        stale = [read for read in load.reads.stale if view.since <= read.t <= view.now.t]
+        stale = stale_reads(load, view)
         if stale:
             first = stale[0]
             stale_count = sum(read.count for read in stale)  # one entry can stand for several reads

@@ -249,8 +249,9 @@ class RegisterFields(Values):
 
     ``send`` is then the write of ``$value`` (or ``$value_base64``) to ``$key``. Keys are new in each run,
     and no value is written twice. Each node's client alternates between reading a random key and changing it,
-    by a write or by a compare-and-set that expects the value last read. These fields override those of a
-    preset. ``serves`` and the statistics count a failed comparison as acknowledged.
+    by a write or by a compare-and-set that expects the value last read. While a node serves nothing, its
+    client writes to a spare key, so that a lost value is read before it is overwritten. These fields override
+    those of a preset. ``serves`` and the statistics count a failed comparison as acknowledged.
 
     If ``send`` is a ``program``, one process per node gets all operations on standard input, as the lines
     ``read ID KEY``, ``write ID KEY VALUE`` and ``cas ID KEY EXPECTED VALUE``. It replies in any order with

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bisect import bisect_right, insort
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Container, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 from math import inf
@@ -49,6 +49,10 @@ class RegisterHistory:
     """Whether every compare-and-set that expected a value that was never written was rejected."""
     has_repeats: bool = False
     """Whether two hosts sent the same request, after a node had moved. A value then has two writes."""
+    last_reads: dict[str, float] = field(default_factory=dict, kw_only=True)
+    """Node → when its latest successful read began."""
+    absences: Mapping[str, Container[float]] = field(default_factory=dict, kw_only=True)
+    """Node → the times at which it was no member of the network, so that its data may be outdated."""
     _batches: list[_Batch] = field(default_factory=list)
     _recorded: dict[int, set[int]] = field(default_factory=dict)
     _keys: dict[int, str] = field(default_factory=dict)
@@ -82,9 +86,9 @@ class RegisterHistory:
             operations.append(
                 Operation(start, end, _KINDS[kind], key, value, expected, _OUTCOMES[outcome], node)
             )
-            # For ``write_outage``, keep the end times of each node's successful writes and of its failed
-            # ones. A compare-and-set that was rejected with a conflict is neither.
-            if kind != READ and outcome != CONFLICT:
+            if kind == READ and outcome == OK:
+                self.last_reads[node] = max(start + float(clock["offset_s"]), self.last_reads.get(node, -inf))
+            elif kind != READ and outcome != CONFLICT:
                 ends = self._write_ends.setdefault((node, outcome == OK), [])
                 insort(ends, end + float(clock["offset_s"]))
         self._batches.append(
@@ -109,7 +113,6 @@ class RegisterHistory:
         Return (when any of the nodes last served a write, how many writes have failed since then). The time
         is ``start`` if no write was served.
         """
-        # ``_write_ends`` maps (node, whether the writes succeeded) to their sorted end times.
         served_at = start
         for node in nodes:
             success_times = self._write_ends.get((node, True), [])
@@ -157,11 +160,18 @@ class RegisterHistory:
         return sorted(result, key=lambda operation: operation.start)
 
     @cached_property
-    def reads_written(self) -> bool:
-        """Whether any read returned a value that the workload writes, which shows that reads work.
+    def binding_operations(self) -> list[Operation]:
+        """The operations without the reads and failed comparisons at nodes that had left the network."""
+        return [
+            operation
+            for operation in self.operations
+            if (operation.kind != READ and operation.outcome != CONFLICT)
+            or operation.end not in self.absences.get(operation.node, ())
+        ]
 
-        ``origin`` returns the request that writes a value, or None for any other text.
-        """
+    @cached_property
+    def reads_written(self) -> bool:
+        """Whether any read returned a value that the workload writes, which shows that reads work."""
         return any(
             operation.kind == READ and operation.value and origin(operation.value)
             for operation in self.operations
@@ -191,10 +201,9 @@ class RegisterHistory:
         The list is empty if the history cannot prove a violation. The check needs each value to be written
         only once, and needs reads that are known to work.
         """
-        # ``has_repeats``: a request was sent twice. ``reads_written``: some read returned a written value.
         if self.has_repeats or not self.reads_written:
             return []
-        operations = self.operations
+        operations = self.binding_operations
         # If compare-and-set outcomes cannot be trusted, treat each as a write with an unknown outcome.
         if self.cas_problem:
             operations = [

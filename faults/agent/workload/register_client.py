@@ -70,6 +70,8 @@ class RegisterClient:
         self._pending: dict[Key, tuple[Call, int, float]] = {}
         """Request → its call, the index of its register, and its start time."""
         self._finished: list[list[Any]] = []
+        self._failures = 0
+        """The number of requests that have failed since the node last served one."""
         self._transport = open_transport(factory, described, self._on_response)
         # These methods are the transport's own. ``look`` expires overdue requests.
         self.look, self.reset, self.close = self._transport.look, self._transport.reset, self._transport.close
@@ -90,6 +92,11 @@ class RegisterClient:
         if (stream + number) % 2 == 0:
             self._register_index = self._random.randrange(self._register_count)
             return Call(READ, register_key(self._prefix, self._register_index))
+        if self._failures > 1 and not self._pending:
+            # The node serves nothing. If it is just coming back, a write could overwrite the evidence that it
+            # has lost a register, so write to a spare one.
+            self._register_index = self._register_count
+            return Call(WRITE, register_key(self._prefix, self._register_index), written_value(*request_key))
         key, value = register_key(self._prefix, self._register_index), written_value(*request_key)
         if self._has_cas and self._random.random() < 0.5:
             # As a self-test, first expect a value that was never written: the store must reject the CAS.
@@ -110,6 +117,7 @@ class RegisterClient:
         call, register_index, started_at = self._pending.pop(key)
         response_kind, _ = response.outcome
         outcome = _OUTCOMES.get(response_kind, UNKNOWN)
+        self._failures = 0 if outcome in (OK, CONFLICT) else self._failures + 1
         value = None
         if call.kind == READ and response.value is not None:
             value = excerpt(response.value, _MAX_VALUE_LENGTH)

@@ -13,6 +13,10 @@ MAX_ATTEMPTS = 6
 """Queries after which an anchor, which may be pruned, loses its priority."""
 REPEAT_S = 0.9
 """Time between checks of a watched anchor: every second sample at the default interval."""
+CONTROL = "(control)"
+"""The anchor that shows how far back a node serves blocks, which tells pruning from a loss."""
+DENIALS = 2
+"""Consecutive responses of "no such block" after which an anchor is reported as denied."""
 
 
 @dataclass
@@ -25,6 +29,7 @@ class _Anchor:
     """Priority queries left."""
     queried: float = -inf
     fault_active: bool = True
+    denials: int = 0
 
 
 class Anchors:
@@ -51,6 +56,14 @@ class Anchors:
         self._anchors[name] = _Anchor(point, due=t, attempts=1) if self._watched else _Anchor(point, due=inf)
         self._reschedule()
 
+    def keep_control(self, tip: Point, t: float) -> None:
+        """Save the node's tip as the control, unless it still serves an earlier one."""
+        control = self._anchors.get(CONTROL)
+        # Nodes keep the genesis block even if they prune.
+        if self._watched and tip[0] > 0 and (control is None or control.denials >= DENIALS):
+            self._anchors[CONTROL] = _Anchor(tip, due=t)
+            self._reschedule()
+
     def fault_ended(self, name: str, t: float) -> None:
         """Schedule a re-read of the block that was saved before this fault."""
         if anchor := self._anchors.get(name):
@@ -59,8 +72,8 @@ class Anchors:
 
     def restarted(self, t: float) -> None:
         """Schedule a re-read of every saved pre-fault block after the node restarted."""
-        for anchor in self._anchors.values():
-            anchor.due, anchor.attempts = t, MAX_ATTEMPTS
+        for name, anchor in self._anchors.items():
+            anchor.due, anchor.attempts, anchor.denials = t, 0 if name == CONTROL else MAX_ATTEMPTS, 0
         self._reschedule()
 
     def check(self, points: Iterable[Point], sent: float) -> list[Point]:
@@ -74,11 +87,22 @@ class Anchors:
             if anchor.due <= sent and height in hashes:
                 # The block has been read, so it loses its priority. Only a watched block is checked again.
                 anchor.due = sent + REPEAT_S if self._watched else inf
-                anchor.attempts = 0
+                anchor.attempts = anchor.denials = 0
                 if hashes[height] == digest:
                     confirmed.append(anchor.point)
         self._reschedule()
         return confirmed
+
+    def deny(self, height: int) -> list[Point]:
+        """Record that the node has no block at a height; return the anchor that thereby counts as denied."""
+        denied = set()
+        for anchor in self._anchors.values():
+            if self._watched and anchor.point[0] == height:
+                anchor.denials += 1
+                anchor.attempts = MAX_ATTEMPTS + 1 if anchor.denials < DENIALS else 0  # ask again at once
+                if anchor.denials == DENIALS:
+                    denied.add(anchor.point)
+        return sorted(denied)
 
     def urgent_height(self, tip: int, t: float) -> int | None:
         """Return the height of a pre-fault block that must be read again soon, or None if there is none.
@@ -89,7 +113,6 @@ class Anchors:
         """
         if self.due > t:
             return None
-        # A point is (height, hash).
         urgent = [anchor for anchor in self._anchors.values() if anchor.attempts and anchor.point[0] <= tip]
         return self._choose(urgent, t)
 
@@ -101,7 +124,6 @@ class Anchors:
         """
         if not self._watched:  # only watched blocks are read periodically
             return None
-        # A point is (height, hash).
         due = [
             anchor
             for anchor in self._anchors.values()
@@ -111,7 +133,9 @@ class Anchors:
 
     def heights(self) -> list[int]:
         """Return the heights of the saved pre-fault blocks, oldest first."""
-        return list(dict.fromkeys(anchor.point[0] for anchor in self._anchors.values()))
+        return list(
+            dict.fromkeys(anchor.point[0] for name, anchor in self._anchors.items() if name != CONTROL)
+        )
 
     @staticmethod
     def _choose(anchors: list[_Anchor], t: float) -> int | None:

@@ -85,6 +85,8 @@ class NodeChain:
         if isinstance(point, list):
             self._latest_block = point
             block_height = point[0]
+            if self.lookup is not None:
+                self.anchors.keep_control((block_height, point[1]), t)
             if self._tracer is not None:
                 self._tracer.saw_tip((block_height, point[1]), t)
         # If the node is only ever queried by height, that block may be an old one. Use its ``height`` fact.
@@ -155,6 +157,16 @@ class NodeChain:
             if self._tracer:
                 confirmed.update(self._tracer.check(points, query.sent))
         return sorted(confirmed)
+
+    def denied(self) -> list[Point]:
+        """Return the saved blocks, not above the tip, that the node has just repeatedly said it lacks."""
+        heights = {
+            query.requested_height
+            for query in self._lookups
+            if query.requested_height is not None and query.result(self.fact) == "absent"
+        }
+        tip = -1 if self.tip is None else self.tip
+        return [point for height in sorted(heights) if height <= tip for point in self.anchors.deny(height)]
 
     def reread_height(self, t: float) -> int | None:
         """Choose the height of an old block to read again, to check that the node has not replaced it.

@@ -240,13 +240,15 @@ class NodeRecord:
         return new_points
 
     def _confirmed_entry(self, t: float) -> NodeEntry:
-        """Return the entry's ``confirmed`` field, or an empty entry if there is nothing to confirm.
-
-        The field lists, by fact, the earlier blocks that the sample at ``t`` read again and found unchanged.
-        They prove to the judge that the node still has these blocks.
-        """
-        confirmed = {}
+        """Return the earlier blocks that the sample at ``t`` found unchanged, and those that it missed."""
+        confirmed, denied = {}, {}
         for fact, chain in self.chains.items():
-            if chain.awaits_reread(t) and (points := chain.confirmed(t)):
-                confirmed[fact] = [[*point] for point in points]
-        return {"confirmed": confirmed} if confirmed else {}
+            if chain.awaits_reread(t):
+                if points := chain.confirmed(t):
+                    confirmed[fact] = [[*point] for point in points]
+                if points := chain.denied():
+                    denied[fact] = [[*point] for point in points]
+        entry: NodeEntry = {"confirmed": confirmed} if confirmed else {}
+        if denied:
+            entry["denied"] = denied
+        return entry

@@ -230,6 +230,8 @@ class History(Timeline):
             float(event["t"]), [(node, {}, {fact: audit["points"]}) for node, audit in nodes.items()]
         )
         for node, audit in nodes.items():
+            if fact != "head":  # a head block that is read again has been recorded as kept or replaced
+                self.memory.confirm(float(event["t"]), node, {fact: audit["points"]})
             if not audit["points"] and audit.get("why"):
                 self.memory.audit_failures[fact, node] = str(audit["why"])
 

@@ -19,7 +19,7 @@ from runner.judge.state.timeline import Timeline
 from runner.predicates.fact_history import Replies, Reply
 from runner.predicates.graph_algorithms import Reach, as_reach
 from runner.predicates.log_index import LOG_EVENTS, LogIndex
-from runner.predicates.node_states import Duty
+from runner.predicates.node_states import Duty, State
 from runner.predicates.process_index import PROCESS_EVENTS, ProcessIndex
 from runner.predicates.visibility import resolution_s
 from runner.records.events import evidence, run, workloads
@@ -141,6 +141,11 @@ class JournalIndex(Timeline):
         # Tell the workloads when the faults were active.
         workload_writes.finalize(self.loads, self.occurrences.values(), self.begun, self.closed)
         self.states.settle(resolution_s(self.every()))
+        for load in self.loads.values():
+            if load.register:
+                load.register.absences = {
+                    node: self.states.spans(node, State.ABSENT) for node in load.streams
+                }
         if any(load.reads.readers or load.register for load in self.loads.values()):
             exempt = {
                 node.name: list(self.states.exempt(node.name, Duty.SERVE, self.start)) for node in self.nodes

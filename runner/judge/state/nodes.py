@@ -13,6 +13,7 @@ from runner.judge.state.desired_state import AppliedState, ModelTimeline
 from runner.judge.state.node_timeline import AFTERWARDS_S as AFTERWARDS_S
 from runner.judge.state.node_timeline import BEFORE_S as BEFORE_S
 from runner.judge.state.node_timeline import NodeTimeline
+from runner.predicates.confirmations import record_denials
 from runner.predicates.fact_history import FactHistory
 from runner.predicates.node_states import State
 from runner.predicates.sample_changes import Change
@@ -104,7 +105,7 @@ class ParsedEntry(NamedTuple):
         else:
             routine_up_to = clock_error + STALE_S  # at a larger usual offset, the response may be stale
 
-        confirms = "confirmed" in entry
+        confirms = "confirmed" in entry or "denied" in entry
         # Positional arguments are faster than keywords.
         return cls(
             facts,
@@ -267,6 +268,8 @@ class NodeTracker:
         if any(parsed.confirms for parsed in cache.values()):
             for name, entry in entries.items():
                 self._memory.confirm(t, name, entry.get("confirmed", NOTHING))
+                if "denied" in entry:
+                    record_denials(self._memory, t, name, entry["denied"])
         return views
 
     def _recent_clock_faults(self, t: float) -> Clocks:

@@ -17,6 +17,7 @@ class NodeEntry(TypedDict):
     observed: NotRequired[Mapping[str, float | None]]
     points: NotRequired[Mapping[str, Points]]
     confirmed: NotRequired[Mapping[str, Points]]
+    denied: NotRequired[Mapping[str, Points]]
 
 
 class UdpStatus(TypedDict):

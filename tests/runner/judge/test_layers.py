@@ -174,7 +174,7 @@ def test_finality_rollback_after_a_kill_is_excused_only_if_the_lost_finality_was
         fault=lambda journal: journal.kill(START, END, ["cl1"], "fault"),
         silent=lambda node, t: node == "cl1" and START <= t < END + 0.5,
         head_at=stuck(()) if stored else lambda node, t: min(t, tick - 1) if node == "cl1" and t < END else t,
-        final_at=lambda node, t: tick - 1 if node == "cl1" and END <= t < END + 6 else t,
+        final_at=lambda node, t: tick - 1 if node == "cl1" and END <= t < END + 14 else t,
     )
     assert devnet.result(always=that) == result
 

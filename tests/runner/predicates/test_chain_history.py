@@ -12,12 +12,12 @@ from tests.builders.polled_chains import PolledChains, main_chain
 HELD, VIOLATED, UNKNOWN = Answer.HELD, Answer.VIOLATED, Answer.UNKNOWN
 
 
-def result(chains, expression, since=0.0, phase="always"):
+def result(chains, expression, since=0.0, phase="always", begun=3.2):
     history = History()
     nodes = [{"name": n, "group": "g", "index": i} for i, n in enumerate(chains.names)]
     for event in [{"event": "run", "t": 0.0, "audits": True, "nodes": nodes}, *chains.events]:
         history.feed({"step": "hit", **event} if event["event"] == "step" else event)
-    view = view_of(history, history.snapshot, phase=phase, since=since, begun=3.2, units={})
+    view = view_of(history, history.snapshot, phase=phase, since=since, begun=begun, units={})
     return evaluate(that(expression), view).answer
 
 
@@ -162,3 +162,35 @@ def test_prefix_intact_predicate_is_unknown_if_only_the_genesis_block_preceded_t
     chains = PolledChains(tip=lambda node, t: max(0, int(t) - 8), expect=[{"always": "prefix_intact"}])
     chains.write("step", trial="hit", start=3.2, end=6.2)
     assert result(chains.run(20), "prefix_intact", since=6.2, phase="after") is UNKNOWN
+
+
+def restarting(keeps, down_s):
+    """Return chains on which n1 is down from 8.2 s, and has the blocks for which ``keeps(height, t)``."""
+    back = 8.2 + down_s
+    chains = PolledChains(
+        lambda node, height, t: f"main{height}" if node != "n1" or keeps(height, t) else None,
+        lambda node, t: None if node == "n1" and 8.2 < t < back else int(2 * t),
+        expect=[{"always": "prefix_intact"}],
+    )
+    chains.write("steady", zero=0.0)
+    chains.write("step", trial="hit", start=8.2, end=back)
+    chains.run(8).write("model", t=8.2, at=8.2, state={"status": {"n1": {"is": "down"}}})
+    chains.run(back - 0.5).write("model", t=back, at=back, state={})
+    chains.write("started", t=back, node="n1", why="restart")
+    return chains.run(back + 20)
+
+
+@pytest.mark.parametrize("down_s", [2, 12])
+@pytest.mark.parametrize(
+    ("keeps", "expected"),
+    [
+        (lambda height, t: t < 8.2 or height > 18, VIOLATED),
+        (lambda height, t: height > 2 * t - 4, HELD),
+        (lambda height, t: height > 2 * t - 20, HELD),
+        (lambda height, t: not 8.2 < t < 24 or height > 18, HELD),
+    ],
+    ids=["loses", "prunes early", "prunes late", "backfills"],
+)
+def test_a_denied_block_is_a_loss_unless_the_node_prunes(keeps, expected, down_s):
+    chains = restarting(keeps, down_s)
+    assert result(chains, "prefix_intact", since=8.2 + down_s, phase="after", begun=8.2) is expected
