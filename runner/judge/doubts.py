@@ -95,7 +95,9 @@ def _counterexamples(window: Window, track: Track) -> Spans:
     def is_counterexample(sample: SampleResult) -> bool:
         finding = sample.finding
         forks = on_finality and any(cause.kind == "fork" for cause in finding.causes)
-        return finding.answer is Answer.VIOLATED and (forks or (is_safe and finding.silent_since is None))
+        is_too_long = any(_free_s(window, *outage) > finding.allowed_s for outage in finding.outages)
+        is_certain = forks or is_too_long or (is_safe and finding.silent_since is None)
+        return finding.answer is Answer.VIOLATED and is_certain
 
     spans = [(run[0].t, run[-1].t) for run in runs(track.all_results, is_counterexample)]
     if _needs_response(track.that):  # a node that has crashed does not respond

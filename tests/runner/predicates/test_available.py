@@ -192,6 +192,12 @@ def test_available_predicate_is_unknown_if_an_outage_coincides_with_a_host_stall
     assert result(journal).verdict == "unknown"
 
 
+def test_short_host_stall_does_not_excuse_a_long_outage():
+    journal = served(lambda node, t: 15 < t < 30)
+    journal.add("host_stall", 21.3, lost_s=0.3, cause="suspended", **{"from": 21.0, "to": 21.3})
+    assert result(journal).verdict == "violated"
+
+
 @pytest.mark.parametrize(("halt_s", "verdict"), [(8, "held"), (14, "violated")])
 def test_availability_is_violated_if_the_configured_fact_stops_rising_for_too_long(halt_s, verdict):
     def facts(t, node):
