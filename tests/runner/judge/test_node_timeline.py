@@ -1,12 +1,14 @@
 """Each node has one timeline of states, which events decide."""
 
+import re
 from math import inf
+from pathlib import Path
 
 import pytest
 
 from runner.judge.judge import index_of, judge
 from runner.judge.state.history import History
-from runner.predicates.node_states import Duty, State
+from runner.predicates.node_states import NOT_OWED, Duty, State
 from tests.builders.journals import Journal, World, chain, expect, names, scenario
 
 N = names(4)
@@ -105,3 +107,18 @@ def test_a_node_that_joins_late_gets_its_startup_grace():
 def test_the_remedy_for_a_start_beyond_the_grace_names_the_setting():
     found = late_joiner(10.0)
     assert (found.verdict, found.remedy.startswith("set 'ready.within'")) == ("unknown", True)
+
+
+def test_the_documented_duties_are_those_of_the_code():
+    page = (Path(__file__).parents[3] / "docs/contributing/judging.md").read_text()
+    columns = [
+        {Duty.RESPOND, Duty.CONNECT, Duty.KEEP_UP, Duty.PROPOSE},
+        {Duty.SERVE},
+        {Duty.VOTE},
+        {Duty.SAFE},
+    ]
+    for state in State:
+        (row,) = re.findall(rf"^\| (?:\*also\* )?{state.value} \|.*", page, re.M)
+        cells = [cell.strip() for cell in row.split("|")[3:-1]]
+        excused = [duties for duties, cell in zip(columns, cells, strict=True) if cell != "owed"]
+        assert set().union(*excused) == NOT_OWED[state]
