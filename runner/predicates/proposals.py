@@ -18,7 +18,7 @@ from runner.predicates.evidence import Evidence, Gap, Needs, NodeEvidence, Obser
 from runner.predicates.fact_history import FactHistory
 from runner.predicates.layers import SLOT
 from runner.predicates.node_predicate import NodePredicate
-from runner.predicates.slot_chain import HEAD, PARENT, PROPOSER, Period, SlotChains
+from runner.predicates.slot_chain import HEAD, LATE, PARENT, PROPOSER, Period, SlotChains
 from runner.predicates.time_alignment import polled_at
 from runner.predicates.visibility import resolution_s
 
@@ -100,16 +100,18 @@ class _Lapse:
     """
 
     missed: int = 0
+    missed_at: float = -inf
     noticed_at: float = -inf
     began_at: float = -inf
     """When the last lapse was noticed that followed a whole period without one."""
 
     def update(self, period: Period, slots: int, allowed: int, now: float, slot_s: float) -> None:
-        if period.missed > allowed and (period.is_halted or period.missed > self.missed):
+        is_new = period.missed > self.missed or period.last_missed_at > self.missed_at + LATE * slot_s
+        if period.missed > allowed and (is_new or period.is_halted):
             if period.slots == slots and now - self.noticed_at >= slots * slot_s:
                 self.began_at = now
             self.noticed_at = now
-        self.missed = period.missed
+        self.missed, self.missed_at = period.missed, max(self.missed_at, period.last_missed_at)
 
 
 class MissedSlots(SlotPredicate, name="missed_slots"):

@@ -48,6 +48,8 @@ class Period(NamedTuple):
     """Latest first."""
     is_halted: bool
     """Whether no block has followed the last missed slot."""
+    last_missed_at: float
+    """When the latest slot without a block began; -inf if none is known."""
 
     @property
     def unknown(self) -> int:
@@ -138,11 +140,14 @@ class SlotChains:
             poll_s = max(self._memory.sample_s, self._memory.visibility.poll_interval_s(HEAD))
             links = _renumbered(links, slot_s, is_precise=poll_s < LATE * slot_s)
         missed_after_head = max(0, last_slot + 1 - max(tip.slot + 1, first_slot))
+        below_blocks = (block.slot - 1 for block, empty in links if empty)
+        last_missed = last_slot if missed_after_head else min(last_slot, max(below_blocks, default=-inf))
         return Period(
             slots=max(0, last_slot - first_slot + 1),
             missed=missed_after_head + _count_empty_slots(links, first_slot, last_slot),
             blocks=[block for block, _ in links if first_slot <= block.slot <= last_slot],
             is_halted=missed_after_head > 0,
+            last_missed_at=tip.seen + (last_missed - tip.slot) * slot_s,
         )
 
     def walk(self, node: str, head: Block, lowest: int = 0) -> Iterator[Link]:

@@ -122,6 +122,7 @@ def test_recovery_from_a_halt_longer_than_the_period_is_dated_from_its_end():
         (missed(0), "5s", range(9, 16)),
         (missed(0), "5s", (11, 17)),
         (missed(0), "12s", (23,)),
+        (missed(4), "9s", (*range(9, 17), 20)),
         (missed(2), "12s", range(10, 40, 3)),
         ("proposed", "5s", range(9, 17)),
         ("proposed", "5s", range(10, 40, 3)),
