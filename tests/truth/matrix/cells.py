@@ -10,7 +10,7 @@ from typing import Any
 
 from tests.truth.matrix.duties import EXEMPT, FAILS, OPEN, TABLE
 from tests.truth.matrix.rows import ROWS, Row
-from tests.truth.matrix.situations import BEGIN, DEADLINE, END, OVER, SITUATIONS, Period, Situation
+from tests.truth.matrix.situations import BEGIN, DEADLINE, END, SITUATIONS, Period, Situation
 
 HELD, VIOLATED, NEVER_HELD = ("held",), ("violated",), ("violated", "unknown")
 ANY = ("held", "violated", "unknown")
@@ -143,7 +143,9 @@ def defects_of(row: Row, situation: Situation, variant: str, spared: bool = Fals
         "early": [(-5 if row.form == "delayed" or row.defect == "fork" else -2, 0)],
         "lapse": [(BEGIN + 5, BEGIN + 7)],
         "blip": [(END + 6, END + 6.7)],
-        "recurring": [(END + 2 + 2.5 * i, END + 2.7 + 2.5 * i) for i in range(int((OVER - END) / 2.5))],
+        "recurring": [
+            (END + 4 + 2.5 * i, END + 4.7 + 2.5 * i) for i in range(4)
+        ],  # once the hold is complete
     }[variant]
     if row.form == "witness":
         spans = [(-0.5, inf) for _ in spans]
