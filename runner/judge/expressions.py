@@ -215,7 +215,7 @@ def refuting_nodes(that: That, finding: Finding, view: View) -> set[str]:
     nodes: set[str] = set()
     for part in _parts(view, check, check.needs()):
         layer_check = _in_head_units(part.view, check)
-        candidates = failing.intersection(part.view.running() if part.only is None else part.only)
+        candidates = failing.intersection(part.view.roster.names if part.only is None else part.only)
         nodes.update(node for node in candidates if layer_check.has_counterexample(part.view, node))
     share, total = parse_share(vars(check).get("share", "all")), len(finding.nodes)
     could_hold = True in soundness.possible_results(share, 0, unknown=total - len(nodes), total=total)

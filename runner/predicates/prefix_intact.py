@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from bisect import bisect_left
+from collections.abc import Iterable
 from functools import cached_property
 from itertools import islice, takewhile
 from math import inf
@@ -71,6 +72,8 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
         refutations = {node: prefixes.refutation(node) for node in self.judged(view)}
         if view.phase in ("always", "during"):
             refutations = {n: one for n, one in refutations.items() if not (one and prefixes.may_recover(n))}
+        # A node that a fault is stopping still responds, and must stay safe.
+        refutations |= prefixes.rewrites(n for n in view.targets(self) if n not in refutations)
 
         # No anchors are read again in an old journal without audits, or in a window without a fault.
         if not view.memory.has_final_audit or view.phase in ("before", "trigger"):
@@ -168,6 +171,13 @@ class _Prefixes:
         if lost := self._lost_block(node):
             return Observed.MISMATCH, f"no longer has its {self._fact} block at height {lost.block[0]}"
         return None
+
+    def rewrites(self, nodes: Iterable[str]) -> dict[str, NodeEvidence]:
+        """Return a mismatch for each of the nodes that replaced a finalized block in the window."""
+        if self._fact == "head" or not self._ledger.forked:
+            return {}
+        changed = (node for node in nodes if self._decreased_after(node, self._view.since))
+        return {node: mismatch for node in changed if (mismatch := self._replaced_block(node))}
 
     def is_permanent(self, node: str) -> bool:
         """Return whether a node's mismatch is one that catching up after a restart cannot explain."""

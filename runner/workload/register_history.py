@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bisect import bisect_right, insort
-from collections.abc import Collection, Container, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 from math import inf
@@ -51,8 +51,8 @@ class RegisterHistory:
     """Whether two hosts sent the same request, after a node had moved. A value then has two writes."""
     last_reads: dict[str, float] = field(default_factory=dict, kw_only=True)
     """Node → when its latest successful read began."""
-    absences: Mapping[str, Container[float]] = field(default_factory=dict, kw_only=True)
-    """Node → the times at which it was no member of the network, so that its data may be outdated."""
+    is_absent: Callable[[str, float], bool] = field(default=lambda node, t: False, kw_only=True)
+    """Whether a node was no member of the network at a time, so that its data may be outdated."""
     _batches: list[_Batch] = field(default_factory=list)
     _recorded: dict[int, set[int]] = field(default_factory=dict)
     _keys: dict[int, str] = field(default_factory=dict)
@@ -166,7 +166,7 @@ class RegisterHistory:
             operation
             for operation in self.operations
             if (operation.kind != READ and operation.outcome != CONFLICT)
-            or operation.end not in self.absences.get(operation.node, ())
+            or not self.is_absent(operation.node, operation.end)
         ]
 
     @cached_property

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from functools import cached_property
+from functools import cached_property, partial
 from typing import Any, cast, get_args, get_origin, get_type_hints
 
 from faults.fault import NodeInfo
@@ -21,6 +21,7 @@ from runner.predicates.graph_algorithms import Reach, as_reach
 from runner.predicates.log_index import LOG_EVENTS, LogIndex
 from runner.predicates.node_states import Duty, State
 from runner.predicates.process_index import PROCESS_EVENTS, ProcessIndex
+from runner.predicates.spans import Spans
 from runner.predicates.visibility import resolution_s
 from runner.records.events import evidence, run, workloads
 from runner.records.events import nodes as node_events
@@ -143,9 +144,8 @@ class JournalIndex(Timeline):
         self.states.settle(resolution_s(self.every()))
         for load in self.loads.values():
             if load.register:
-                load.register.absences = {
-                    node: self.states.spans(node, State.ABSENT) for node in load.streams
-                }
+                absences = {node: self.states.spans(node, State.ABSENT) for node in load.streams}
+                load.register.is_absent = partial(_is_within, absences)
         if any(load.reads.readers or load.register for load in self.loads.values()):
             exempt = {
                 node.name: list(self.states.exempt(node.name, Duty.SERVE, self.start)) for node in self.nodes
@@ -502,3 +502,7 @@ def reply_of(event: run.ProbeEvent) -> Reply:
     """Parse a Chaos Toolkit probe's result from a ``probe`` journal event."""
     t, requested_at = float(event["t"]), float(event["from"] or 0.0)
     return Reply(t, requested_at, event.get("met"), event.get("output"), str(event.get("why") or ""))
+
+
+def _is_within(spans: Mapping[str, Spans], node: str, t: float) -> bool:
+    return t in spans[node]

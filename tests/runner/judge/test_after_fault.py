@@ -90,3 +90,9 @@ def test_another_block_in_a_first_response_counts_although_the_window_opens_late
     world = World(N, lambda t, node: chain(9, "x") if node == "n2" and 14 <= t < 15.5 else chain(min(t, 9)))
     journal = Journal(world, until=30).kill(12, 14, ["n2"], "split.1").kill(13, 18, ["n3"], "split.2")
     assert verdict(expect("after", "prefix_intact", of="faults", within="5s"), journal) == "violated"
+
+
+def test_a_node_that_is_being_stopped_must_keep_its_prefix():
+    world = World(N, lambda t, node: chain(9, "x") if node == "n2" and 14 <= t < 16 else chain(min(t, 9)))
+    journal = Journal(world, until=35).kill(12, 30, ["n2"], "split", signal="term")
+    assert verdict(expect("during", "prefix_intact", of="split"), journal) == "violated"
