@@ -13,8 +13,7 @@ from faults.agent.workload.register_operations import OK, READ, origin
 from runner.predicates import after_fault
 from runner.predicates import workload_coverage as rules
 from runner.predicates.evidence import Coverage, Evidence, Gap, NodeEvidence
-from runner.predicates.node_states import State
-from runner.predicates.recovering_reads import recoveries, recovery_caveats
+from runner.predicates.recovering_reads import recoveries, recovery_caveats, unavailable
 from runner.predicates.share import names
 from runner.predicates.view import View
 from runner.predicates.visibility import RESOLUTION_S, STARTUP_GRACE_S, Span, subtract
@@ -250,8 +249,7 @@ def _silences(
     request_interval_s = load.every
     allowed_s = RESOLUTION_S + 2 * READ_TURNS * request_interval_s
     for node, times in read_times.items():
-        absent = view.memory.states.spans(node, State.ABSENT)  # a late node, before the timeline too
-        excused = sorted([*elections, *absent, *loads.excused.get(node, ()), *recovering[node]])
+        excused = sorted([*elections, *unavailable(view, node), *recovering[node]])
         for start, end in subtract(checked_span, excused):
             for since, until in _read_pauses(times, start, end):
                 if _writes_outlast(write_times, since, until, allowed_s):

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from runner.predicates import after_fault
 from runner.predicates.evidence import Coverage, Evidence, Gap, NodeEvidence
 from runner.predicates.node_states import State
-from runner.predicates.recovering_reads import recoveries, recovery_caveats
+from runner.predicates.recovering_reads import recoveries, recovery_caveats, unavailable
 from runner.predicates.visibility import RESOLUTION_S, STARTUP_GRACE_S, Span, subtract
 from runner.predicates.workload_coverage import STOPPED_S, faults_within, per_fault, sending_remedy
 
@@ -158,8 +158,7 @@ def _silences(
     that keys need to reach readers on other hosts (``rotation_s``).
     """
     pair_reads = load.reads.times_by_reader.get(reader, {}).get(writer)
-    unavailable = sorted([*view.memory.loads.excused.get(reader, ()), *recovering])
-    for start, end in subtract((view.since, view.now.t), unavailable):
+    for start, end in subtract((view.since, view.now.t), sorted([*unavailable(view, reader), *recovering])):
         read_times = pair_reads.times(start, end) if pair_reads else ()
         for silent_from, silent_to in pairwise([start, *read_times, end]):
             if silent_to - silent_from > RESOLUTION_S + load.reads.rotation_s:

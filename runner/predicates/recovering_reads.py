@@ -5,9 +5,18 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections.abc import Mapping, Sequence
 
+from runner.predicates.node_states import State
 from runner.predicates.share import names
+from runner.predicates.view import View
 from runner.predicates.visibility import RESOLUTION_S, STARTUP_GRACE_S, Span
 from runner.workload.history import WorkloadHistories
+
+
+def unavailable(view: View, node: str) -> list[Span]:
+    """Return the periods in which a node need not serve reads, with those that only samples show."""
+    states = view.memory.states
+    behind = states.spans(node, State.CATCHING_UP) | states.spans(node, State.ABSENT)
+    return [*view.memory.loads.excused.get(node, ()), *behind]
 
 
 def recoveries(loads: WorkloadHistories, node: str, reads: Sequence[float]) -> list[Span]:
