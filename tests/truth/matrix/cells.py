@@ -79,6 +79,8 @@ def matrix() -> Iterator[Cell]:
 def cell(row: Row, situation: Situation, window: str, variant: str) -> Cell:
     if reason := _why_not(row, situation, window, variant):
         return Cell(row, situation, window, variant, reason=reason)
+    if variant == "recurring":
+        situation = situation.unframed
     expected = HELD if variant in ("healthy", "blip") else VIOLATED
     if variant == "lapse" and not row.intolerable:
         expected = HELD

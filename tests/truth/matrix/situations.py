@@ -5,7 +5,8 @@ Times are seconds on the fault timeline. A state lasts from ``BEGIN`` to ``END``
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from functools import cached_property
 from math import inf
 from typing import Any
 
@@ -53,6 +54,12 @@ class Situation:
     def is_final(self) -> bool:
         """Whether the subject never leaves its state."""
         return self.state in ("removed", "left")
+
+    @cached_property
+    def unframed(self) -> Situation:
+        """The situation for ``after`` without ``FRAME``, whose end could explain a brief relapse."""
+        steps = tuple(step for step in self.steps if step is not FRAME)
+        return self if self.after == "frame" else replace(self, steps=steps)
 
 
 def _hit(at: float = BEGIN, end: float | None = END, name: str = "hit", **fault: Any) -> Step:
