@@ -13,7 +13,7 @@ from runner.predicates import after_fault, earlier_predicates, layer_split, soun
 from runner.predicates.bounds import examine_bound, needs_of
 from runner.predicates.evidence import Evidence, Needs, NodeEvidence, Observed
 from runner.predicates.logic import applicable, conjunction, negation
-from runner.predicates.node_bounds import DEPTHS, examine_value
+from runner.predicates.node_bounds import DEPTHS, examine_fact, examine_value
 from runner.predicates.node_predicate import NodePredicate
 from runner.predicates.node_states import State
 from runner.predicates.observations import source_of
@@ -277,8 +277,9 @@ def _unchecked_nodes(leaf: Is | Named, view: View) -> dict[str, NodeEvidence]:
     subject = _subject(leaf)
     needs = needs_of(leaf.bound, leaf.graph) if isinstance(leaf, Is) else leaf.predicate.needs()
     is_split = isinstance(subject, Is) or _is_per_layer(subject)
-    is_about_history = (
-        view.phase == "always" and counts_events(leaf) and (needs.kind == "history" or isinstance(leaf, Is))
+    is_depth = isinstance(leaf, Is) and leaf.bound.fact in DEPTHS
+    is_about_history = view.phase == "always" and (
+        is_depth or (needs.kind == "history" and counts_events(leaf))
     )
     nodes: dict[str, NodeEvidence] = {}
     for part in _parts(view, cast(Targets, subject), needs) if is_split else [layer_split.Part(view)]:
@@ -291,10 +292,20 @@ def _unchecked_nodes(leaf: Is | Named, view: View) -> dict[str, NodeEvidence]:
             due = after_fault.owing(part.view, part.view.targets(check))
             for fact in check.needs().facts if isinstance(check, Predicate) else needs.facts:
                 nodes |= after_fault.unreported(part.view, due, source_of(part.view, fact))
-            if isinstance(check, Is):  # a node that is replaying its chain may yet replace it
-                behind = (node for node in due if after_fault.is_in(view, node, [State.CATCHING_UP]))
-                nodes |= dict.fromkeys(behind, (Observed.PENDING, "is still catching up"))
+            if isinstance(check, Is):
+                nodes.update(_open_reorgs(check, part.view))
     return nodes
+
+
+def _open_reorgs(leaf: Is, view: View) -> Iterator[tuple[str, NodeEvidence]]:
+    """Yield the nodes that may yet replace their chain, or whose reorg may exceed the bound."""
+    for node in view.judged(leaf):
+        if after_fault.is_in(view, node, [State.CATCHING_UP]):
+            yield node, (Observed.PENDING, "is still catching up")
+        elif view.of_layer(node).memory.reorgs.depth(node, view.since, view.now.t, view.sample_s).least:
+            (outcome, text), _ = examine_fact(view, node, leaf.bound)
+            if outcome in (Observed.PENDING, Observed.GAP):
+                yield node, (outcome, text)
 
 
 def counts_events(expression: That) -> bool:

@@ -6,6 +6,10 @@ from faults.fields import parse_duration
 from runner.judge.judge import judge
 from runner.scenario.model import Expectation, Is, Not
 from tests.builders.journals import Journal, World, chain, names, scenario
+from tests.truth.matrix import situations
+from tests.truth.matrix.cells import cell
+from tests.truth.matrix.results import judge_world
+from tests.truth.matrix.rows import BY_NAME
 
 N = names(4)
 SIDES = [N[:2], N[2:]]
@@ -50,3 +54,9 @@ def test_a_later_fault_does_not_excuse_a_deep_reorg(share, verdict):
 def test_a_required_reorg_may_come_at_any_time_before_the_deadline():
     journal = falling(20, 8).split(10, 15, SIDES)
     assert result_of("after", bound("reorg_depth >= 2", share="any"), journal, within="15s") == "held"
+
+
+def test_a_reorg_whose_depth_is_still_open_at_the_end_is_unknown():
+    reorg = cell(BY_NAME["reorg_depth"], situations.BY_NAME["killed"], "always", "later")
+    ((verdict, _),) = judge_world([reorg])
+    assert verdict == "unknown"
