@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
-from itertools import combinations, islice
+from itertools import combinations, filterfalse, islice
 from typing import Any
 
 from runner.predicates.fork_detection import ReportedChain
@@ -142,8 +142,7 @@ class Ledger:
             extending = self._extending_nodes(nodes, lowest_height, tip)
             if extending:
                 self._extend(t, extending, points, tip)
-                extended = set(extending)
-                remaining = [node for node in nodes if node not in extended]
+                remaining = list(filterfalse(set(extending).__contains__, nodes))
         for node in remaining:
             replaced = self.record(t, node, points, tip)
             if replaced is not None:
@@ -285,7 +284,10 @@ class Ledger:
             wiped_reporters = self._reported_after_wipe.keys() & report_times.keys()
             for node in wiped_reporters:
                 self._reported_after_wipe[node].add(height)
-        self._fresh.append((nodes, dict(points)))
+        if self._fresh and self._fresh[-1][0] == nodes:
+            self._fresh[-1][1].update(points)
+        else:
+            self._fresh.append((nodes, dict(points)))
         self._move_tips(t, nodes, tip)
         highest, _ = max(points)
         self.max_height = max(self.max_height, highest)
@@ -296,7 +298,7 @@ class Ledger:
         For example, if n1 moves from height 7 at 12 s, ``self.before["n1"]`` becomes (12, 7).
         """
         # For speed, nodes with the same previous height share one entry. Usually that is all of them.
-        old_tips = {self.tip[node] for node in nodes}
+        old_tips = set(map(self.tip.__getitem__, nodes))
         entry_by_old_height = {height: (t, height) for height, _ in old_tips}
         if len(entry_by_old_height) == 1:
             (shared_entry,) = entry_by_old_height.values()

@@ -196,10 +196,10 @@ class FactHistory:
         self._until = t  # the time up to which the history is recorded
         for layer in self.by_layer.values():
             layer.record(t, changes, sampled=sampled)
-        for _, facts, _ in changes:
+        grouped = SampleChanges(changes, self._tracked_facts)
+        for _, facts, _ in grouped.distinct.values():
             if not self.known.issuperset(facts):
                 self.known.update(fact for fact, value in facts.items() if value is not None)
-        grouped = SampleChanges(changes, self._tracked_facts)
         for fact, node in grouped.gone:
             self._record_absence(t, node, fact)
         for fact, node, text in grouped.texts():

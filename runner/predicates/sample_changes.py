@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import marshal
-from collections.abc import Iterator, Mapping, Sequence
+from collections import deque
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 from itertools import chain
+from operator import itemgetter
 from typing import Any
 
 from faults.bounds import is_point
@@ -16,6 +18,7 @@ from runner.predicates.snapshot import Point
 
 Change = tuple[str, Mapping[str, Any], Mapping[str, Sequence[Sequence[Any]]]]
 """A node, its changed facts (None: no longer reported) and its new points by fact, as journaled."""
+_Identity = tuple[int, int]
 Parts = list[Sequence[str]]
 """A list of node groups."""
 
@@ -51,7 +54,11 @@ class SampleChanges:
         """A fact with its reported blocks → the tip, the other blocks, and the groups that report them."""
         self.gone: list[tuple[str, str]] = []
         """The (fact, node) pairs that are no longer reported."""
-        for nodes, facts, points in _group_changes(changes, about):
+        _, all_facts, all_points = zip(*changes, strict=True) if changes else ((), (), ())
+        identities = list(zip(map(id, all_facts), map(id, all_points), strict=True))
+        self.distinct = dict(zip(identities, changes, strict=True))
+        """One change of each set of nodes whose changes are the very same objects."""
+        for nodes, facts, points in _group_changes(changes, identities, self.distinct, about):
             self._classify_facts(nodes, facts, points, retained_facts=about)
 
     @cached_property
@@ -140,39 +147,25 @@ class SampleChanges:
 
 
 def _group_changes(
-    changes: Sequence[Change], retained_facts: frozenset[str] | None
-) -> Iterator[tuple[list[str], Any, Any]]:
-    """Group the nodes that report the same changes, so that each distinct change is processed only once.
-
-    Yield (nodes, facts, points) for each group. ``facts`` are the changed facts, and ``points`` the newly
-    reported (height, hash) pairs by fact; both come from the group's first node. Differences in facts other
-    than ``retained_facts`` are ignored; None compares all facts.
-    """
+    changes: Sequence[Change],
+    identities: Sequence[_Identity],
+    distinct: Mapping[_Identity, Change],
+    retained_facts: frozenset[str] | None,
+) -> Iterable[tuple[list[str], Any, Any]]:
+    """Return (nodes, facts, points) for each set of nodes with equal ``retained_facts`` (None: all)."""
     fact_names = None if retained_facts is None else tuple(retained_facts)
-    # ``...`` stands for an unchanged fact, because None means that a fact is no longer reported.
-    defaults = (...,) * len(fact_names or ())
-    groups: dict[bytes | str, tuple[list[str], Any, Any]] = {}
-    # A shortcut for nodes that share the very same objects: their IDs → the nodes of their group.
-    by_identity: dict[tuple[int, int], list[str]] = {}
-    for node, facts, points in changes:
-        ids = id(facts), id(points)
-        if ids in by_identity:
-            by_identity[ids].append(node)
-            continue
-        # Build a hashable key from the values to compare. All empty mappings become None.
+    unchanged = (...,) * len(fact_names or ())  # None means that a fact is no longer reported
+    groups: dict[object, tuple[list[str], Any, Any]] = {}
+    members: dict[_Identity, list[str]] = {}
+    for identity, (_, facts, points) in distinct.items():
+        values: Any = (facts or None) if fact_names is None else [*map(facts.get, fact_names, unchanged)]
         new_points: Any = points or None
-        all_values = facts or None
-        values: Any = all_values if fact_names is None else [*map(facts.get, fact_names, defaults)]
         try:
             # marshal is the fastest way to make nested lists hashable. Its version 2 emits no object
             # references, which would give equal values different keys.
-            key: bytes | str = marshal.dumps((values, new_points), 2)
-        except ValueError:  # A value that no stored journal can contain: give the node a group of its own.
-            key = node
-        group = groups.get(key)
-        if group is None:
-            group = groups[key] = [], facts, points
-        group_nodes, _, _ = group
-        by_identity[ids] = group_nodes
-        group_nodes.append(node)
-    yield from groups.values()
+            key: object = marshal.dumps((values, new_points), 2)
+        except ValueError:  # a value that no stored journal can contain
+            key = identity
+        members[identity], _, _ = groups.setdefault(key, ([], facts, points))
+    deque(map(list.append, map(members.__getitem__, identities), map(itemgetter(0), changes)), maxlen=0)
+    return groups.values()

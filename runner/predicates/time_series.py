@@ -90,7 +90,8 @@ class Column:
         return series | self._highs if self._highs else series
 
     def _add(self, t: float, value: float | None, nodes: Sequence[str]) -> None:
-        series_by_id = {id(series): series for series in map(self._series_by_node.get, nodes)}
+        all_series = list(map(self._series_by_node.get, nodes))
+        series_by_id = dict(zip(map(id, all_series), all_series, strict=True))
         if len(series_by_id) == 1:  # a shortcut: all the nodes share one series
             groups = [(next(iter(series_by_id.values())), nodes)]
         else:

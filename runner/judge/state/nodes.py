@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
+from itertools import repeat
 from math import inf
+from operator import itemgetter, le
 from types import MappingProxyType
 from typing import Any, NamedTuple
 
@@ -124,6 +126,17 @@ class ParsedEntry(NamedTuple):
         )
 
 
+_UNCHANGED = ParsedEntry.of(NOTHING, {}, key=False)
+_STATUS, _ANSWERS, _FACTS, _WHY = (
+    itemgetter(NodeView._fields.index(name)) for name in ("status", "answers", "facts", "why")
+)
+_NEW_FACTS, _CHANGED, _POINTS, _ROUTINE_UP_TO = (
+    itemgetter(ParsedEntry._fields.index(name)) for name in ("facts", "changed", "points", "routine_up_to")
+)
+_PLAIN = repeat(None), repeat("none"), repeat("none")
+"""A view's ``unready``, ``response`` and ``grace``, unless its status is set afterwards."""
+
+
 def _with_height(facts: Mapping[str, Any]) -> Mapping[str, Any]:
     """Add the height of ``head`` to facts that have no ``height`` of their own."""
     if facts.get("height") is not None:
@@ -218,54 +231,48 @@ class NodeTracker:
     def apply_sample(
         self, event: SampleEvent, names: Iterable[str], before: Mapping[str, NodeView]
     ) -> dict[str, NodeView]:
-        """Update the nodes from a sample, and return the new view of every node.
-
-        A sample contains only changes, which are applied to the previous views (``before``). New values are
-        also added to the facts' history.
-
-        The loop runs for every node in every sample, so it has an inline fast path for the usual case: a
-        running node responds again with new values.
-        """
-        t = float(event["t"])
-        entries = event.get("nodes") or {}
-        is_key_frame = bool(event.get("key"))
+        """Apply a sample, which has only changes, to the views ``before``. Record and return the new ones."""
+        t, entries, names = float(event["t"]), event.get("nodes") or {}, tuple(names)
         clocks = self._recent_clock_faults(t)
-        views: dict[str, NodeView] = {}
-        changes: list[Change] = []
-        cache: dict[tuple[int, int], ParsedEntry] = {}  # Many nodes share their entry and previous facts.
         self._record_logged_values(t, event)
-        allows_fast_path = not (clocks or self._wiped)
-
-        for name in names:
-            view, entry = before.get(name), entries.get(name)
-            if view is None:
-                view = NodeView(name, answers=None)
-            if entry is not None:
-                cache_key = id(view.facts), id(entry)
-                parsed = cache.get(cache_key)
-                if parsed is None:
-                    parsed = cache[cache_key] = ParsedEntry.of(view.facts, entry, key=is_key_frame)
-                # The comparison is true if the entry only updates values, and its clock reading is not stale.
-                if (
-                    allows_fast_path
-                    and view.answers
-                    and self._usual_offsets.get(name, inf) <= parsed.routine_up_to
-                ):
-                    changes.append((name, parsed.changed, parsed.points))
-                    # Skip NodeView's slower constructor. The last fields are ``response`` and ``grace``.
-                    view = tuple.__new__(
-                        NodeView,
-                        (name, view.status, True, parsed.facts, view.why, view.unready, "none", "none"),
-                    )
+        # This runs for every node in every sample, so it avoids Python-level loops over the nodes.
+        old = (
+            list(map(before.__getitem__, names))
+            if before
+            else [NodeView(name, answers=None) for name in names]
+        )
+        node_entries = list(map(entries.get, names))
+        keys = list(zip(map(id, map(_FACTS, old)), map(id, node_entries), strict=True))
+        distinct = {  # many nodes share their entry and their previous facts
+            key: _UNCHANGED
+            if entry is None
+            else ParsedEntry.of(view.facts, entry, key=bool(event.get("key")))
+            for key, (view, entry) in dict(
+                zip(keys, zip(old, node_entries, strict=True), strict=True)
+            ).items()
+        }
+        parsed = list(map(distinct.__getitem__, keys))
+        # The usual case: a running node responds again with new values, and its clock reading is not stale.
+        is_usual = map(le, map(self._usual_offsets.get, names, repeat(inf)), map(_ROUTINE_UP_TO, parsed))
+        is_routine = list(map(all, zip(is_usual, map(_ANSWERS, old), repeat(not (clocks or self._wiped)))))
+        fields = zip(names, map(_STATUS, old), repeat(True), map(_NEW_FACTS, parsed), map(_WHY, old), *_PLAIN)
+        views = dict(zip(names, map(tuple.__new__, repeat(NodeView), fields), strict=True))
+        changes: list[Change] = list(zip(names, map(_CHANGED, parsed), map(_POINTS, parsed), strict=True))
+        if not all(is_routine):
+            routine_changes, changes = changes, []
+            for view, entry, change, routine in zip(old, parsed, routine_changes, is_routine, strict=True):
+                if routine:
+                    changes.append(change)
                 else:
-                    view = self._apply_entry(t, view, parsed, clocks, changes)
-            views[name] = view
+                    views[view.name] = (
+                        view if entry is _UNCHANGED else self._apply_entry(t, view, entry, clocks, changes)
+                    )
 
         self._unsettled = self._add_statuses(t, views, before)
         self._memory.record(t, changes)
         self._record_unchained_heights(event)
         # Record the earlier blocks that the nodes reported again.
-        if any(parsed.confirms for parsed in cache.values()):
+        if any(entry.confirms for entry in distinct.values()):
             for name, entry in entries.items():
                 self._memory.confirm(t, name, entry.get("confirmed", NOTHING))
                 if "denied" in entry:
