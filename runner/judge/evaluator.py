@@ -139,7 +139,7 @@ class Evaluation:
         worst = self.frame.recovers.recovery(self.worst())
         rule = self._lenient_rule()
         best = rule.recovery(self.best(doubt_passes=True))
-        if worst.has_lasted and not self._may_recur(worst):
+        if worst.has_lasted and not (self._may_recur(worst) or self.recovery.outlasts_excuse):
             # A gap that restarts the hold also takes brief failures out of the count.
             return Answer.UNKNOWN if self.gaps and self.is_recurring(best) else Answer.HELD
         is_past_deadline = self.signal.last_sample + self.frame.sample_s > rule.deadline + EPSILON
@@ -163,10 +163,10 @@ class Evaluation:
             doubted=times_of(frame.excuses, "doubt", "relapse"),
         )
 
-    def is_recurring(self, recovery: Recovery) -> bool:
+    def is_recurring(self, recovery: Recovery, until: float = inf) -> bool:
         """Return whether the brief failures of a recovery recur until the window closes or a fault begins."""
         lapses = [lapse for lapse in self._adding_up(recovery.lapses) if lapse[0] < self.frame.excused_from]
-        closes = min(self.frame.closes, self.frame.excused_from, self.frame.run_end)
+        closes = min(self.frame.closes, self.frame.excused_from, until)
         return keeps_recurring(lapses, closes, self.frame.sample_s)
 
     def awaits_recurrence(self, recovery: Recovery) -> bool:
@@ -177,11 +177,15 @@ class Evaluation:
 
     def _may_recur(self, recovery: Recovery) -> bool:
         is_unsettled = self.awaits_recurrence(recovery) and recovery.lapses[-1][0] > self.frame.deadline
-        return self.is_recurring(recovery) or (is_unsettled and self.frame.excused_from > self.frame.closes)
+        return self.is_recurring(recovery, self.frame.run_end) or (
+            is_unsettled and self.frame.excused_from > self.frame.closes
+        )
 
     def is_undecided(self, t: float) -> bool:
         """Return whether the window must stay open at ``t``, for a failure in progress or more blocks."""
         recovery, last = self.recovery, self.signal.periods[-1:]
+        if recovery.outlasts_excuse:  # the network may still be recovering from the other fault
+            return t in times_of(self.frame.excuses, "doubt", "relapse")
         failing_since = recovery.failing_since
         if (
             recovery.has_lasted

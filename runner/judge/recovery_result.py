@@ -154,6 +154,10 @@ def _undecided(window: Window, track: Track, evaluation: Evaluation) -> Resoluti
     """Explain why neither a recovery nor a violation is certain."""
     frame, samples, recovery = window.frame, track.sample_results, evaluation.recovery
     gaps = evaluation.gaps
+    if recovery.outlasts_excuse:
+        fault, *_ = max(frame.others.excusing, key=lambda period: period[1])
+        text = f"met {_when(frame, recovery.start or 0.0)}, but not again after '{fault}'"
+        return unknown(f"{text}: {samples[-1].finding.reason}", f"expect a recovery after '{fault}' too")
     if recovery.has_lasted and gaps.overlapping(recovery.start or 0.0):
         gap = rules.gap_in(samples, gaps[-1])
         return unknown(

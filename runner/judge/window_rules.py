@@ -81,6 +81,8 @@ class Recovery:
     """The start of a failure that is still in progress, and so far too short to be a relapse."""
     lapses: list[Span] = field(default_factory=list)
     """The brief failures since ``start`` that nothing excuses."""
+    outlasts_excuse: bool = False
+    """Whether a failure that another fault excused is still in progress, well after that excuse ended."""
 
 
 @dataclass(frozen=True)
@@ -104,7 +106,7 @@ class Recovers:
         state, is_excused = Recovery(), False
         for start, end, is_met in reading.episodes():
             if is_met:
-                state.failing_since, state.last_met = None, end
+                state.failing_since, state.last_met, state.outlasts_excuse = None, end, False
                 is_long = end - start >= self.hold_s - EPSILON
                 is_excused &= not is_long  # until then, the network is recovering from the other fault
                 if not state.has_lasted and start <= self.deadline + EPSILON:
@@ -113,7 +115,9 @@ class Recovers:
             elif not state.has_lasted or state.start is None:
                 state.start = None
             elif is_excused or self._is_exempt(start, reading):
-                is_excused = True
+                is_excused, inside = True, min(end, self.closes)
+                excuse_end = max((until for _, until in self.exempt.overlapping(-inf, inside)), default=inf)
+                state.outlasts_excuse = exceeds_resolution(inside - excuse_end, self.sample_s)
             elif start <= self.closes and exceeds_resolution(
                 self._length_s(start, end, reading), self.sample_s
             ):

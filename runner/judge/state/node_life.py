@@ -69,6 +69,11 @@ class _Attempt:
         elif kind == "response" and self.exited is not None:
             self.responded = min(self.responded, t)
 
+    def is_over(self, mark: Mark) -> bool:
+        """Return whether a command or exit begins another start: the process has appeared, or is overdue."""
+        is_overdue = mark.kind in ("revive", "restart") and mark.t > self.due + STARTUP_GRACE_S
+        return not self.is_replacing and (self.started is not None or self.responded < inf or is_overdue)
+
     @property
     def began(self) -> float:
         """A process that does not appear within the grace gets no second grace when it does."""
@@ -103,10 +108,7 @@ def _attempts(marks: Iterable[Mark], down: Spans) -> list[_Attempt]:
     current: _Attempt | None = None
     for mark in marks:
         t, kind = mark
-        # A command or an exit belongs to the current start only until its process has appeared.
-        is_another = current is None or (
-            not current.is_replacing and (current.started is not None or current.responded < inf)
-        )
+        is_another = current is None or current.is_over(mark)
         if kind == "stop" or (kind in _OPENS_A_START and is_another):
             if current:
                 current.interrupted = t

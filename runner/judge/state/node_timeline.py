@@ -19,7 +19,7 @@ from runner.judge.state.desired_state import ModelTimeline
 from runner.judge.state.membership import Membership
 from runner.judge.state.node_life import Kind, Life, Mark, Readiness, life_of
 from runner.judge.state.quorum_loss import without_quorum
-from runner.predicates.node_states import NodeStates, Start, State
+from runner.predicates.node_states import Duty, NodeStates, Start, State
 from runner.predicates.snapshot import Grace
 from runner.predicates.spans import ALWAYS, NEVER, Span, Spans
 from runner.predicates.visibility import RESOLUTION_S, STARTUP_GRACE_S
@@ -117,6 +117,7 @@ class NodeTimeline(NodeStates):
         self._commands = _Commands(self._header, line)
         self._nodes: dict[str, _Node] = {}
         self._unsettled: Spans | None = None
+        self._exempt: dict[tuple[str, Duty, float], Spans] = {}
 
     # -- input, which may be repeated
 
@@ -146,7 +147,9 @@ class NodeTimeline(NodeStates):
 
     def record_catching_up(self, node: str, since: float, until: float) -> None:
         """Record that a restarted node is below its former height; again once ``until`` is known."""
-        self._behind[node][since] = min(until, self._behind[node].get(since, inf))
+        if until < self._behind[node].get(since, inf):
+            self._behind[node][since] = until
+            self._exempt.clear()
 
     def settle(self, resolution_s: float) -> None:
         """Note that all events of the run are recorded."""
@@ -157,13 +160,14 @@ class NodeTimeline(NodeStates):
             self._marks[node].add(Mark(t, kind))
             self._nodes.pop(node, None)
             self._unsettled = None
+            self._exempt.clear()
 
     # -- derivation
 
     def _current_commands(self) -> _Commands:
         if self._version != self._line.version:
             self._version, self._commands = self._line.version, _Commands(self._header, self._line)
-            self._nodes, self._unsettled = {}, None
+            self._nodes, self._unsettled, self._exempt = {}, None, {}
         return self._commands
 
     def _node(self, name: str) -> _Node:
@@ -227,6 +231,13 @@ class NodeTimeline(NodeStates):
                 break
             spans -= other_spans
         return spans
+
+    def exempt(self, node: str, duty: Duty, since: float = -inf) -> Spans:
+        """Return the times at which a node does not owe a duty, because of its states from ``since`` on."""
+        self._current_commands()
+        if (node, duty, since) not in self._exempt:
+            self._exempt[node, duty, since] = super().exempt(node, duty, since)
+        return self._exempt[node, duty, since]
 
     def _without_partner(self, node: str) -> Spans:
         """Return when all clients of another layer of the node's participant are not running."""

@@ -58,6 +58,10 @@ def test_two_brief_failures_are_unknown_if_the_run_ends_before_a_third_is_overdu
     assert after(network(lambda t: t in (15.0, 23.0), until=25)).verdict == "unknown"
 
 
+def test_recurring_failures_are_not_yet_a_violation_if_the_run_ends_long_before_the_window():
+    assert after(network(every(3.5), until=27), within="40s").verdict == "unknown"
+
+
 def test_a_live_run_waits_to_see_whether_two_brief_failures_recur():
     watch, waits = LiveJudge(scenario(expect("after", "synced", of="split", within="10s", hold="2s"))), {}
     for event in network(lambda t: t in (15.0, 23.0)).events():
@@ -83,9 +87,10 @@ def test_recurring_brief_silences_violate_up_unless_they_are_tolerated(options, 
     ("fails", "verdict"),
     [
         (lambda t: t > 18.4, "unknown"),  # from just before the later fault
-        (lambda t: t > 20.4, "held"),
+        (lambda t: 20.4 < t < 58, "held"),  # beyond the window, but within 40 s of the later fault
+        (lambda t: t > 20.4, "unknown"),
         (lambda t: t > 36, "unknown"),  # after the network had recovered from the later fault
-        (lambda t: 20.4 < t < 34 or t > 35, "held"),  # it had not
+        (lambda t: 20.4 < t < 34 or 35 < t < 50, "held"),  # it had not
     ],
 )
 def test_a_later_fault_excuses_only_the_failures_that_it_can_have_caused(fails, verdict):
