@@ -512,7 +512,7 @@ class NeverBack(NodePredicate, name="never_back", short="fact"):
         reporting = view.memory.series(self.fact).keys() | (ledger.latest if ledger else ())
         nodes = {
             node: (Observed.MATCH, "never went back") if node in reporting else view.lacks(node, self.fact)
-            for node in view.ran(self)
+            for node in view.ran(self, self.fact)
         }
         all_decreases = view.memory.decreases.get(self.fact, ())
         in_window = [

@@ -27,7 +27,7 @@ class Unchanged(NodePredicate, name="unchanged", short="fact"):
 
     def examine(self, view: View) -> Evidence:
         """Find the first change of the fact's value at each target node."""
-        nodes = {node: self._first_change(view, node) for node in view.ran(self)}
+        nodes = {node: self._first_change(view, node) for node in view.ran(self, self.fact)}
         return Evidence(summary=f"{self.fact} did not change", nodes=nodes, share=self.share)
 
     def _baseline_time(self, view: View, node: str) -> float:

@@ -125,9 +125,26 @@ class View(Instant):
             return self.running()
         return tuple(n for n in self.targets(targets) if self.is_running(n))
 
-    def ran(self, targets: Targets) -> tuple[str, ...]:
-        """Return the targets that should have been running at some time in the window."""
-        return tuple(n for n in self.targets(targets) if self.is_running(n) or self._ran_earlier(n))
+    def ran(self, targets: Targets, fact: str = "") -> tuple[str, ...]:
+        """Return the targets that should have been running at some time in the window, or changed ``fact``.
+
+        A node that is being stopped can go on responding, and no state exempts it from safety.
+        """
+        return tuple(
+            node
+            for node in self.targets(targets)
+            if self.is_running(node) or self._ran_earlier(node) or (fact and self._has_changed(node, fact))
+        )
+
+    def _has_changed(self, node: str, fact: str) -> bool:
+        since = self.since + self.sample_s  # an earlier response can predate the stop
+        reports = (self.memory.series(fact).get(node), self.memory.texts.get(fact, {}).get(node))
+        return any(
+            t > since and value is not None
+            for series in reports
+            if series
+            for t, value in zip(series.times[-2:], series.values[-2:], strict=True)
+        ) or any(one.node == node and one.t > since for one in self.memory.decreases.get(fact, ()))
 
     def _ran_earlier(self, node: str) -> bool:
         """Return whether a node that is now stopped counts as having run during this window.

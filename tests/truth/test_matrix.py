@@ -1,5 +1,6 @@
 """A fixed sample of the matrix, and all of its rules. ``python -m tests.truth --matrix`` judges it all."""
 
+import re
 from collections import defaultdict
 from functools import cache
 from zlib import crc32
@@ -80,3 +81,18 @@ def test_rules_get_the_verdict_that_the_manual_promises(situation):
 @pytest.mark.parametrize("pairs", [gap_pairs, equivalent_pairs])
 def test_sampled_pairs_of_cells_have_their_property(pairs):
     assert failures((), sorted(pairs(), key=rank)[:10]) == ([], [])
+
+
+ONCE_WRONG = [
+    "reorg_depth / killed / always / later",
+    "(never_back|unchanged) / stopping / during / subject",
+    "no_stale_read / total loss / always / healthy",
+]
+
+
+@pytest.mark.parametrize("pattern", ONCE_WRONG)
+def test_cells_that_were_once_wrong_get_their_verdict(pattern):
+    chosen = [one for one in cells() if re.match(pattern, str(one))]
+    pairs = [pair for pair in gap_pairs() if re.match(pattern, str(pair))] if "gap" in pattern else []
+    assert chosen or pairs
+    assert failures(chosen, pairs) == ([], [])

@@ -16,6 +16,9 @@ from runner.predicates.spans import Span, Spans
 from runner.records.events.run import RunEvent
 from runner.records.participants import participants_of
 
+TOTAL_LOSS = 0.99
+"""The packet loss from which a link is as good as cut. Scenarios cannot ask for 100%."""
+
 
 def without_quorum(line: ModelTimeline, header: RunEvent) -> dict[str, Spans]:
     """Return when each node that has joined is stopped or may lack a quorum, by the commanded states."""
@@ -46,7 +49,13 @@ def severed(state: Mapping[str, Any]) -> Reach:
         (section["blocks"], pairs)
         for key, rows in (("cuts", "cut"), ("port_cuts", "cut"), ("links", "shaped"))
         if (section := state.get(key))
-        and (pairs := {(i, j) for i, j, *how in section[rows] if key != "links" or how[0].get("loss") == 1})
+        and (
+            pairs := {
+                (i, j)
+                for i, j, *how in section[rows]
+                if key != "links" or how[0].get("loss", 0) >= TOTAL_LOSS
+            }
+        )
     ]
     positions: dict[str, list[int]] = defaultdict(lambda: [-1] * len(sections))
     for number, (blocks, _) in enumerate(sections):

@@ -77,7 +77,7 @@ BLOCKS = [["n1"], N[1:]]
     [
         ({"cuts": {"blocks": BLOCKS, "cut": [[0, 1], [1, 0]]}}, {"n1"}),
         ({"port_cuts": {"blocks": BLOCKS, "cut": [[0, 1, [7000]], [1, 0, [7000]]]}}, {"n1"}),
-        ({"links": {"blocks": BLOCKS, "shaped": [[0, 1, {"loss": 1.0}]]}}, {"n1"}),
+        ({"links": {"blocks": BLOCKS, "shaped": [[0, 1, {"loss": 0.9999}]]}}, {"n1"}),
         ({"links": {"blocks": BLOCKS, "shaped": [[0, 1, {"loss": 0.5}]]}}, set()),
     ],
 )
