@@ -41,12 +41,7 @@ def subject(leaf: Is | Named) -> Cause:
 
 
 def _causes(track: Track, result: Resolution) -> list[Cause]:
-    """Return why one condition in an expectation's list failed; empty if it never failed.
-
-    ``track`` has the condition's result at each sample, and ``result`` its overall outcome. The condition may
-    combine several checks. Each detail of the failure yields one cause per check, labelled with that check's
-    name, fact and pattern.
-    """
+    """Return why one condition in an expectation's list failed; empty if it never failed."""
     if (failure := _failure(track, result.failed_at)) is None:
         return []
     # A failure that names no cause gets a generic one: "unresponsive" if it is due to a silent node.

@@ -121,7 +121,6 @@ def judge(
     faults = tuple(proof.verdict(index.start) for proof in injected_proofs)
     stop_condition_problems = [condition.why_unknown for condition in stop_conditions]
     containers = container_failures(index.containers, scenario.network.deploy, index.zero)
-    # The verdict, its remedies and its gaps all derive from the same arguments.
     outcome_inputs = index, expectations, faults, stop_condition_problems, unexcused(containers)
     verdict, exit_code, reasons = conclude(*outcome_inputs)
     header = index.header
@@ -151,7 +150,6 @@ def judge(
 
 
 def _longest_recovery_s(scenario: Scenario, units: Mapping[str, float]) -> float:
-    """Return the longest time that an ``after`` expectation allows for recovery, or 0 if there is none."""
     recovery_windows = (
         within_and_hold(expectation, units) for expectation in scenario.expect if expectation.phase == "after"
     )
@@ -203,7 +201,6 @@ def _evaluate_windows(
 
 
 def _new_history(scenario: Scenario, index: JournalIndex) -> History:
-    """Return an empty history for one replay of the journal."""
     history = History(index, required_facts(scenario), groups=declarations(scenario.network))
     history.memory.random_facts = random_facts(scenario)
     return history
@@ -238,7 +235,6 @@ def _stalled_facts(cases: Iterable[Case]) -> set[str]:
     """Return the facts, such as ``height``, for which a ``progress`` check failed at some sample."""
     facts: set[str] = set()
     for case in cases:
-        # A track holds one condition (``that``) of the window, and its result at each sample.
         for track in case.window.member_tracks:
             has_failed = any(sample.answer is Answer.VIOLATED for sample in track.sample_results)
             if has_failed and (fact := progress_fact(track.that)):
@@ -314,7 +310,6 @@ def _ramp_window(
         return None
     checkable_conditions, whole_frames = [], []
     for condition in conjuncts(expectation.that):
-        # Compute the frames that this condition would have as an expectation of its own.
         condition_alone = replace(expectation, that=condition)
         for own_frame in frames_of(condition_alone, index, proofs, units, rolling_steps):
             if own_frame.occurrence == frame.occurrence and not own_frame.caveats:
@@ -386,8 +381,6 @@ def _replay(
     stop_conditions: Sequence[WatchedCondition],
     units: Mapping[str, float],
 ) -> None:
-    """Replay the journal, passing each expectation window and stop condition its relevant samples."""
-    # ``spans`` are the periods in which a window's samples count. A window without any needs no samples.
     windows = [window for case in cases for window in case.windows() if window.frame.spans]
     claims = [case.window for case in cases if case.window.frame.spans and case.window.phase != "before"]
     for number, event in enumerate(journal, 1):
@@ -423,11 +416,7 @@ def _check_run_end(windows: Iterable[Window], history: History, units: Mapping[s
 
 
 def _finish_if_ended(window: Window, t: float, history: History, units: Mapping[str, float]) -> None:
-    """Give a window its final evaluation, on the latest snapshot, if it ended before the time ``t``.
-
-    A window can be due twice, hence the loop. It is first finished at its own end. If it also watches for
-    forbidden events, such as crashes, beyond that end, it is finished again when that period is over.
-    """
+    """Give a window its final evaluation, on the latest snapshot, if it ended before the time ``t``."""
     while history.snapshot is not None:
         until = window.closing_time(t)
         if until is None:
@@ -438,11 +427,6 @@ def _finish_if_ended(window: Window, t: float, history: History, units: Mapping[
 def _window_view(
     window: Window, history: History, now: Snapshot, units: Mapping[str, float], *, until: float
 ) -> View:
-    """Return the view on which a window's predicates are evaluated at the snapshot ``now``.
-
-    This passes the window's times (its ``frame``) to ``view_of``, which describes each of them. Log lines and
-    crashes count up to ``until``.
-    """
     frame = window.frame
     first_took_effect_at = frame.onsets[0] if frame.onsets else None
     return view_of(
@@ -465,7 +449,6 @@ def _window_view(
 def _stop_condition_view(
     condition: WatchedCondition, history: History, now: Snapshot, units: Mapping[str, float]
 ) -> View:
-    """Return a stop condition's view of the history from the condition's start to the snapshot ``now``."""
     start = condition.start
     return view_of(history, now, phase="trigger", since=start, begun=start, units=units, until=now.t)
 
@@ -490,7 +473,6 @@ def _verdict(
     within_s = expectation.within.seconds(units) if expectation.within else None
     distance = None if result.distance is None else BoundDistance(result.distance, result.unit)
 
-    # Only an ``after`` window has recovery times. Its ``result.start`` is when the network recovered.
     recovery_s: float | None = None
     flow_s: float | None = None  # from the fault's end until packets passed again
     since_planned_s: float | None = None  # the recovery time from the fault's planned, not verified, end

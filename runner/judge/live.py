@@ -132,7 +132,6 @@ class LiveJudge:
             # A trigger has no fault of its own, so the start of the wait serves as the fault's start.
             waiting_since = timeline_start + since
             finding = self._evaluate(that, "trigger", since=waiting_since, fault_began_at=waiting_since)
-            # Store the expression too, so that no other object can reuse its ``id``.
             self._cache[key] = (that, finding)
         _, finding = self._cache[key]
         return finding
@@ -239,10 +238,7 @@ class LiveJudge:
         return SteadyStatus(reached=False, reason=reason)
 
     def _steady_by_responses(self, now: float) -> SteadyStatus:
-        """Check the steady state of a scenario without ``before`` expectations: all nodes must respond.
-
-        The check fails if they still do not respond ``BEFORE_WITHIN_S`` after the first sample.
-        """
+        """Check the steady state of a scenario without ``before`` expectations: all nodes must respond."""
         status = self._all_respond()
         if status.reached:
             # The steady state may still have to wait until the block interval has been learned.
@@ -313,16 +309,7 @@ class LiveJudge:
         occurrence: str = "",
         deadline: float = inf,
     ) -> Finding:
-        """Evaluate an expression on the latest sample; the result is unknown before the first sample.
-
-        The other arguments describe the expression's window. Times are on the run clock.
-
-        - ``phase``: the expectation's phase, or "trigger" for a condition that the engine waits for.
-        - ``since``: when the window opened.
-        - ``occurrence`` and ``fault_began_at``: the name and the start of the window's fault.
-        - ``onset``: when that fault took effect. Only a ``during`` window has it.
-        - ``deadline``: the time by which a recovery must begin. Only an ``after`` window has it.
-        """
+        """Evaluate an expression on the latest sample; the result is unknown before the first sample."""
         snapshot = self.history.snapshot
         if snapshot is None:
             return NOTHING_SEEN
@@ -354,7 +341,6 @@ class LiveJudge:
         return SteadyStatus(True, learnt=self.learnt())
 
     def _evaluate_before(self, snapshot: Snapshot) -> None:
-        """Update the streak of each ``before`` expectation with the latest sample."""
         for expectation in self._scenario.expect:
             if expectation.phase == "before":
                 # No fault has begun, so the window's opening serves as the fault's start.
@@ -363,11 +349,9 @@ class LiveJudge:
                 self._before_streaks[expectation.name].feed(snapshot.t, finding)
 
     def _evaluate_after(self, snapshot: Snapshot) -> None:
-        """Update the ``after`` expectations whose recovery windows are open with the latest sample."""
         for expectation in self._scenario.expect:
             if expectation.phase == "after":
                 self._update_recovery_windows(expectation, snapshot.t)
-        # Also update the recoveries that steps with ``after_recovery`` wait for.
         self._awaited_recoveries = [
             followed for followed in self._awaited_recoveries if not followed.is_closed(snapshot.t)
         ]
@@ -376,7 +360,6 @@ class LiveJudge:
                 self._feed(recovery, snapshot.t, "", OtherFaults())
 
     def _update_recovery_windows(self, expectation: Expectation, t: float) -> None:
-        """Pass the latest sample, taken at ``t``, to each opened window of an ``after`` expectation."""
         occurrences = self.history.occurrences
         for fault_name, opens, fault_began_at in self._opened_windows(expectation):
             recovery = self._recovery(expectation, fault_name, opens, fault_began_at)
@@ -391,11 +374,7 @@ class LiveJudge:
     def _recovery(
         self, expectation: Expectation, occurrence: str, opens: float, fault_began_at: float
     ) -> LiveRecovery:
-        """Return the tracker for the recovery from the fault ``occurrence``, creating it if necessary.
-
-        The fault ended at ``opens``, which opens the ``after`` window. An existing tracker is reused if its
-        own opening time is within ``LATER_S`` of that. The caller stores a new tracker.
-        """
+        """Return the tracker for the recovery from the fault ``occurrence``, creating it if necessary."""
         existing = self._recoveries.get((expectation.name, occurrence))
         if existing and abs(existing.opens - opens) <= LATER_S:
             return existing
@@ -567,7 +546,6 @@ class LiveJudge:
         )
 
     def _statuses(self, expectation: Expectation, now: float) -> list[ExpectationStatus]:
-        """Return the provisional status of each window of an expectation."""
         if expectation.phase == "before":
             return [self._before_status(expectation, now)]
         if expectation.phase == "always":
@@ -601,7 +579,6 @@ class LiveJudge:
             return ExpectationStatus(
                 name, "always", occurrence="", state="waits", answer=Answer.UNKNOWN, reason=reason
             )
-        # The window has no fault of its own, so its opening serves as the fault's start.
         finding = self._evaluate(
             expectation.that, "always", since=timeline_start, fault_began_at=timeline_start
         )
@@ -640,10 +617,7 @@ class LiveJudge:
     def _after_status(
         self, expectation: Expectation, occurrence: str, opens: float, fault_began_at: float, now: float
     ) -> ExpectationStatus:
-        """Return the status of an ``after`` window: open, held (recovered) or closed.
-
-        ``occurrence`` names the window's fault, which lasted from ``fault_began_at`` until ``opens``.
-        """
+        """Return the status of an ``after`` window: open, held (recovered) or closed."""
         recovery = self._recovery(expectation, occurrence, opens, fault_began_at)
         state: Literal["held", "closed", "open"] = "closed" if recovery.is_closed(now) else "open"
         if recovery.has_recovered:

@@ -50,8 +50,7 @@ def stage_windows(window: Window) -> dict[str, Window]:
     for stage, predicate in STAGES.items():
         expectation = Expectation(stage, "after", Named(predicate), window.expectation.of)
         stages[stage] = Window(expectation, frame, timing_only=True)
-        # If ``window`` already checks this predicate, reuse its results instead of evaluating it twice. A
-        # track holds the results of one condition (``that``).
+        # If ``window`` already checks this predicate, reuse its results.
         matching_tracks = (
             track
             for track in window.member_tracks
@@ -165,7 +164,6 @@ def _node_recovery(window: Window, results: NodeResults, *, allows_gaps: bool) -
 
 def _had_forbidden_event(window: Window, node: str) -> bool:
     """Return whether a node violated a condition from which there is no recovery, such as ``no_crash``."""
-    # Each track follows one condition of the expectation, and ``last`` is its latest finding.
     return any(
         track.is_irreversible and track.last and _node_result(track.last, node) is Answer.VIOLATED
         for track in window.member_tracks
@@ -173,11 +171,7 @@ def _had_forbidden_event(window: Window, node: str) -> bool:
 
 
 def _node_result(finding: Finding, node: str) -> Answer:
-    """Return one node's result in a finding.
-
-    A violation that lists nodes gives each its own result, and unknown to the others. Any other finding
-    applies to all nodes alike.
-    """
+    """Return one node's result in a finding."""
     if finding.answer is not Answer.VIOLATED or not finding.nodes:
         return finding.answer
     if node not in finding.nodes:
@@ -209,11 +203,7 @@ def _faulted_nodes(occurrence: str, proofs: Mapping[str, Proof]) -> frozenset[st
 
 
 def _median_and_max(times: Mapping[str, float]) -> dict[str, Any] | None:
-    """Summarize the nodes' recovery times as their median and maximum. Return None if there are no nodes.
-
-    A node that did not recover has an infinite time, and is listed under ``not_recovered``. An infinite
-    median or maximum is reported as None.
-    """
+    """Summarize the nodes' recovery times as their median and maximum. Return None if there are no nodes."""
     if not times:
         return None
     median_s, max_s = statistics.median(times.values()), max(times.values())

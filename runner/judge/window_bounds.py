@@ -48,7 +48,6 @@ def frames_of(
     is_check = expectation.name in index.checks and expectation.phase in ("during", "after")
     build_frames = _check_frames if is_check else _frames
     for frame in build_frames(expectation, index, proofs, units, rolling):
-        # The run's observation ended (``index.closed``) more than one sample before the window's end.
         is_cut_short = index.closed < frame.closes - sample_s and expectation.phase in ("during", "after")
         frame = replace(
             frame,
@@ -70,7 +69,6 @@ def _frames(
     units: Mapping[str, float],
     rolling: Collection[str],
 ) -> Iterator[Frame]:
-    """Yield an expectation's windows by its phase, without the fields that all windows share."""
     if expectation.phase == "before":
         yield _before(expectation, index, units)
     elif expectation.phase == "always":
@@ -214,10 +212,7 @@ def _recovery_frame(
 
 
 def _clipped(frame: Frame, opens: float, closes: float) -> Frame:
-    """Restrict a ``during`` window to the time from ``opens`` to ``closes``, for a call to ``expect()``.
-
-    If none of the window's spans overlaps that time, return an empty window, whose result is unknown.
-    """
+    """Restrict a ``during`` window to the time from ``opens`` to ``closes``, for a call to ``expect()``."""
     spans = tuple(
         (max(span_start, opens), min(span_end, closes))
         for span_start, span_end in frame.spans
@@ -248,12 +243,10 @@ def _ended_too_soon(occurrence: str) -> Frame:
 
 
 def _no_window(occurrence: str, reason: str, remedy: str = "repeat the run and let it finish") -> Frame:
-    """Return an empty window, whose result is unknown for the given reason."""
     return Frame(occurrence, 0.0, 0.0, 0.0, 0.0, 0.0, (), reason, remedy)
 
 
 def _not_steady(fault_name: str, index: JournalIndex) -> Frame:
-    """Return the empty window of a run that never reached its steady state."""
     reason, remedy = NOT_STEADY
     return _no_window(
         fault_name, reason, "correct the error; see logs/" if index.end_reason == "error" else remedy
@@ -409,13 +402,7 @@ def _healed_at(index: JournalIndex, proofs: Sequence[Proof], opens: float) -> fl
 def _during(
     expectation: Expectation, index: JournalIndex, proof: Proof, units: Mapping[str, float], *, rolls: bool
 ) -> Frame:
-    """Return the window of a ``during`` expectation: the time in which one fault occurrence is active.
-
-    Samples count only inside the window's spans. A fault that flaps (is switched on and off) has one span for
-    each activation, and any other fault has a single span.
-
-    ``proof`` has the fault's occurrence and measurements. ``rolls`` is whether its step has ``roll``.
-    """
+    """Return the window of a ``during`` expectation: the time in which one fault occurrence is active."""
     occurrence = proof.occurrence
     if not proof.intervals:
         return _no_window(occurrence.name, f"the run was over before '{occurrence.name}' began")
@@ -481,11 +468,7 @@ def _staggered_period(
 def _sampled_spans(
     expectation: Expectation, units: Mapping[str, float], active_periods: Sequence[Span]
 ) -> tuple[list[Span], list[float]]:
-    """Return the spans in which samples count for a ``during`` expectation, and the onset of each.
-
-    An onset is the start of one of the fault's ``active_periods``. Its span opens ``within`` later, so a
-    shorter period has no span.
-    """
+    """Return the spans in which samples count for a ``during`` expectation, and the onset of each."""
     spans, onsets = [], []
     for start, end in active_periods:
         span_start, span_end = window_times(expectation, units, start, end).opens, end
@@ -524,7 +507,6 @@ def _active_periods(index: JournalIndex, proof: Proof) -> list[Span]:
         injected_at = injection.done if injection else occurrence.start
         return [(injected_at, heals_at(occurrence.end))]
     return [
-        # Use the best known start: measured, else commanded, else planned.
         (interval.effective or interval.commanded or interval.start, heals_at(interval.end))
         for interval in proof.intervals
     ]

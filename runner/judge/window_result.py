@@ -67,7 +67,6 @@ def _with_excuses(window: Window, result: Resolution) -> Resolution:
 
 
 def _with_all_reasons(resolution: Resolution, member_results: Sequence[Resolution]) -> Resolution:
-    """Return a window's result with the distinct reasons of all its conditions that have the same answer."""
     reasons = dict.fromkeys(
         part.reason for part in member_results if part.answer is resolution.answer and part.reason
     )
@@ -107,7 +106,6 @@ def _with_evidence(
 
 
 def _start_up_caveats(window: Window) -> list[str]:
-    """Return the caveats of a held window in which nodes that had just started were not fully checked."""
     caveats = []
     if window.phase == "always" and (starting := _still_starting(window)):
         caveats.append(f"the run ended during the start-up grace of {names(starting)}")

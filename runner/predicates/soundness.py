@@ -55,7 +55,6 @@ def decide(evidence: Evidence, view: View, needs: Needs) -> Finding:
             finding = Finding(Answer.UNKNOWN, gap.text, neutral=True, early=True, remedy=gap.remedy)
         elif gap := coverage_gap(evidence):
             finding = Finding(Answer.UNKNOWN, gap.text, remedy=gap.remedy)
-    # Copy the details that are reported whatever the result is.
     return finding._replace(
         distance=evidence.distance,
         unit=evidence.unit,
@@ -125,7 +124,6 @@ def _allowing_for_grace(nodes: Mapping[str, NodeEvidence], view: View) -> Mappin
     A node that never became ready (``unconfirmed``) is not excused: its silence or missing fact is a gap. A
     window with a deadline of its own gives no grace.
     """
-    # ``memory.down`` is empty if no node has been stopped, paused or starting so far.
     if view.has_deadline or not view.memory.down or not view.now.in_grace:
         return nodes
     by_node = dict(nodes)
@@ -179,7 +177,6 @@ def _over_nodes(evidence: Evidence, nodes: Mapping[str, NodeEvidence], view: Vie
     """
     if not nodes:
         return NO_TARGETS
-    # Node → when it stopped responding.
     silent = {
         node: since
         for node, since in view.memory.visibility.silent.items()
@@ -255,11 +252,7 @@ def _last_deciding_poll(
 def _decided(
     evidence: Evidence, nodes: Mapping[str, NodeEvidence], share: Share, matching: int, *, holds: bool
 ) -> Finding:
-    """Return the held or violated result, with a reason that names the nodes responsible for a violation.
-
-    ``share`` says how many of the ``nodes`` must match, ``matching`` how many do, and ``holds`` whether that
-    meets the requirement. A capped share, such as 'at most 1', is also violated by too many matches.
-    """
+    """Return the held or violated result, with a reason that names the nodes responsible for a violation."""
     if holds:
         counted = "" if share.kind in ("all", "any") else f" at {matching} of {len(nodes)}"
         return Finding(Answer.HELD, evidence.summary + counted)

@@ -104,7 +104,6 @@ class History(Timeline):
             self._index.feed(record)
         if kind == "missed":
             return self._missed(typed(record))
-        # Dispatch by name: a ``steady`` event goes to ``_steady``, and ``exited`` to ``_nodes.exited``.
         if kind in _TIMELINE_EVENTS:
             getattr(self, f"_{kind}")(record)
         elif kind in NODE_EVENTS:
@@ -114,7 +113,6 @@ class History(Timeline):
         return ()
 
     def _run(self, event: RunEvent) -> None:
-        """Set up the roster, the layers and the quorum model from the journal's header."""
         self.roster = Roster(tuple(map(node_of, event.get("nodes", ()))))
         self._nodes.record_header(event)
         self._set_up_layers()
@@ -124,11 +122,7 @@ class History(Timeline):
         self.memory.quorum_at, self.memory.quorum_by_fault = quorums.at, quorums.by_fault
 
     def _set_up_layers(self) -> None:
-        """Create the state that is kept per layer: the history of its facts, and its peer graphs.
-
-        A layer is a set of nodes that are compared with each other, such as the execution clients or the
-        consensus clients of a network.
-        """
+        """Create the state that is kept per layer: the history of its facts, and its peer graphs."""
         layers = self.memory.layers = Layers(self.roster.nodes, self._groups)
         self.memory.by_layer = {
             name: LayerHistory(self.memory, name, members) for name, members in layers.members.items()
@@ -156,12 +150,10 @@ class History(Timeline):
         }
 
     def _add_steady_state(self, t: float) -> None:
-        """Measure the graph baselines of the network and of each layer at a steady state."""
         for baselines, nodes in self._baselines:
             baselines.add_steady_state(t, self.hold_s(), nodes)
 
     def _step(self, event: StepEvent) -> None:
-        """Record a planned occurrence, and make its targets selectable by name."""
         super()._step(event)
         self._update_fault_periods()
         occurrence = self.occurrences[event["trial"]]  # the journal calls an occurrence a trial
@@ -169,10 +161,7 @@ class History(Timeline):
         self.roster = Roster(self.roster.nodes, targets_by_name)
 
     def _update_fault_periods(self) -> None:
-        """Copy the (start, end) times of the known faults to the memory that predicates read.
-
-        Predicates need them to find the fault-free periods with which they compare the network.
-        """
+        """Copy the (start, end) times of the known faults to the memory that predicates read."""
         self.memory.faults = sorted(
             (occurrence.start, inf if occurrence.end is None else occurrence.end)
             for occurrence in self.occurrences.values()
@@ -184,7 +173,6 @@ class History(Timeline):
             record_baseline_period(self.memory.loads, self.occurrences.values(), experiment_start)
 
     def _anew(self, event: AnewEvent) -> None:
-        """Begin a new experiment on a running network: take new baselines, and drop forgotten faults."""
         super()._anew(event)
         self._add_steady_state(float(event["t"]))
         self._update_fault_periods()
@@ -225,7 +213,6 @@ class History(Timeline):
         """Compare the blocks that were read again at the end with all earlier reports."""
         fact, nodes = event["fact"], event["nodes"]
         self.memory.audited.add(fact)
-        # A report is (node, current facts, blocks by fact). An audit has only blocks, as (height, hash).
         self.memory.record(
             float(event["t"]), [(node, {}, {fact: audit["points"]}) for node, audit in nodes.items()]
         )
@@ -236,7 +223,6 @@ class History(Timeline):
                 self.memory.audit_failures[fact, node] = str(audit["why"])
 
     def _record_location(self, event: ProblemEvent | PlaceEvent) -> None:
-        """Track a node that moved to another host, or that was found there."""
         self._unlocated_nodes.record(event)
         if event["event"] == "place":
             self._reported.add_addresses(event["node"], event.get("addresses") or ())
@@ -245,7 +231,6 @@ class History(Timeline):
     # -- samples
 
     def _missed(self, event: MissedEvent) -> tuple[Snapshot, ...]:
-        """Return an unobserved snapshot for a missed sample, and nothing for a missed measurement."""
         if event.get("what", "sample") != "sample":
             return ()
         return (self._unobserved_snapshot(float(event["t"])),)
@@ -271,7 +256,6 @@ class History(Timeline):
         self._record_sample_time(t)
         self._last_sampled = self._sampled_snapshot(event, t)
         self.snapshot = self._hide_unreachable(self._last_sampled)
-        # Add the graphs that the nodes' own peer lists describe.
         if reported := self._reported.update(self.snapshot.nodes, self.memory.known, t):
             self.snapshot = replace(self.snapshot, reported=reported)
         for baselines, members in self._baselines:
@@ -280,7 +264,6 @@ class History(Timeline):
         return tuple(snapshots)
 
     def _record_sample_time(self, t: float) -> None:
-        """Record that a sample was taken at ``t``, which ends any gap and updates the sampling interval."""
         self._sample_times.append(t)
         self.memory.sample_s = self._sampling_interval_s()
         self.memory.visibility.resume(t)
@@ -319,7 +302,6 @@ class History(Timeline):
             return snapshot
         nodes = dict(snapshot.nodes)
         for name, reason in hidden.items():
-            # ``answers`` is None if it is unknown whether the node responds.
             nodes[name] = nodes[name]._replace(answers=None, why=reason)
         return replace(snapshot, nodes=nodes, overlay=None, sockets=None, reach=None)
 
@@ -404,10 +386,7 @@ class History(Timeline):
         return statistics.median(gaps) if gaps else 0.5
 
     def _estimators(self, facts: Iterable[str] | None = None) -> dict[str, IntervalEstimator]:
-        """Return the block interval estimators of the network and of each layer, by layer prefix and fact.
-
-        ``facts`` selects the facts; None means all.
-        """
+        """Return the block interval estimators of the network and of each layer, by layer prefix and fact."""
         selected = None if facts is None else set(facts)
         return {
             memory.prefix + fact: estimator
@@ -424,7 +403,6 @@ class History(Timeline):
         intervals_s = []
         layer_memories = self.memory.by_layer.values() or (self.memory,)
         for memory in layer_memories:
-            # Use the first of the facts ``height``, ``head`` and ``finalized`` that has an estimator.
             candidates = map(memory.interval_estimators.get, CHAIN_FACTS)
             estimator = next(filter(None, candidates), None)
             if estimator and (interval := estimator.interval()):

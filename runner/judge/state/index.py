@@ -131,7 +131,6 @@ class JournalIndex(Timeline):
         # Do not assume that a lost node stayed as it was last seen.
         self._drop_unobservable_samples()
         self._end_unobservable_heartbeats()
-        # Find the stop and start commands that failed before the run ended.
         problems = (event for event in self.problems if self.end is None or event["t"] <= self.end["t"])
         self.commands = list(
             failed_commands(problems, self.lifecycle_events, self.model_timeline, self.processes)
@@ -139,7 +138,6 @@ class JournalIndex(Timeline):
         # The results of probes count only until observation ended.
         for replies in self.replies.values():
             replies.until = self.closed
-        # Tell the workloads when the faults were active.
         workload_writes.finalize(self.loads, self.occurrences.values(), self.begun, self.closed)
         self.states.settle(resolution_s(self.every()))
         for load in self.loads.values():
@@ -203,7 +201,6 @@ class JournalIndex(Timeline):
             self.processes.record(typed(event))
         if kind in NODE_EVENTS:
             self.states.record(event)
-        # ``_LISTS`` maps a kind to the name of the list attribute that collects its events.
         if kind in _LISTS:
             getattr(self, _LISTS[kind]).append(event)
         if kind in HANDLED:
@@ -214,7 +211,6 @@ class JournalIndex(Timeline):
         self._version_due[event["node"]] = float(event["t"]) + SETTLED_S
 
     def _run(self, event: run.RunEvent) -> None:
-        """Index the journal's header: the nodes, their hosts, and those that a step will start."""
         self.header = event
         self.states.record_header(event)
         self.nodes = tuple(map(node_of, event.get("nodes", ())))
@@ -222,16 +218,11 @@ class JournalIndex(Timeline):
             self._process_sample_times.setdefault(node.host, [])
 
     def _check(self, event: run.CheckEvent) -> None:
-        """Record when a client added an expectation, and what its ``within`` counts from."""
         self.checks[event["name"]] = float(event["t"])
         self.check_origins[event["name"]] = event.get("origin")
 
     def _anew(self, event: run.AnewEvent) -> None:
-        """Begin a new experiment on a network that was left running.
-
-        The event's ``forgotten`` names earlier fault occurrences that are no longer judged. Their
-        measurements, which name the occurrence in ``trial``, are dropped.
-        """
+        """Begin a new experiment on a network that was left running."""
         if self.end is not None:
             return  # The judged run had already ended.
         super()._anew(event)
@@ -253,19 +244,16 @@ class JournalIndex(Timeline):
             super()._step(event)
 
     def _model(self, event: run.ModelEvent) -> None:
-        """Add a network state that the agents applied to the history of commanded states."""
         self.model_timeline.add(model_of(event))
 
     def _membership(self, event: run.MembershipEvent) -> None:
         self.model_timeline.membership.record(event)
 
     def _beat(self, event: evidence.BeatEvent) -> None:
-        """Record that the heartbeats of a node pair stopped or resumed."""
         a, b = event["pair"]
         self.heartbeats.setdefault((a, b), []).append((float(event["since"]), bool(event["through"])))
 
     def _port_beat(self, event: evidence.PortBeatEvent) -> None:
-        """Record that the probes from one node to another node's port stopped or resumed passing."""
         source, destination = event["pair"]
         key = (source, destination, event["port"], event["way"])  # ``way`` is the protocol and direction
         transitions = self.port_beats.setdefault(key, [])
@@ -273,11 +261,9 @@ class JournalIndex(Timeline):
         transitions.append((changed_at, probes_pass))
 
     def _sweep(self, event: evidence.SweepEvent) -> None:
-        """Record the time and result of a reachability scan."""
         self.reachability_scans.append((float(event["at"]), as_reach(event["reach"])))
 
     def _sample(self, event: SampleEvent) -> None:
-        """Index a sample's time, versions, process states and reachability scan."""
         t = float(event["t"])
         self.samples.append(t)
         for node, entry in (event.get("nodes") or {}).items():
@@ -355,18 +341,15 @@ class JournalIndex(Timeline):
                 del self._version_due[node]
 
     def _processes(self, event: evidence.ProcessesEvent) -> None:
-        """Record the process states that were sampled between two regular samples."""
         t = float(event.get("at", event["t"]))
         for node, state in (event.get("nodes") or {}).items():
             self._extra_samples.setdefault(node, []).append(ProcessSample(t, state, None))
 
     def _nat_check(self, event: evidence.NatCheckEvent) -> None:
-        """Count the NAT checks that an occurrence still awaits."""
         pending = self.pending_nat_checks.get(event["trial"], 0)
         self.pending_nat_checks[event["trial"]] = pending - 1 if event["done"] else pending + 1
 
     def _probe(self, event: run.ProbeEvent) -> None:
-        """Record the result of a Chaos Toolkit probe under the probe's key."""
         self.replies.setdefault(event["key"], Replies()).entries.append(reply_of(event))
 
     def _workload(self, event: workloads.WorkloadEvent) -> None:
@@ -376,7 +359,6 @@ class JournalIndex(Timeline):
         workload_writes.record_outcomes(self.loads, event, has_stalls="records_effects" in self.header)
 
     def _found(self, event: workloads.FoundEvent) -> None:
-        """Record the written keys that a workload's read-back returned at one node."""
         workload_reads.record_found(self.loads, event)
 
     def _read(self, event: workloads.ReadEvent) -> None:
@@ -386,11 +368,9 @@ class JournalIndex(Timeline):
         workload_reads.control(self.loads, event)
 
     def _sought(self, event: workloads.SoughtEvent) -> None:
-        """Record the end of a workload's final read-back."""
         workload_reads.record_read_back_end(self.loads, event, self.model_timeline)
 
     def _place(self, event: node_events.PlaceEvent) -> None:
-        """Record that a node was discovered, so that it no longer counts as unlocated."""
         self.unfollowed.record(event)
 
     def _storage(self, event: node_events.StorageEvent) -> None:
@@ -399,7 +379,6 @@ class JournalIndex(Timeline):
             self.model_timeline.add_crash_point(float(event["t"]), event["node"])
 
     def _blind(self, event: evidence.BlindEvent) -> None:
-        """Record a time range in which the monitor process sent no heartbeats."""
         self.monitor_gaps.append((float(event["from"]), float(event["to"])))
 
     def _host_stall(self, event: evidence.HostStallEvent) -> None:
@@ -408,11 +387,9 @@ class JournalIndex(Timeline):
             self.stalls.pop()
 
     def _link(self, event: node_events.LinkEvent) -> None:
-        """Record that the connection to a host's agent broke or returned."""
         self.outages.record(event)
 
     def _problem(self, event: node_events.ProblemEvent) -> None:
-        """Mark a node as unlocated if the problem is that no agent can find it."""
         self.unfollowed.record(event)
 
     def _lease(self, event: node_events.LeaseEvent) -> None:

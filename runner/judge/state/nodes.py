@@ -77,9 +77,7 @@ class ParsedEntry(NamedTuple):
 
         # The reason for a failure is None if the entry changes neither it nor the node's responsiveness.
         reason = str(entry.get("why") or "") if "answers" in entry or "why" in entry else None
-        # Fact → the time of its request, for facts that are polled less often than the samples.
         requested = entry.get("observed") or NOTHING
-        # The facts that have appeared or disappeared.
         toggled = [
             name for name, value in (changed or NOTHING).items() if value is None or before.get(name) is None
         ]
@@ -271,7 +269,6 @@ class NodeTracker:
         self._unsettled = self._add_statuses(t, views, before)
         self._memory.record(t, changes)
         self._record_unchained_heights(event)
-        # Record the earlier blocks that the nodes reported again.
         if any(entry.confirms for entry in distinct.values()):
             for name, entry in entries.items():
                 self._memory.confirm(t, name, entry.get("confirmed", NOTHING))
@@ -280,11 +277,7 @@ class NodeTracker:
         return views
 
     def _recent_clock_faults(self, t: float) -> Clocks:
-        """Return the clock faults that may show in the sample at ``t``.
-
-        The faults can change around ``t``, so the list has one mapping (node → clock fault) for each state of
-        the faults near that time. The list is empty if no clock is skewed in any of them.
-        """
+        """Return the clock faults that may show in the sample at ``t``."""
         states = self._model_timeline.states(t - STALE_S / 2, self._horizon(t))
         clocks = [state.get("clocks") or {} for state in states]
         return clocks if any(clocks) else []
@@ -362,7 +355,6 @@ class NodeTracker:
             changes.append((name, _with_height(parsed.facts), parsed.points))
         elif parsed.is_new:
             changes.append((name, parsed.changed, parsed.points))
-        # Some facts have appeared or disappeared (``toggled``), or have a request time of their own.
         if parsed.toggled or parsed.requested:
             self._record_fact_visibility(t, name, parsed)
 
@@ -383,7 +375,6 @@ class NodeTracker:
 
         if answers is not old.answers:
             self._record_node_visibility(t, name, answers)
-        # ``response`` is what the node sent instead of a usable response: "error", "invalid" or "none".
         response = old.response if parsed.why is None else parsed.response
         return NodeView(name, old.status, answers, parsed.facts, reason, old.unready, response)
 
@@ -397,14 +388,10 @@ class NodeTracker:
         return not any(t in self._states.spans(node, state) for state in (State.STOPPING, State.STOPPED))
 
     def _has_restarted_since_wipe(self, node: str, t: float) -> bool:
-        """Return whether a node has restarted between the wipe of its disk and ``t``."""
         return any(self._wiped.get(node, inf) <= at <= t for at in self._memory.restarts.get(node, ()))
 
     def _record_logged_values(self, t: float, event: SampleEvent) -> None:
-        """Record the fact values that the sample at ``t`` took from the nodes' logs.
-
-        Also record the facts for which some log lines were dropped, because their history is then incomplete.
-        """
+        """Record the fact values that the sample at ``t`` took from the nodes' logs."""
         lines = event.get("logged") or {}
         # Skip a node from its restart after a wipe until its first response: the lines of its old process
         # cannot be told from those of the new one. With ``t=inf``, a restart at any time counts.
@@ -414,15 +401,11 @@ class NodeTracker:
             if not self._has_restarted_since_wipe(node, t=inf)
         }
         self._memory.record_logged(t, usable)
-        # ``skipped`` lists each node's facts of which some log lines were dropped.
         for node, facts in (event.get("skipped") or {}).items():
             self._memory.skipped_lines |= {(fact, node): t for fact in facts}
 
     def _record_fact_visibility(self, t: float, node: str, parsed: ParsedEntry) -> None:
-        """Record when a node's facts were polled, and open or close their observation gaps.
-
-        ``parsed.toggled`` lists the facts that appeared or disappeared in the sample at ``t``.
-        """
+        """Record when a node's facts were polled, and open or close their observation gaps."""
         visibility = self._memory.visibility
         visibility.polled(t, node, parsed.requested)
         for fact in parsed.toggled:
