@@ -174,6 +174,14 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
                 # Only requests from before the recovery fail. Wait until they have left the average.
                 text = f"service resumed at {view.at(resumed)}, but too few requests were due since then"
                 return Evidence(pending=Gap(text, MORE_REQUESTS))
+            elif (
+                evidence.counterexample
+                and start < view.deadline < view.now.t + view.sample_s
+                and self._passes_since(view.deadline, spans, load, baseline, view)
+            ):
+                # A failure is known only up to the last failed request, although the average still has it.
+                text = "requests failed until shortly before the deadline, and too few were due since then"
+                return Evidence(pending=Gap(text, MORE_REQUESTS))
 
         if evidence.counterexample:
             note = _failing_nodes_note(recent_by_node)
@@ -192,7 +200,7 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
         view: View,
     ) -> bool:
         """Return whether the requests from ``since`` on, however few, are served as well as the baseline."""
-        by_node = {node: tally([(stream, since, end)]) for node, (stream, _, end) in spans.items()}
+        by_node = {node: tally([(stream, min(since, end), end)]) for node, (stream, _, end) in spans.items()}
         requests, expected = total(by_node.values()), expected_service(baseline, by_node)
         if expected is None or not requests.due:
             return True

@@ -179,3 +179,9 @@ def test_cpu_pressure_excuses_timeouts_only_in_a_journal_without_host_stalls(hea
     events = journal.events()
     events[0] |= header
     assert judge(scenario(expect("always", "serves")), events).expectations[0].verdict == verdict
+
+
+@pytest.mark.parametrize(("rate", "outage_s"), [(1.5, 7.4), (2.0, 7.9), (6.0, 7.9)])
+def test_failure_is_known_only_up_to_the_last_failed_request(rate, outage_s):
+    assert recovery(outage_until(outage_s), rate=rate, hold="3s").verdict != "violated"
+    assert recovery(outage_until(outage_s + 1.3), rate=rate, hold="3s").verdict == "violated"
