@@ -328,6 +328,11 @@ class FactHistory:
         column = self._columns.get(fact)
         return column.highs() if column else {}
 
+    def totals(self, fact: str) -> Mapping[str, Series[float]]:
+        """Return each node's series of a numeric fact without its falls."""
+        column = self._columns.get(fact)
+        return column.totals() if column else {}
+
     def values(self, fact: str, node: str, since: float) -> list[tuple[float, Any]]:
         """Return a node's last value up to ``since`` and all later ones, with their times, across wipes."""
         timed_values = set(self._before_wipe.get((fact, node), ()))

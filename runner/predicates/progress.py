@@ -13,6 +13,7 @@ from pydantic import Field, model_validator
 from faults.fields import DurationField, problem
 from runner.predicates import slot_timing
 from runner.predicates.block_interval import INTERVALS, KEPT, SPREADS
+from runner.predicates.counters import COUNTER_SUFFIX, counters, is_position, new_values
 from runner.predicates.evidence import Evidence, Needs, NodeEvidence, Observed, observed
 from runner.predicates.fact_history import FactHistory
 from runner.predicates.node_predicate import FactField, NodePredicate
@@ -134,6 +135,17 @@ class IntervalPredicate(NodePredicate):
         learned = memory.interval(self.fact)
         return learned.rise_s if learned else 0.0
 
+    def _leader(self, view: View, nodes: Iterable[str]) -> str:
+        """Return the node that reports the highest value, and has had it the longest; "" if there is none."""
+        series = view.memory.series(self.fact)
+        by_series = {id(series[node]): node for node in nodes if node in series}
+        ranks = {
+            node: (value, -series[node].unchanged_since())
+            for node in by_series.values()
+            if (value := series[node].at(view.now.t)) is not None
+        }
+        return max(ranks, key=ranks.__getitem__, default="")
+
     def lacks(self, view: View, node: str) -> NodeEvidence:
         """Describe a node that reports no numeric value for the fact."""
         return view.lacks(node, f"{self.fact} as a number or a point")
@@ -161,7 +173,8 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
     until the fact has increased again inside it.
 
     Only values above the highest one that a node had count, also after a wipe. In ``during`` and ``always``,
-    a node that replays old blocks passes while the network makes new ones.
+    a node that replays old blocks passes while the network makes new ones. Any rise counts for a counter that
+    each process starts at 0. To declare one, end the fact's name in ``_total``.
 
     If ``head`` counts slots, ``during`` allows for the slots that stay empty because their proposers are
     stopped or unreachable. A gap between blocks is then a halt only once its probability is below 1 in
@@ -243,11 +256,13 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
             if outcome is Observed.MISMATCH
         )
         has_speed = demand.speed and outcomes
+        is_guessed = not self.fact.endswith(COUNTER_SUFFIX) and bool(counters(view, self.fact))
         return Evidence(
             summary=f"{self.fact} rises",
             nodes=nodes,
             share=self.share,
             remedy=_remedy(demand.timing) if outcomes else "",
+            caveats=(f"{self.fact} was taken for a counter that restarts at 0, not a height",) * is_guessed,
             distance=max(shortfalls, default=0.0),
             unit="heights",
             confirmed=parse_share(self.share).latest(confirmations),
@@ -272,7 +287,7 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
             return
         # A change in the node's first reports is its catch-up or its rollback, not progress.
         settle_s = resolution_s(view.sample_s) + view.memory.visibility.poll_interval_s(self.fact)
-        series, highs = view.memory.series(self.fact), view.memory.highs(self.fact)
+        series, highs = view.memory.series(self.fact), new_values(view, self.fact)
         network = highs.get(self._leader(view, view.running()))
         learned = view.memory.interval(self.fact)
         lasting_s = DUE * min(limit.interval_s, learned.rise_s if learned else inf)
@@ -294,20 +309,9 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
             allowed_s += timing.stall_s + view.memory.visibility.poll_interval_s(self.fact)
         return _Demand(timing, self.rate * self._usual_speed(view, timing) if self.rate else 0.0, allowed_s)
 
-    def _leader(self, view: View, nodes: Iterable[str]) -> str:
-        """Return the node that reports the highest value, and has had it the longest; "" if there is none."""
-        series = view.memory.series(self.fact)
-        by_series = {id(series[node]): node for node in nodes if node in series}
-        ranks = {
-            node: (value, -series[node].unchanged_since())
-            for node in by_series.values()
-            if (value := series[node].at(view.now.t)) is not None
-        }
-        return max(ranks, key=ranks.__getitem__, default="")
-
     def _rises(self, view: View, demand: _Demand) -> dict[str, Rise | None]:
         """Measure the new progress of each target that owes some; None if it does not report the fact."""
-        now, series, highs = view.now.t, view.memory.series(self.fact), view.memory.highs(self.fact)
+        now, series, highs = view.now.t, view.memory.series(self.fact), new_values(view, self.fact)
         earliest, lookback_s = self._measured_period(view, demand)
         cache: dict[tuple[int, float], Rise | None] = {}  # many nodes share one series
         recent = earliest if self.gain and view.has_deadline else max(earliest, now - demand.max_pause_s)
@@ -387,7 +391,7 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         ):
             return None
         base = view.memory.visibility.first_current(node, self.fact, base)
-        stall = rise(view.memory.highs(self.fact).get(node), view.now.t, base)
+        stall = rise(new_values(view, self.fact).get(node), view.now.t, base)
         is_stall = stall and stall.increase <= 0 and stall.measured_s >= allowance_s - view.sample_s / 2
         return stall if is_stall else None
 
@@ -439,8 +443,11 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
             catching_up = view.memory.states.spans(node, State.CATCHING_UP).overlapping(base, now)
             if advance and advance.increase > 0 and catching_up:
                 return Observed.PENDING, f"is catching up, and {text}"
-        if value is not None and value < top:
-            return Observed.MISMATCH, f"{text}: it is at {value:g}, and had reached {top:g} before"
+        if value is not None and value < top and node not in counters(view, self.fact):
+            text += f": it is at {value:g}, and had reached {top:g} before"
+            if self.fact not in _CHAIN_FACTS and not view.memory.ledgers.get(self.fact):
+                text += f" (if each process counts it from 0, name the fact '{self.fact}{COUNTER_SUFFIX}')"
+            return Observed.MISMATCH, text
         start = view.effect(first=True)
         may_have_gained = self.gain is not None and top - (high.before(start) or 0.0) >= self.gain
         first_seen = view.memory.visibility.first_current(node, self.fact, start)
@@ -535,6 +542,8 @@ class Stalled(IntervalPredicate, name="stalled", short="fact"):
     In ``during`` and ``always``, any increase since the window opened counts, not only a recent one, unless
     the predicate is negated or its ``share`` is ``exactly N`` or ``at most N``. Two intervals are enough for
     a fact that counts epochs. For a fact that does not normally increase, use ``unchanged``.
+
+    A node that replays old blocks does not increase a height until it passes its former highest one.
     """
 
     requires_idleness = True
@@ -563,14 +572,25 @@ class Stalled(IntervalPredicate, name="stalled", short="fact"):
         window_start = view.span_start if spans_window else -inf
         measure_from = max(window_start, view.now.t - lookback_s)
 
+        highs = new_values(view, self.fact)
+        if highs is not series and not stall_is_failure and not is_position(view, self.fact):
+            highs = {**series, **counters(view, self.fact)}  # a rise that may be no replay ends the stall
         nodes: dict[str, NodeEvidence] = {}
         excess = 0.0  # the most by which a node's increase exceeds the allowed ``gain``
         for node in self.judged(view):
             # Skip a value that is left over from an earlier poll.
             baseline_time = view.memory.visibility.first_current(node, self.fact, measure_from)
-            node_rise = rise(series.get(node), view.now.t, baseline_time)
-            if node_rise:
-                nodes[node] = self._outcome(view, series[node], node_rise, timing)
+            own = series.get(node)
+            values = highs[node] if own else None
+            is_advancing = own and own is not values and own.unchanged_since() > baseline_time
+            if is_advancing and stall_is_failure and spans_window:
+                # As for ``progress``, a node that replays is stuck only if the network is, after its grace.
+                has_grace = view.memory.states.spans(node, State.CATCHING_UP).overlapping(
+                    measure_from, view.now.t
+                )
+                values = own if has_grace else highs[self._leader(view, (node, *view.running())) or node]
+            if values and (node_rise := rise(values, view.now.t, baseline_time)):
+                nodes[node] = self._outcome(view, values, node_rise, timing)
                 excess = max(excess, node_rise.increase - self.gain)
             else:
                 nodes[node] = self.lacks(view, node)

@@ -7,6 +7,7 @@ from math import ceil, inf
 from faults.fields import Targets
 from runner.predicates import layer_split
 from runner.predicates.block_interval import INTERVALS
+from runner.predicates.counters import new_values
 from runner.predicates.evidence import Gap, Needs
 from runner.predicates.progress import rise
 from runner.predicates.quorum_period import QuorumPeriod
@@ -86,7 +87,7 @@ class NewValues:
     causes: tuple[Cause, ...] = ()
 
     def __init__(self, fact: str, view: View, layer: str) -> None:
-        self._fact, self._view, self._highs = fact, view, view.memory.highs(fact)
+        self._fact, self._view, self._highs = fact, view, new_values(view, fact)
         self.delay_s = max(view.sample_s, view.memory.visibility.poll_interval_s(fact))
         interval = view.memory.interval(fact)
         regular_s = INTERVALS * interval.rise_s if interval else 0.0

@@ -76,6 +76,10 @@ class Column:
         """The (time, value, nodes) that were recorded, but are not in the series yet."""
         self._highs: dict[str, Series[float]] = {}
         """The running maximum of each node whose value has fallen, or whose disk was wiped."""
+        self._totals: dict[str, Series[float]] = {}
+        """The same nodes' values without their falls."""
+        self._latest: dict[str, float] = {}
+        """The same nodes' last known values."""
 
     def series(self) -> dict[str, Series[float]]:
         """Return each node's series. Callers must not modify them."""
@@ -88,6 +92,10 @@ class Column:
         """Return each node's running maximum, across wipes: its own series, if its value never fell."""
         series = self.series()
         return series | self._highs if self._highs else series
+
+    def totals(self) -> Mapping[str, Series[float]]:
+        """Return each node's series without its falls, so that a counter goes on after a restart."""
+        return self.series() | self._totals
 
     def _add(self, t: float, value: float | None, nodes: Sequence[str]) -> None:
         all_series = list(map(self._series_by_node.get, nodes))
@@ -106,6 +114,11 @@ class Column:
         for node in self._highs.keys() & nodes if self._highs else ():
             top = self._highs[node].last()
             self._highs[node].add(t, None if value is None else max(value, value if top is None else top))
+            total = None
+            if value is not None:
+                total = (self._totals[node].last() or 0.0) + max(0.0, value - self._latest[node])
+                self._latest[node] = value
+            self._totals[node].add(t, total)
 
     def _unshare(self, series: Series[float] | None, nodes: Sequence[str]) -> Series[float]:
         """Give these nodes a copy of their series that they share only with each other."""
@@ -139,9 +152,13 @@ class Column:
             return
         series = self.series()[node]
         high = self._highs[node] = Series(list(series.times), list(series.values))
+        self._totals[node] = Series(list(series.times), list(series.values))
+        self._latest[node] = series.last() or 0.0
         # One outlier must not set a height that the node can never pass.
         earlier, latest = [None, *high.values[-2:]][-2:]
-        if earlier is not None and latest is not None and earlier <= fallen_to:
+        if earlier is None or latest is None or earlier > fallen_to or latest - earlier <= 1:
+            return
+        if not any(value == latest for other, value in self._now.items() if other != node):
             del high.times[-1], high.values[-1]
 
     def gone(self, t: float, node: str) -> None:
