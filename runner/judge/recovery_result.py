@@ -55,6 +55,8 @@ def _unproved(window: Window, track: Track, recovery: Recovery) -> Resolution | 
     frame, last = window.frame, track.sample_results[-1]
     if track.is_irreversible and last.is_gap and not frame.cut_short:  # its last result covers the window
         return unknown(last.finding.reason, last.finding.remedy)
+    if track.withdrawn and track.withdrawn.overall and frame.excused_from > frame.closes:
+        return unknown(track.withdrawn.reason, track.withdrawn.remedy)
     for t, finding in track.sample_results:
         # At one request per second, four slow seconds do not move the median latency.
         start, end = finding.failing_period or (t, t)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from itertools import product
+from itertools import permutations, product
 from typing import TYPE_CHECKING, Annotated, Literal
 
 from pydantic import Field
@@ -116,7 +116,8 @@ class LayersAgree(NodePredicate, name="layers_agree"):
             return dict.fromkeys(facts, AGREES)
         # Between two polls, a client that moved on may have been at a block that neither poll shows.
         is_certain = is_exact or len(relations) == 1 or set(relations) in ({"behind"}, {"ahead"})
-        if "unknown" in relations or not is_certain or heads[0] is None:
+        is_unknown = "unknown" in relations or not is_certain
+        if heads[0] is None or (is_unknown and not self._one_is_stuck(view, chains, beacon, execution)):
             text = f"cannot be compared: the blocks of {beacon} were not observed when {execution} was polled"
             return dict.fromkeys(facts, (Observed.GAP, text))
         height = view.of_layer(execution).memory.number(HEAD, execution, now if newer == beacon else before)
@@ -126,6 +127,28 @@ class LayersAgree(NodePredicate, name="layers_agree"):
             newer: (Observed.MISMATCH, text) if is_simultaneous else AGREES,
             older: (Observed.MISMATCH, text),
         }
+
+    def _one_is_stuck(self, view: View, chains: SlotChains, beacon: str, execution: str) -> bool:
+        """Return whether one client kept its head while the other passed more blocks than ``lag`` allows."""
+        memories = {node: view.of_layer(node).memory for node in (beacon, execution)}
+        for stuck, other in permutations(memories):
+            heights = memories[stuck].series(HEAD).get(stuck)
+            if heights is None:
+                continue
+            # Take the other client's responses from between the first and last poll that showed this head.
+            first = memories[other].visibility.first_current(other, HEAD, heights.unchanged_since())
+            last = polled_at(memories[stuck], stuck, HEAD, view.now.t)
+            if first >= last:
+                continue
+            if other == execution:
+                low, high = (memories[other].number(HEAD, other, t) for t in (first, last))
+                if low is not None and high is not None and high - low > self.lag + 1:
+                    return True
+            else:
+                base, head = (chains.head_at(beacon, t) for t in (first, last))
+                if base and self._relation(chains, beacon, head, base.root) == "behind":
+                    return True
+        return False
 
     def _relation(
         self, chains: SlotChains, beacon: str, head: Block | None, beacon_parent: object

@@ -33,6 +33,7 @@ POLL_REMEDY = (
     f"poll {HEAD} and {PARENT} in one query, at least twice per slot ('every' in 'observe'), "
     "and declare 'units: {head: slot}' if heights are slots"
 )
+LAST_SLOTS = "heights do not count slots, so a miss in the last two slots of the window may not show"
 
 
 def _slot_limit(value: Any) -> Any:
@@ -124,12 +125,15 @@ class MissedSlots(SlotPredicate, name="missed_slots"):
     Slots that have passed since a target's latest block count as missed too. If no node reported a slot's
     block as its head, that slot may or may not have been missed, which can make the result unknown; poll at
     least twice per slot to avoid this. If heights count blocks, the times of the blocks show the empty slots.
+    Only the next block tells an empty slot from a late block, so a miss in a window's last two slots may make
+    the result unknown, or go unnoticed. The verdict has a caveat.
 
     In ``after``, the recovery begins when the last slot that exceeded the limit has passed, and must last for
     a whole period. Exceeding the limit again always counts as a relapse, however brief it is.
     """
 
     exempts_layers = True
+    reviews_window = True
     at_most: SlotLimit
     """Number or percentage of the slots that may be missed."""
     over: DurationField
@@ -162,6 +166,7 @@ class MissedSlots(SlotPredicate, name="missed_slots"):
         start = now - (slots + 3) * slot_s if looks_back else view.span_start
         nodes: dict[str, NodeEvidence] = {}
         max_missed = 0
+        is_unconfirmed = False
         awaits_recovery = view.phase == "after" and not view.negated
         for node, chains in _chains(view, self.judged(view)).items():
             period = chains.period(node, start, now, slot_s, limit=slots)
@@ -170,17 +175,24 @@ class MissedSlots(SlotPredicate, name="missed_slots"):
                 continue
             nodes[node] = self._outcome(period, slots, allowed)
             max_missed = max(max_missed, period.missed)
+            is_open = period.missed <= allowed < period.missed + period.suspected
             if awaits_recovery:
                 lapse = view.memory.slot_lapses.setdefault((allowed, slots, start, node), _Lapse())
                 lapse.update(period, slots, allowed, now, slot_s)
                 since_lapse = chains.period(node, max(start, lapse.noticed_at), now, slot_s, limit=slots)
                 assert since_lapse is not None
                 nodes[node] = self._recovery_outcome(view, lapse, period, since_lapse, allowed) or nodes[node]
+                is_open |= nodes[node][0] is Observed.MISMATCH  # noticed too late to count as a relapse
+            if view.window_has_closed and is_open:
+                is_unconfirmed = True
+                nodes[node] = Observed.GAP, "may have missed a slot just before the window closed"
         return Evidence(
             summary=f"{max_missed} of the last {slots} slots were missed",
             nodes=nodes,
             share=self.share,
             remedy=POLL_REMEDY,
+            overall=is_unconfirmed,
+            caveats=(LAST_SLOTS,) if nodes and view.memory.layers.unit(HEAD, nodes) != SLOT else (),
             distance=float(max(0, max_missed - allowed)),
             unit="slots",
             confirmed=now - (slots + 1) * slot_s if awaits_recovery else None,

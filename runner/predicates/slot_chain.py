@@ -50,6 +50,8 @@ class Period(NamedTuple):
     """Whether no block has followed the last missed slot."""
     last_missed_at: float
     """When the latest slot without a block began; -inf if none is known."""
+    suspected: int = 0
+    """The slots directly below the head that are empty, unless the head was merely late."""
 
     @property
     def unknown(self) -> int:
@@ -136,9 +138,13 @@ class SlotChains:
         else:
             first_slot = max(first_slot, last_slot - limit + 1)
         links = list(self.walk(node, tip, min(first_slot, tip.slot) - 1))
+        suspected = 0
         if self._memory.layers.of(node).units.get(HEAD) != SLOT:
             poll_s = max(self._memory.sample_s, self._memory.visibility.poll_interval_s(HEAD))
-            links = _renumbered(links, slot_s, is_precise=poll_s < LATE * slot_s)
+            is_precise = poll_s < LATE * slot_s
+            links = _renumbered(links, slot_s, is_precise=is_precise)
+            if is_precise and len(links) > 1 and tip.parent == links[1].block.root:
+                suspected = max(0, tip.slot - links[0].empty - max(first_slot, links[1].block.slot + 1))
         missed_after_head = max(0, last_slot + 1 - max(tip.slot + 1, first_slot))
         below_blocks = (block.slot - 1 for block, empty in links if empty)
         last_missed = last_slot if missed_after_head else min(last_slot, max(below_blocks, default=-inf))
@@ -148,6 +154,7 @@ class SlotChains:
             blocks=[block for block, _ in links if first_slot <= block.slot <= last_slot],
             is_halted=missed_after_head > 0,
             last_missed_at=tip.seen + (last_missed - tip.slot) * slot_s,
+            suspected=suspected,
         )
 
     def walk(self, node: str, head: Block, lowest: int = 0) -> Iterator[Link]:

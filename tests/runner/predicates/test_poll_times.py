@@ -181,3 +181,32 @@ def test_custom_comparison_does_not_fail_on_an_old_response(stuck, result):
         seen=lambda node, t: min(t, 12) if node == stuck else t,
     )
     assert found.verdict == result
+
+
+@pytest.mark.parametrize("offset", [1, 2, 3])
+@pytest.mark.parametrize("stuck", ["el1", "cl1", ""])
+def test_stuck_client_is_found_if_the_layers_are_polled_at_different_times(stuck, offset):
+    polls = every(4, EL) | every(4, CL, offset)
+    found = judged({"always": "layers_agree"}, polls=polls, seen=lambda n, t: min(t, 12) if n == stuck else t)
+    assert (found.verdict == "violated") == bool(stuck)
+
+
+@pytest.mark.parametrize(("empty", "holds"), [((), True), ((28,), False)])
+def test_slot_that_seems_empty_when_the_window_closes_does_not_hold(empty, holds):
+    found = judged(
+        {"always": missed(0)},
+        empty=empty,
+        unit="block",
+        seen=lambda n, t: t - 0.3 * (27 <= t < 28),
+        until=29.6,
+    )
+    assert (found.verdict == "held") == holds
+
+
+@pytest.mark.parametrize(("empty", "holds"), [((), True), ((20,), False)])
+def test_miss_that_is_confirmed_after_a_recovery_window_does_not_hold(empty, holds):
+    late = {17, 18, 19, 22, 23}
+    found = judged(
+        after(missed(0), "9s"), empty=empty, unit="block", seen=lambda n, t: t - 0.3 * (int(t) in late)
+    )
+    assert (found.verdict == "held") == holds
