@@ -144,9 +144,13 @@ def _operands(bound: Bound, value: Any, number: Number | None) -> tuple[Any, Any
 
 
 def _ordered(bound: Bound, value: str, text: str) -> tuple[list[Any], list[Any]]:
-    """Split two texts into words and numbers, so that 1.10 follows 1.9. Raises Incomparable."""
+    """Split two texts so that 1.10 follows 1.9, and 1.10-rc1 precedes 1.10. Raises Incomparable."""
+
+    def word(part: str) -> tuple[bool, str]:
+        return not re.match(r"[-.]?(alpha|beta|dev|pre|rc)\b", part), part
+
     left, right = (
-        [int(part) if index % 2 else part for index, part in enumerate(re.split(r"(\d{1,80})", item))]
+        [int(part) if index % 2 else word(part) for index, part in enumerate(re.split(r"(\d{1,80})", item))]
         for item in (re.sub(r"^v(?=\d)", "", value.lower()), re.sub(r"^v(?=\d)", "", text))
     )
     if left[0] != right[0] and len(left) + len(right) > 2:

@@ -67,11 +67,12 @@ class Evaluation:
         """Count each unknown time as a pass. Doubted failures pass too, or else are only left out."""
         signal, worst = self.signal, self.worst()
         failed = signal.spans(Seen.FAILED)
-        assumed = signal.maybe_met(self.window | Spans([(self.window[-1][1], signal.last_sample)]))
+        followed = self.window | Spans([(self.window[-1][1], signal.last_sample)])
+        assumed = signal.maybe_met(followed)
         assumed |= Spans((start + EPSILON, end - EPSILON) for start, end in self._unwatched)
-        if doubt_passes:
-            assumed |= (failed.grow(0.0, self.frame.sample_s) & self.doubt).grow(-EPSILON, -EPSILON)
-        proofs = signal.proofs | (assumed - worst.met)
+        doubted = (failed.grow(0.0, self.frame.sample_s) & self.doubt).grow(-EPSILON, -EPSILON)
+        assumed |= doubted if doubt_passes else NEVER
+        proofs = signal.proofs | signal.gaps(followed) | doubted
         return Reading(
             assumed, failed - self.doubt, proofs, worst.silences - self.doubt, NEVER, self._certain_s
         )

@@ -11,6 +11,7 @@ from runner.judge.expressions import conjuncts, predicates, progress_fact
 from runner.judge.sample_results import EPSILON, Resolution, SampleResult, unknown
 from runner.judge.window import Track, Window
 from runner.predicates.predicate import Answer
+from runner.predicates.share import names
 from runner.predicates.spans import Span, Spans
 
 
@@ -152,6 +153,9 @@ def _resolve_cumulative(window: Window, track: Track) -> Resolution:
         return unknown(finding.reason, finding.remedy)._replace(coverage=finding.coverage)
     if unobserved and not track.awaits_witness:
         return unobserved
+    unexamined = [node for node in window.still_starting() if node not in finding.nodes]
+    if unexamined and track.awaits_witness and finding.per_node:
+        return unknown(f"the run ended while {names(unexamined)} was starting", "let the run finish")
     return Resolution(
         Answer.HELD, finding.reason, distance=0.0, coverage=finding.coverage, caveats=finding.caveats
     )

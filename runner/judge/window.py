@@ -130,7 +130,7 @@ class Window:
         """Node → why it did not comply at the deadline; None until the deadline has passed."""
         self.stopped_unrecovered: dict[str, float] = {}
         """Node → when another fault stopped it, if it was not seen to comply before or since."""
-        self._failing: set[str] = set()
+        self._failing_since: dict[str, float] = {}
         self._never_sampled: list[str] = []
         self.last_snapshot: Snapshot | None = None
         self.memory = FactHistory()
@@ -284,13 +284,16 @@ class Window:
         """Note when another fault stops a node that fails the condition."""
         for node, (answer, _) in finding.nodes.items():
             if answer is Answer.HELD:
-                self._failing.discard(node)
+                self._failing_since.pop(node, None)
                 self.stopped_unrecovered.pop(node, None)
             elif answer is Answer.VIOLATED:
-                self._failing.add(node)
-        for node in self._failing:
+                self._failing_since.setdefault(node, view.now.t)
+        for node, since in self._failing_since.items():
             if not view.is_running(node):
-                self.stopped_unrecovered.setdefault(node, view.now.t)
+                # A failure that no fault excuses is in question even if the network had recovered before it.
+                self.stopped_unrecovered.setdefault(
+                    node, -inf if since < self.frame.excused_from else view.now.t
+                )
 
     def finish(self, view: View) -> None:
         """Give the conditions their final results. The ``_edge_tracks`` get theirs at a second call."""
@@ -377,6 +380,11 @@ class Window:
         """Return the nodes whose result was unknown at every sample, whatever the closing evaluation gave."""
         unchecked = [node for node, results in self.nodes.items() if results.first.keys() == {Answer.UNKNOWN}]
         return list(dict.fromkeys([*self._never_sampled, *unchecked]))
+
+    def still_starting(self) -> list[str]:
+        """Return the nodes that were exempt from the last sample of the run because they were not up yet."""
+        nodes = self.last_snapshot.nodes.values() if self.last_snapshot and self.phase == "always" else ()
+        return [node.name for node in nodes if node.status == "starting" or node.grace == "granted"]
 
     def incomplete(self) -> Resolution:
         """Return the result of a window that the end of the run cut short."""

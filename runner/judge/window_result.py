@@ -107,7 +107,7 @@ def _with_evidence(
 
 def _start_up_caveats(window: Window) -> list[str]:
     caveats = []
-    if window.phase == "always" and (starting := _still_starting(window)):
+    if starting := window.still_starting():
         caveats.append(f"the run ended during the start-up grace of {names(starting)}")
     if window.restarted_late:
         caveats.append(
@@ -119,12 +119,6 @@ def _start_up_caveats(window: Window) -> list[str]:
             f"{max(window.slow_starts.values()):.0f} s after a start"
         )
     return caveats
-
-
-def _still_starting(window: Window) -> list[str]:
-    """Return the nodes that were exempt from the last sample because they were not up yet."""
-    nodes = window.last_snapshot.nodes.values() if window.last_snapshot else ()
-    return [node.name for node in nodes if node.status == "starting" or node.grace == "granted"]
 
 
 def _starts_with_gap(window: Window) -> bool:

@@ -108,6 +108,9 @@ class Available(Predicate, name="available", short="within"):
                 return (
                     Evidence(gaps=(gap,), overall=True) if view.window_has_closed else Evidence(pending=gap)
                 )
+        if last is not None and now - max(start, work.earliest(period, last)) > allowed_s:
+            text = f"{work.summary} at some time in a gap that ended at {view.at(last)}"
+            return Evidence(gaps=(Gap(text, "check that 'observe' gets the fact"),))
         if last is None:
             # Each change of the faults restarts the timer, so frequent ones would hide an endless outage.
             long_ago = now - CHAINED * within_s

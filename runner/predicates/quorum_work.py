@@ -66,6 +66,10 @@ class Acknowledgements:
         slot = max((load.streams[node].served.rfind(1, first, stop) for node in recipients), default=-1)
         return None if slot < 0 else load.started_at + (slot + 1) * SLOT_S
 
+    def earliest(self, period: QuorumPeriod, seen_at: float) -> float:
+        """Return the time of an acknowledgement, which is exact."""
+        return seen_at
+
     def doubt(self, period: QuorumPeriod, start: float, end: float, within_s: float) -> Gap | None:
         """Return why an interval without an acknowledgement proves no outage, if it does not."""
         load = self._load
@@ -119,6 +123,16 @@ class NewValues:
                 beyond.append(since)
         last = max([min(reached, default=-inf), *beyond])
         return last if last > start + self.delay_s else None
+
+    def earliest(self, period: QuorumPeriod, seen_at: float) -> float:
+        """Return how early a value may have been reached, if it was first seen after a gap at every node."""
+        since = -inf
+        for node in (node for node in period.healthy if node in self._highs):
+            gaps = self._view.memory.visibility.interruptions(node, self._fact)
+            since = max(since, next((start for start, end in gaps if start < seen_at <= end), seen_at))
+            if since == seen_at:
+                break
+        return since if since > -inf else seen_at
 
     def doubt(self, period: QuorumPeriod, start: float, end: float, within_s: float) -> Gap | None:
         """Return why an interval without a new value proves no halt, if it does not."""

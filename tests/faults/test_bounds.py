@@ -27,6 +27,8 @@ UNITS = {"layer": 15.0}
         ("state != synced", "Synced", False),
         ("version >= v1.2", "v1.3", True),
         ("version >= v1.9", "v1.10", True),
+        ("version >= 1.10.0", "1.10.0-rc1", False),
+        ("version >= 1.10.0", "1.10.0-stable", True),
         ("version > '1.9'", "1.10", True),
         ("ratio == '1.10'", 1.1, True),
         ("version >= 2.0.0", "v1.0.0", False),

@@ -87,6 +87,8 @@ ONCE_WRONG = [
     "reorg_depth / killed / always / later",
     "(never_back|unchanged) / stopping / during / subject",
     "no_stale_read / total loss / always / healthy",
+    "gap: (progress with gain|proposed) / isolated, then another restarts / always / later, rate limit",
+    "gap: available chain / killed / after / later, no samples in the recovery",
 ]
 
 

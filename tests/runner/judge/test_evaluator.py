@@ -99,6 +99,10 @@ def test_a_later_fault_excuses_only_the_failures_that_it_can_have_caused(fails, 
     assert after(journal, within="40s").verdict == verdict
 
 
+def test_a_later_fault_that_stops_a_failing_node_does_not_hide_its_relapse():
+    assert after(network(lambda t: t > 16).kill(18, 21, ["n2"])).verdict == "unknown"
+
+
 @pytest.mark.parametrize(("length_s", "verdict"), [(12, "violated"), (9, "unknown"), (7, "held")])
 def test_a_stall_excuses_only_its_own_part_of_a_failure(length_s, verdict):
     journal = network(lambda t: 14 <= t <= 14 + length_s)

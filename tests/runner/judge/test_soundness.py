@@ -118,7 +118,8 @@ def test_where_filter_restricts_a_cumulative_predicate_to_the_matching_nodes():
     ("polls", "verdict"),
     [
         ({9: True}, "unknown"),
-        ({9: True, 31: False}, "violated"),
+        ({9: True, 31: False}, "unknown"),  # it may have recovered by the deadline, at 32 s
+        ({9: True, 33: False}, "violated"),
         ({9: False, 28: True}, "held"),
         ({1: True, 21: False}, "unknown"),
     ],
