@@ -140,7 +140,10 @@ class Evaluation:
         worst = self.frame.recovers.recovery(self.worst())
         rule = self._lenient_rule()
         best = rule.recovery(self.best(doubt_passes=True))
-        if worst.has_lasted and not (self._may_recur(worst) or self.recovery.outlasts_excuse):
+        is_failing = self.recovery.outlasts_excuse or (
+            self.frame.cut_short and worst.failing_since is not None
+        )
+        if worst.has_lasted and not (is_failing or self._may_recur(worst)):
             # A gap that restarts the hold also takes brief failures out of the count.
             return Answer.UNKNOWN if self.gaps and self.is_recurring(best) else Answer.HELD
         is_past_deadline = self.signal.last_sample + self.frame.sample_s > rule.deadline + EPSILON
@@ -166,9 +169,12 @@ class Evaluation:
 
     def is_recurring(self, recovery: Recovery, until: float = inf) -> bool:
         """Return whether the brief failures of a recovery recur until the window closes or a fault begins."""
-        lapses = [lapse for lapse in self._adding_up(recovery.lapses) if lapse[0] < self.frame.excused_from]
-        closes = min(self.frame.closes, self.frame.excused_from, until)
-        return keeps_recurring(lapses, closes, self.frame.sample_s)
+        frame, lapses = self.frame, self._adding_up(recovery.lapses)
+        earlier = [lapse for lapse in lapses if lapse[0] < frame.excused_from]
+        closes = min(frame.closes, until)
+        return keeps_recurring(earlier, min(closes, frame.excused_from), frame.sample_s) or keeps_recurring(
+            lapses[len(earlier) :], closes, frame.sample_s
+        )
 
     def awaits_recurrence(self, recovery: Recovery) -> bool:
         """Return whether a recovery has had two brief failures, and a third is not overdue yet."""

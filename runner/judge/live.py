@@ -420,8 +420,6 @@ class LiveJudge:
         From that deadline on, the lack of progress violates an ``always`` expectation.
         """
         view = view_of(self.history, now, phase="always", since=0.0, begun=0.0, units=self._units)
-        if not self.history.memory.down:  # No node was ever down, so there is no restart to wait for.
-            return
         for expectation in self._scenario.expect:
             if expectation.phase != "always":
                 continue

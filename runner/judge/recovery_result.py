@@ -165,7 +165,7 @@ def _undecided(window: Window, track: Track, evaluation: Evaluation) -> Resoluti
         return unknown(
             f"met {_when(frame, recovery.start or 0.0)}, but not seen to last: {gap.reason}", gap.remedy
         )
-    if recovery.has_lasted:
+    if recovery.has_lasted and not frame.cut_short:
         text = f"met {_when(frame, recovery.start or 0.0)}, but failed briefly several times"
         return unknown(f"{text}, and was not seen to stop doing so", "lengthen 'within'")
     if frame.cut_short:

@@ -111,7 +111,7 @@ def _start_up_caveats(window: Window) -> list[str]:
         caveats.append(f"the run ended during the start-up grace of {names(starting)}")
     if window.restarted_late:
         caveats.append(
-            f"the run ended too soon after the restart of {names(window.restarted_late)} to show a halt"
+            f"the run ended too soon after a fault to show a halt at {names(window.restarted_late)}"
         )
     if window.slow_starts:
         caveats.append(

@@ -118,6 +118,8 @@ class Recovers:
                 is_excused, inside = True, min(end, self.closes)
                 excuse_end = max((until for _, until in self.exempt.overlapping(-inf, inside)), default=inf)
                 state.outlasts_excuse = exceeds_resolution(inside - excuse_end, self.sample_s)
+                if not any(start in spans for spans in (self.exempt, self.doubted, reading.unseen)):
+                    state.lapses.append((start, end))
             elif start <= self.closes and exceeds_resolution(
                 self._length_s(start, end, reading), self.sample_s
             ):

@@ -78,15 +78,16 @@ class Available(Predicate, name="available", short="within"):
         return [self._examine(work, period, view) for work in works] or Evidence(gaps=(no_work,))
 
     def due_after_restarts(self, view: View, allowance_s: float) -> Iterator[tuple[str, float]]:
-        """Yield the quorum's nodes with a deadline, if it has not worked since it waited for a start."""
-        now, period = view.now.t, view.memory.quorum_at(view.now.t)
+        """Yield the quorum's nodes with a deadline, until it is seen to work well after the last change."""
+        period = view.memory.quorum_at(view.now.t)
         start = max(period.start, view.zero)
         for work in required_work(view, self.fact) if period.healthy else ():
-            if (
-                not work.last(period, start, now)
-                and (ready := _ready_since(work, period, start, view)) > start
-            ):
-                due = ready + self.within.seconds(view.units) + work.delay_s + allowance_s
+            if isinstance(now := work.known_until(period), Gap):
+                continue
+            idle_since = work.last(period, start, now) or start
+            if idle_since < start + RESOLUTION_S or now - idle_since > max(RESOLUTION_S, work.usual_s):
+                allowed_s = self.within.seconds(view.units) + work.delay_s + allowance_s
+                due = _ready_since(work, period, idle_since, view) + allowed_s
                 yield from ((node, due) for node in period.healthy)
 
     def _examine(self, work: Work, period: QuorumPeriod, view: View) -> Evidence:
@@ -102,8 +103,11 @@ class Available(Predicate, name="available", short="within"):
             ready = _ready_since(work, period, idle_since, view)
             if now - ready > allowed_s:
                 return self._outage(work, period, ready, now, view)
-            if ready > idle_since:
-                text = f"{work.symptom} since {view.at(idle_since)}, as nodes were starting or catching up"
+            if ready > idle_since or (view.window_has_closed and view.phase == "always"):
+                text = f"{work.symptom} since {view.at(idle_since)}"
+                text += (
+                    ", as nodes were starting or catching up" if ready > idle_since else ", and the run ended"
+                )
                 gap = Gap(text, "lengthen the run with an 'after' expectation")
                 return (
                     Evidence(gaps=(gap,), overall=True) if view.window_has_closed else Evidence(pending=gap)

@@ -30,6 +30,8 @@ BEFORE_S = 0.5
 """A sample in flight when a node is taken down may already show it unresponsive."""
 AFTERWARDS_S = 0.25
 """A sample taken this soon after a node's start or resumption may still show the time before."""
+SAMPLED_SPELL_S = 1.25
+"""The shortest time between two pauses that a sample is sure to show."""
 NODE_EVENTS = frozenset(["started", "exited", "down", "replace", "ready"])
 
 
@@ -89,6 +91,8 @@ class _Node:
     life: Life
     silent: Spans
     """From each start's command, and from each resumption, until the node responds or should have."""
+    unanswered: Spans
+    """From each resumption until the next response."""
 
     @cached_property
     def downtime(self) -> Spans:
@@ -97,7 +101,11 @@ class _Node:
 
     @cached_property
     def unsettled(self) -> Spans:
-        return self.downtime | Spans((start.began, start.unready_until) for start in self.life.starts)
+        return (
+            self.downtime
+            | self.unanswered
+            | Spans((start.began, start.unready_until) for start in self.life.starts)
+        )
 
 
 class NodeTimeline(NodeStates):
@@ -190,12 +198,25 @@ class NodeTimeline(NodeStates):
         life = life_of(marks, down, paused, readiness)
         responses = [t for t, kind in marks if kind == "response"]
         silent = [(one.commanded, min(one.responded, one.grace_end, one.interrupted)) for one in life.starts]
-        # A resumption is no start. Its allowance is that of any silence, but counts from the resumption.
-        for _, resumed in paused:
-            silent.append(
-                (resumed, min([resumed + self.resolution_s, *(t for t in responses if t > resumed)]))
-            )
-        return _Node(absent, down, paused, life, Spans(span for span in silent if span[0] < inf))
+        unanswered = Spans(
+            (end, min([inf, *(t for t in responses if t > end)])) for _, end in paused if end < inf
+        )
+        for resumed, answered in unanswered:
+            silent.append((resumed, min(answered, self._silence_expires(resumed, paused))))
+        return _Node(absent, down, paused, life, Spans(span for span in silent if span[0] < inf), unanswered)
+
+    def _silence_expires(self, resumed: float, paused: Spans) -> float:
+        """Return when a node has run for the resolution since it resumed, which is no start and has no grace.
+
+        Further pauses do not renew that time. A spell that is too short for a sample uses none of it.
+        """
+        remaining_s = self.resolution_s
+        for start, end in Spans([(resumed, inf)]) - paused:
+            if end - start > SAMPLED_SPELL_S:
+                if end - start >= remaining_s:
+                    return start + remaining_s
+                remaining_s -= end - start
+        return inf
 
     def unsettled(self, start: float, end: float) -> list[str]:
         """Return the nodes that are not simply running at some time in a period."""
@@ -281,7 +302,7 @@ class NodeTimeline(NodeStates):
             return Status("down")
         if node.paused.overlapping(since, horizon):
             return Status("paused")
-        if responds and t in node.silent:
+        if responds and (t in node.silent or t in node.unanswered):
             self._mark(name, t, "response")
             node = self._node(name)
         if any(

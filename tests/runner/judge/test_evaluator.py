@@ -62,6 +62,10 @@ def test_recurring_failures_are_not_yet_a_violation_if_the_run_ends_long_before_
     assert after(network(every(3.5), until=27), within="40s").verdict == "unknown"
 
 
+def test_a_recovery_is_unknown_if_the_run_ends_early_during_a_new_failure():
+    assert after(network(lambda t: t > 17, until=18)).verdict == "unknown"
+
+
 def test_a_live_run_waits_to_see_whether_two_brief_failures_recur():
     watch, waits = LiveJudge(scenario(expect("after", "synced", of="split", within="10s", hold="2s"))), {}
     for event in network(lambda t: t in (15.0, 23.0)).events():
@@ -89,6 +93,8 @@ def test_recurring_brief_silences_violate_up_unless_they_are_tolerated(options, 
         (lambda t: t > 18.4, "unknown"),  # from just before the later fault
         (lambda t: 20.4 < t < 58, "held"),  # beyond the window, but within 40 s of the later fault
         (lambda t: t > 20.4, "unknown"),
+        (every(2.5, since=21), "unknown"),
+        (every(3.5, since=36), "unknown"),
         (lambda t: t > 36, "unknown"),  # after the network had recovered from the later fault
         (lambda t: 20.4 < t < 34 or 35 < t < 50, "held"),  # it had not
     ],
@@ -140,3 +146,22 @@ def test_no_way_to_fill_a_long_gap_reverses_a_result(rule):
             filled = decide(trace[:start] + letter * length + trace[start + length :], rule)
             assert {with_gap, filled} != {Answer.HELD, Answer.VIOLATED}, (trace, start, length, letter)
     assert decided >= {Answer.VIOLATED, Answer.UNKNOWN}
+
+
+@pytest.mark.parametrize(("halts", "verdict"), [(False, "held"), (True, "violated")])
+def test_a_live_run_continues_until_available_has_seen_work_after_the_last_fault(halts, verdict):
+    def journal(until):
+        world = World(N, lambda t, node: chain(min(t, HEAL) if halts else t))
+        return Journal(world, until=until).split(8, HEAL, [N[:3], N[3:]])
+
+    checked = scenario(expect("always", {"available": {"within": "6s", "fact": "height"}}))
+    watch = LiveJudge(checked)
+    for event in journal(40).events():
+        watch.feed(event)
+        if event["t"] > HEAL + 1 and not watch.awaits_progress:
+            break
+    assert event["t"] < 25
+    assert judge(checked, journal(event["t"]).events()).expectations[0].verdict == verdict
+    assert judge(checked, journal(HEAL + 5).events()).expectations[0].verdict == (
+        "unknown" if halts else "held"
+    )

@@ -69,6 +69,18 @@ def test_a_resumption_is_no_start(silent_s, verdict):
     assert judge(scenario(expect("always", "up")), journal.events()).expectations[0].verdict == verdict
 
 
+@pytest.mark.parametrize(("is_silent", "verdict"), [(False, "held"), (True, "violated")])
+def test_repeated_pauses_do_not_renew_the_time_that_a_node_has_to_respond(is_silent, verdict):
+    def facts(t, node):
+        is_paused = (t - 10) % 2.5 <= 1
+        return "timeout" if node == "n1" and 10 <= t < 27 and (is_paused or is_silent) else chain(t)
+
+    journal = Journal(World(N, facts), until=35)
+    for start in (10 + 2.5 * flap for flap in range(7)):
+        journal.model(start, {"status": {"n1": {"is": "paused"}}}).model(start + 1, {})
+    assert judge(scenario(expect("always", "up")), journal.events()).expectations[0].verdict == verdict
+
+
 BLOCKS = [["n1"], N[1:]]
 
 
