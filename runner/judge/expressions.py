@@ -285,7 +285,9 @@ def _unchecked_nodes(leaf: Is | Named, view: View) -> dict[str, NodeEvidence]:
     for part in _parts(view, cast(Targets, subject), needs) if is_split else [layer_split.Part(view)]:
         if part.lacks:
             continue
-        check = _in_head_units(part.view, subject) if isinstance(subject, NodePredicate) else subject
+        check: Is | Predicate = subject
+        if isinstance(subject, Predicate) and _is_per_layer(subject):
+            check = _in_head_units(part.view, subject)
         if isinstance(check, Predicate):
             nodes |= check.unchecked(part.view)
         if is_about_history and isinstance(check, Targets):

@@ -2,18 +2,28 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from math import inf
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import NamedTuple, Protocol
 
-from runner.predicates.block_ledger import Ledger, point_of
+from runner.predicates.block_ledger import Ledger
 from runner.predicates.snapshot import Point
-
-if TYPE_CHECKING:
-    from runner.predicates.fact_history import FactHistory
 
 TURN_SAMPLES = 10
 """Samples within which all of a node's anchors are read."""
+
+
+class _History(Protocol):
+    """The part of ``FactHistory`` that shows whether a node prunes."""
+
+    first_fault: float
+    sample_s: float
+    restarts: dict[str, list[float]]
+
+    @property
+    def ledgers(self) -> Mapping[str, Ledger]: ...
+
+    def number(self, fact: str, node: str, t: float) -> float | None: ...
 
 
 class Denial(NamedTuple):
@@ -43,7 +53,7 @@ class Confirmations:
         self._reread_times[point] = t
         self._denials.pop(point, None)
 
-    def deny(self, t: float, block: Point, memory: FactHistory, fact: str, node: str) -> None:
+    def deny(self, t: float, block: Point, memory: _History, fact: str, node: str) -> None:
         """Record that the node lacks a block. Once it is known to prune, that is expected."""
         restart = max(memory.restarts.get(node, ()), default=-inf)
         has_restarted = restart > self._reread_times.get(block, _first_report(memory, fact, node, block))
@@ -58,7 +68,7 @@ class Confirmations:
         """Return the denials of blocks that have not been served since, unless pruning explains them."""
         return [one for one in self._denials.values() if one.restart is None or self._prunes_since == inf]
 
-    def is_loss(self, denial: Denial, memory: FactHistory, fact: str, node: str) -> bool:
+    def is_loss(self, denial: Denial, memory: _History, fact: str, node: str) -> bool:
         """Return whether the node has served a block that was both deeper and older than a denied one.
 
         A node that prunes keeps a number of blocks or a period of time, so it would not do that.
@@ -101,16 +111,5 @@ class Confirmations:
         return confirmed_until
 
 
-def record_denials(
-    memory: FactHistory, t: float, node: str, denied: Mapping[str, Sequence[Sequence[Any]]]
-) -> None:
-    """Record the blocks, by fact, that a node lacks in the sample at ``t``."""
-    for fact, blocks in denied.items():
-        for layer in memory.with_layers():
-            if fact in layer.ledgers and node in layer.ledgers[fact].tip:
-                for block in map(point_of, blocks):
-                    layer.confirmations[fact, node].deny(t, block, layer, fact, node)
-
-
-def _first_report(memory: FactHistory, fact: str, node: str, block: Point) -> float:
+def _first_report(memory: _History, fact: str, node: str, block: Point) -> float:
     return memory.ledgers[fact].reports.get(block[0], {}).get(block[1], {}).get(node, inf)

@@ -256,6 +256,14 @@ class FactHistory:
                 if fact == "head":
                     self.reorgs.record(t, (node,), (point,))
 
+    def deny(self, t: float, node: str, denied: Mapping[str, Sequence[Sequence[Any]]]) -> None:
+        """Record the blocks, by fact, that a node had reported and now lacks."""
+        for layer in self.with_layers():
+            for fact, blocks in denied.items():
+                if fact in layer.ledgers and node in layer.ledgers[fact].tip:
+                    for block in map(point_of, blocks):
+                        layer.confirmations[fact, node].deny(t, block, layer, fact, node)
+
     def forget(self, node: str) -> None:
         """Reset the history of a node whose disk a fault wiped, so that it may start over."""
         for layer in self.by_layer.values():

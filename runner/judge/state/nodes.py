@@ -15,7 +15,6 @@ from runner.judge.state.desired_state import AppliedState, ModelTimeline
 from runner.judge.state.node_timeline import AFTERWARDS_S as AFTERWARDS_S
 from runner.judge.state.node_timeline import BEFORE_S as BEFORE_S
 from runner.judge.state.node_timeline import NodeTimeline
-from runner.predicates.confirmations import record_denials
 from runner.predicates.fact_history import FactHistory
 from runner.predicates.node_states import State
 from runner.predicates.sample_changes import Change
@@ -273,7 +272,7 @@ class NodeTracker:
             for name, entry in entries.items():
                 self._memory.confirm(t, name, entry.get("confirmed", NOTHING))
                 if "denied" in entry:
-                    record_denials(self._memory, t, name, entry["denied"])
+                    self._memory.deny(t, name, entry["denied"])
         return views
 
     def _recent_clock_faults(self, t: float) -> Clocks:

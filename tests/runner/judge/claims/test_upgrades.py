@@ -257,7 +257,7 @@ def test_downtime_during_a_planned_restart_is_not_a_violation(change):
     )
     assert verdict_after_restart(change, [8.0, 8.5, 9.0, 9.5]) == "violated"
     assert verdict_after_restart(change, [13.0, 13.5, 14.0, 14.5]) == "violated", "it had been back"
-    assert verdict_after_restart({"state": {}}, [8.5, 9.0, 9.5, 10.0]) == "violated"
+    assert verdict_after_restart({"state": {}}, [8.5, 9.0, 9.5, 10.0], ended=20.0) == "violated"
     assert verdict_after_restart(change, [], asked={"up": {"of": "n1"}}, ended=10.21) == "held", (
         "it was never seen away"
     )
