@@ -257,12 +257,12 @@ class NodeTracker:
         changes: list[Change] = list(zip(names, map(_CHANGED, parsed), map(_POINTS, parsed), strict=True))
         if not all(is_routine):
             routine_changes, changes = changes, []
-            for view, entry, change, routine in zip(old, parsed, routine_changes, is_routine, strict=True):
+            for view, update, change, routine in zip(old, parsed, routine_changes, is_routine, strict=True):
                 if routine:
                     changes.append(change)
                 else:
                     views[view.name] = (
-                        view if entry is _UNCHANGED else self._apply_entry(t, view, entry, clocks, changes)
+                        view if update is _UNCHANGED else self._apply_entry(t, view, update, clocks, changes)
                     )
 
         self._unsettled = self._add_statuses(t, views, before)
