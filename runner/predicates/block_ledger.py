@@ -142,7 +142,7 @@ class Ledger:
             extending = self._extending_nodes(nodes, lowest_height, tip)
             if extending:
                 self._extend(t, extending, points, tip)
-                remaining = list(filterfalse(set(extending).__contains__, nodes))
+                remaining = () if extending is nodes else [*filterfalse(set(extending).__contains__, nodes)]
         for node in remaining:
             replaced = self.record(t, node, points, tip)
             if replaced is not None:

@@ -70,8 +70,9 @@ class Column:
         self._series_by_node: dict[str, Series[float]] = {}
         self._sharers: dict[int, int] = {}
         """The number of nodes that share each series, by its ``id``."""
-        self._now: dict[str, float | None] = {}
-        """Each node's current value, or None if it has stopped reporting the fact."""
+        self._values: dict[str, float | None] = {}
+        self._latest: tuple[Sequence[str], float] | None = None
+        """The last report, until it is copied to ``_values``. Usually the same nodes report next."""
         self._fresh: list[tuple[float, float, Sequence[str]]] = []
         """The (time, value, nodes) that were recorded, but are not in the series yet."""
         self._highs: dict[str, Series[float]] = {}
@@ -80,6 +81,14 @@ class Column:
         """The same nodes' values without their falls."""
         self._latest: dict[str, float] = {}
         """The same nodes' last known values."""
+
+    @property
+    def _now(self) -> dict[str, float | None]:
+        """Each node's current value, or None if it has stopped reporting the fact."""
+        if self._latest:
+            self._values.update(dict.fromkeys(*self._latest))
+            self._latest = None
+        return self._values
 
     def series(self) -> dict[str, Series[float]]:
         """Return each node's series. Callers must not modify them."""
@@ -131,7 +140,8 @@ class Column:
 
     def record(self, t: float, value: float, nodes: Sequence[str]) -> list[tuple[str, float]]:
         """Record that several nodes reported ``value``. Return (node, last known value) for each decrease."""
-        previous_values = set(map(self._now.get, nodes))
+        all_rise = self._latest and self._latest[1] < value and self._latest[0] == nodes
+        previous_values = set() if all_rise else set(map(self._now.get, nodes))
         if previous_values == {value}:
             return []
         decreases = []
@@ -143,7 +153,7 @@ class Column:
                 if last is not None and last > value:
                     decreases.append((node, last))
                     self._keep_high(node, fallen_to=value)
-        self._now.update(dict.fromkeys(nodes, value))
+        self._latest = nodes, value
         self._fresh.append((t, value, nodes))
         return decreases
 
