@@ -77,7 +77,9 @@ def unread_since_fault(load: WorkloadHistory, view: View) -> dict[str, NodeEvide
         return {}
     reads, outcomes = load.reads, {}
     turn_s = load.every * len(reads.readers) / max(1, reads.fanout * len(load.streams)) + reads.rotation_s
-    for reader, last_fault in after_fault.owing(view, reads.readers, after_fault.NOT_SERVING).items():
+    # A node does not read its own writes, unless it is the only reader.
+    readers = [node for node in reads.readers if load.streams.keys() - {node} or len(reads.readers) == 1]
+    for reader, last_fault in after_fault.owing(view, readers, after_fault.NOT_SERVING).items():
         since = last_fault if view.phase == "always" else view.since
         pairs = reads.times_by_reader.get(reader, {}).values()
         first = min((t for times in pairs for t in times.times(since, inf)[:1]), default=inf)

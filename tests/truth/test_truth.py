@@ -250,3 +250,10 @@ def test_verdict_is_correct_if_udp_connections_form_while_no_samples_are_taken()
     assert_correct(
         script, view, Expectation("after", {"within": "2s"}, (Check("diameter", {"is": "diameter <= 2"}),))
     )
+
+
+def test_the_only_writer_owes_no_read_after_the_fault():
+    script = Script("store", NODES, 4, 30, Episode("partition", ("n3",), 12, 18))
+    view = Visibility(Queries("store", lookup="rpc null", one_writer=True), ())
+    expectation = Expectation("always", {}, (Check("no_stale_read", {}),))
+    assert observe_and_judge(World(script), view, (expectation,)).results[0].verdict == "held"
