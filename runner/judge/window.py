@@ -287,9 +287,12 @@ class Window:
                 self._failing_since.pop(node, None)
                 self.stopped_unrecovered.pop(node, None)
             elif answer is Answer.VIOLATED:
-                self._failing_since.setdefault(node, view.now.t)
+                self._failing_since[node] = min(view.now.t, self._failing_since.get(node, inf))
         for node, since in self._failing_since.items():
-            if not view.is_running(node):
+            if view.is_running(node):
+                if finding.answer is Answer.HELD:  # ``share`` or ``where`` does without this node
+                    self._failing_since[node] = inf
+            else:
                 # A failure that no fault excuses is in question even if the network had recovered before it.
                 self.stopped_unrecovered.setdefault(
                     node, -inf if since < self.frame.excused_from else view.now.t

@@ -12,6 +12,7 @@ from runner.judge.live import LiveJudge
 from runner.judge.signals import Signal
 from runner.predicates.finding import Answer, Finding
 from runner.predicates.spans import Spans
+from runner.scenario.model import Expectation, Is
 from tests.builders.journals import Journal, World, chain, expect, names, scenario
 
 N = names(4)
@@ -107,6 +108,14 @@ def test_a_later_fault_excuses_only_the_failures_that_it_can_have_caused(fails, 
 
 def test_a_later_fault_that_stops_a_failing_node_does_not_hide_its_relapse():
     assert after(network(lambda t: t > 16).kill(18, 21, ["n2"])).verdict == "unknown"
+
+
+def test_a_later_fault_may_stop_a_failing_node_that_the_share_does_not_need():
+    journal = network(lambda t: t > 16).kill(18, 21, ["n2"])
+    expectation = Expectation(
+        "most", "after", Is(bound="synced", share="most"), "split", within=Duration(10), hold=Duration(2)
+    )
+    assert judge(scenario(expectation), journal.events()).expectations[0].verdict == "held"
 
 
 @pytest.mark.parametrize(("length_s", "verdict"), [(12, "violated"), (9, "unknown"), (7, "held")])
