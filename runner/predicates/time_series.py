@@ -71,7 +71,7 @@ class Column:
         self._sharers: dict[int, int] = {}
         """The number of nodes that share each series, by its ``id``."""
         self._values: dict[str, float | None] = {}
-        self._latest: tuple[Sequence[str], float] | None = None
+        self._pending: tuple[Sequence[str], float] | None = None
         """The last report, until it is copied to ``_values``. Usually the same nodes report next."""
         self._fresh: list[tuple[float, float, Sequence[str]]] = []
         """The (time, value, nodes) that were recorded, but are not in the series yet."""
@@ -85,9 +85,9 @@ class Column:
     @property
     def _now(self) -> dict[str, float | None]:
         """Each node's current value, or None if it has stopped reporting the fact."""
-        if self._latest:
-            self._values.update(dict.fromkeys(*self._latest))
-            self._latest = None
+        if self._pending:
+            self._values.update(dict.fromkeys(*self._pending))
+            self._pending = None
         return self._values
 
     def series(self) -> dict[str, Series[float]]:
@@ -140,7 +140,7 @@ class Column:
 
     def record(self, t: float, value: float, nodes: Sequence[str]) -> list[tuple[str, float]]:
         """Record that several nodes reported ``value``. Return (node, last known value) for each decrease."""
-        all_rise = self._latest and self._latest[1] < value and self._latest[0] == nodes
+        all_rise = self._pending and self._pending[1] < value and self._pending[0] == nodes
         previous_values = set() if all_rise else set(map(self._now.get, nodes))
         if previous_values == {value}:
             return []
@@ -153,7 +153,7 @@ class Column:
                 if last is not None and last > value:
                     decreases.append((node, last))
                     self._keep_high(node, fallen_to=value)
-        self._latest = nodes, value
+        self._pending = nodes, value
         self._fresh.append((t, value, nodes))
         return decreases
 
