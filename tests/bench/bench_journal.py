@@ -3,7 +3,7 @@
 The run has 100 nodes (see ``--nodes``), 600 samples and a partition. It is judged for agreement, progress,
 ``no_conflict`` and ``never_back``. ``--keep FOLDER`` keeps the runs for profiling.
 
-Needs no root. Target: 1000 nodes in 5 s and 200 MB, and ``facts()`` no slower than judging.
+Needs no root. Target: 1000 nodes in 2.5 times the baseline and 200 MB; ``facts()`` no slower than judging.
 """
 
 from __future__ import annotations
