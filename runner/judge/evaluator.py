@@ -157,6 +157,9 @@ class Evaluation:
         frame = self.frame
         delay_s = (times_of(frame.excuses, "delay", "liveness") & self.doubt).total
         closes = frame.closes + delay_s
+        # Only a relapse that shows inside the window refutes a recovery in a gap.
+        if self.recovery.relapse is None and not self.recovery.has_lasted and self.signal.gaps(self.window):
+            closes -= resolution_s(frame.sample_s)
         doubt_ends = (
             end + frame.sample_s for _, end in self.doubt.overlapping(frame.opens, closes) if end < inf
         )

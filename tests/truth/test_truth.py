@@ -257,3 +257,14 @@ def test_the_only_writer_owes_no_read_after_the_fault():
     view = Visibility(Queries("store", lookup="rpc null", one_writer=True), ())
     expectation = Expectation("always", {}, (Check("no_stale_read", {}),))
     assert observe_and_judge(World(script), view, (expectation,)).results[0].verdict == "held"
+
+
+def test_a_failure_seen_only_as_the_window_closes_does_not_refute_a_recovery_in_a_gap():
+    nodes = (*NODES, "n4")
+    fault, halt = Episode("partition", ("n3", "n4"), 40, 50), Episode("halt", nodes, 56, 65)
+    script = Script("chain", nodes, 34, 70, fault, (halt,), startup=1, catch_up=3, hiccup=range(10, 20))
+    view = Visibility(
+        Queries("chain", "by height", maps_height=False), (Episode("too large", nodes, 56, 65),)
+    )
+    check = Check("stalled", {"fact": "head", "gain": 1, "of": ["n4"]})
+    assert_correct(script, view, Expectation("after", {"within": "6s", "hold": "2s"}, (check,)))
