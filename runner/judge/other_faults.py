@@ -24,7 +24,7 @@ class OtherFaults:
     excusing: tuple[tuple[str, float, float], ...] = ()
     """The name, start and end of each fault that begins inside the window, or is named in ``despite``."""
     disturbing: tuple[tuple[str, float, float], ...] = ()
-    """Likewise, the periods in which an earlier fault acts anew: it flaps, or restarts a node."""
+    """Likewise, the periods in which an earlier fault acts again: it flaps, or restarts a node."""
     stopped: frozenset[str] = frozenset()
     """The nodes whose recovery must be seen, and that were stopped after the window's own fault began."""
 

@@ -1,4 +1,4 @@
-"""Tells a height, which a restarted node replays, from a counter that each process starts anew."""
+"""Distinguishes a height, which a restarted node replays, from a counter that restarts from zero."""
 
 from __future__ import annotations
 
@@ -27,13 +27,13 @@ def is_position(view: View, fact: str) -> bool:
 
 
 def counters(view: View, fact: str) -> dict[str, Series[float]]:
-    """Return the count, across restarts, of each node whose process has begun to count a fact anew."""
+    """Return the count, across restarts, of each node whose counter has restarted from zero."""
     series, highs = view.memory.series(fact), view.memory.highs(fact)
     if highs is series or is_position(view, fact):
         return {}
     totals = view.memory.totals(fact)
     fallen = (node for node in series if highs[node] is not series[node])
-    return {node: totals[node] for node in fallen if _counts_anew(view, fact, node, highs[node])}
+    return {node: totals[node] for node in fallen if _counts_from_zero(view, fact, node, highs[node])}
 
 
 def new_values(view: View, fact: str) -> Mapping[str, Series[float]]:
@@ -42,7 +42,7 @@ def new_values(view: View, fact: str) -> Mapping[str, Series[float]]:
     return {**highs, **counts} if counts else highs
 
 
-def _counts_anew(view: View, fact: str, node: str, high: Series[float]) -> bool:
+def _counts_from_zero(view: View, fact: str, node: str, high: Series[float]) -> bool:
     """Return whether a node's value is what its present process would have counted from 0."""
     if fact.endswith(COUNTER_SUFFIX):
         return True

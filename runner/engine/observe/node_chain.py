@@ -159,7 +159,7 @@ class NodeChain:
         return sorted(confirmed)
 
     def denied(self) -> list[Point]:
-        """Return the saved blocks, not above the tip, that the node has just repeatedly said it lacks."""
+        """Return the saved blocks, not above the tip, that the node has repeatedly reported as missing."""
         heights = {
             query.requested_height
             for query in self._lookups
