@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Annotated
+from typing import Annotated, Literal
 
 from pydantic import Field
 
@@ -19,10 +19,25 @@ class Upgrade(Fault, Targets, kind="upgrade", stays=True):
     With ``for``, each node is rolled back after that time. Without it, the upgrade is permanent, the step
     ends once all targets are upgraded, and further upgrades may follow. A node that is killed or restarted
     returns with the version scheduled for that time.
+
+    For a chain that stops at an upgrade height, add ``upon``. Each node is then upgraded by itself, as under
+    Cosmovisor: ``{when: {log: 'NEEDED at height: 24'}, within: 2m, upgrade: {to: v2, upon: halt}}``.
     """
 
     to: Annotated[str, Field(pattern=f"^{NAME}$")]
     """Name of the version to run, from the group's ``versions``."""
+    upon: Literal["halt", "exit"] | None = None
+    """Checks the step's ``when`` on each target separately. With ``halt``, a target is upgraded as soon as it
+    meets ``when``, whether it still runs or has exited. With ``exit``, it must then also exit by itself.
+
+    From its halt until its new version starts, a target's exits (with any code) and forbidden log lines do
+    not count. An exit before ``when`` is met, or of the new version, is still a crash. No node owes progress
+    or service while halted targets leave no quorum. Recovery counts from the last target's start. A target
+    that has not halted ``within`` the step's limit ends the run, which then cannot hold.
+
+    Prefer a ``log`` condition that names the height. A node can exit before a sample shows its last blocks,
+    so a bound needs ``exit`` and a margin of two samples: ``height >= 22`` for an exit at 24.
+    """
 
     def effect(self, model: NetworkModel, hit: Hit) -> NetworkModel:
         """Set the targets' version."""

@@ -156,7 +156,10 @@ class _Inspection(Reader):
         super().__init__(directory.journal)
         self.may_have_crashed = self.exited_in_deployment = self.is_damaged = False
         try:
-            index_of(self)  # called only to run all events through ``self.events``, which notes the exits
+            halts = index_of(self)[0].processes.halts
+            self.may_have_crashed = any(
+                not halts.includes(node, t) for node, times in halts.exits.items() for t in times
+            )
             last_line_is_invalid = self.torn
             if last_line_is_invalid:
                 with open_content(self.path) as journal:
@@ -169,9 +172,8 @@ class _Inspection(Reader):
         self.may_have_crashed |= self.is_damaged
 
     def events(self, brief: Callable[[], bool] | None = None) -> Iterator[dict[str, Any]]:
-        """Yield the events, and note the exits among them."""
+        """Yield the events, and note the exits during the deployment."""
         for event in super().events(brief):
-            self.may_have_crashed |= event["event"] in ("exited", "crashed") and not event.get("expected")
             self.exited_in_deployment |= bool(event.get("in_deployment"))
             yield event
 

@@ -13,6 +13,7 @@ from runner.engine.observe.polling import Observation
 from runner.engine.observe.reachability import ReachabilityMonitor, infer_reachability
 from runner.engine.readiness import Readiness
 from runner.engine.scheduler import Scheduler
+from runner.engine.triggers import Triggers
 from runner.engine.workloads import WorkloadController
 from runner.records.events.nodes import PlaceEvent
 from runner.records.events.observations import SampleEvent
@@ -39,6 +40,7 @@ class EventConsumers(EventLoop, Protocol):
     observation: Observation
     readiness: Readiness
     scheduler: Scheduler
+    triggers: Triggers
     reachability: ReachabilityMonitor
 
     @property
@@ -179,6 +181,8 @@ class AgentEvents:
         # A node that an admin request told to leave is expected to exit.
         if is_clean_exit and self._live.activities.has_left(event["node"]):
             event = {**event, "expected": True}
+        elif name in ("exited", "crashed") and self._live.triggers.awaits_halt(event["node"]):
+            event = {**event, "may_be_planned": True}
         if name in ("started", "resumed"):
             self._record_start(event)
         if name in ("started", "exited"):

@@ -8,6 +8,7 @@ from typing import Any
 
 import runner
 from faults.fault import NodeInfo
+from faults.upgrade import Upgrade
 from runner.engine.clock import RunClock
 from runner.judge.state.desired_state import AppliedState
 from runner.judge.state.occurrences import Occurrence as Hit
@@ -68,6 +69,7 @@ def step(occurrence: PlannedOccurrence, zero: float) -> StepEvent:
     def to_run_clock(at_s: float | None) -> float | None:
         return None if at_s is None else at_s + zero
 
+    awaits_halts = occurrence.pending and isinstance(occurrence.fault, Upgrade) and occurrence.fault.upon
     return {
         "step": occurrence.step,
         "trial": occurrence.name,
@@ -77,7 +79,7 @@ def step(occurrence: PlannedOccurrence, zero: float) -> StepEvent:
         "draws": {name: dict(draw) for name, draw in occurrence.chosen.draws.items()},
         "claims": sorted(occurrence.fault.claims()),
         "start": occurrence.start_s + zero,
-        "end": to_run_clock(occurrence.end_s),
+        "end": None if awaits_halts else to_run_clock(occurrence.end_s),
         "spans": [
             [to_run_clock(span.start_s), to_run_clock(span.end_s), _units(span.units)]
             for span in occurrence.spans

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
+from faults.conditions.versions import Version
 from runner.engine.interfaces import EventLoop
 from runner.engine.observe.reachability import ReachabilityMonitor
 from runner.engine.readiness import Readiness
@@ -15,8 +18,8 @@ def keep_running(
     """Keep the network up until a signal, ``seatrial down`` or the agent's exit."""
     # Only a new stop request ends the wait.
     stop_requests = live.stop.request_count
-    # Drop the healed faults from the plan, but keep the steps that have started nodes.
-    scheduler.set_plan(edits.clear_faults(scheduler.plan, live.clock.timeline()))
+    versions = {node: version.name for node, version in scheduler.model.on_nodes(Version).items()}
+    scheduler.set_plan(replace(edits.clear_faults(scheduler.plan, live.clock.timeline()), versions=versions))
 
     def run_periodic_work() -> None:
         live.lease.renew_if_due()

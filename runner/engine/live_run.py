@@ -489,8 +489,10 @@ class LiveRun:
         if is_over and not self.run_control.is_externally_controlled and not self.watch.awaits_progress:
             self.process_events()
             self.end("plan", "")
-        elif early_end_reason := self._early_end.check(
-            self.scheduler.plan, self.clock.now(), self.clock.timeline(), self.record
+        elif not self.triggers.has_undecided_exit and (
+            early_end_reason := self._early_end.check(
+                self.scheduler.plan, self.clock.now(), self.clock.timeline(), self.record
+            )
         ):
             self.end(early_end_reason, "")
 

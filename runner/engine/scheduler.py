@@ -214,10 +214,9 @@ class Scheduler:
         """Replace all pending changes with an immediate heal; return its key. Raises LinkError."""
         key = f"heal-{self._generation + 1}"
         healed = NetworkModel(self.model.nodes)
-        # Keep the nodes' versions: a rollback would stop the nodes during the final reads.
-        if self.plan.scenario.network.replaces_nodes:
-            for node, version in self.model.on_nodes(Version).items():
-                healed = healed.with_version([node], version.name)
+        # Versions stay: the old one may refuse migrated data, and only Seatrial's own nodes can be upgraded.
+        for node, version in self.model.on_nodes(Version).items():
+            healed = healed.with_version([node], version.name)
         self._send([PlannedChange(self._clock.timeline(), key, healed)])
         return key
 

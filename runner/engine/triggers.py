@@ -9,13 +9,14 @@ from __future__ import annotations
 from collections.abc import Collection
 from dataclasses import dataclass, replace
 
-from faults.fields import Targets, has_selector
 from faults.node_pool import ChoiceError
 from runner.engine.clock import RunClock
 from runner.engine.genesis import WAIT_S, Genesis
+from runner.engine.planned_halts import HaltWait
 from runner.engine.recovery_wait import RecoveryWait, earlier_faults
 from runner.engine.scheduler import LEAD_S
 from runner.engine.wait_notices import WaitNotices
+from runner.judge.expressions import restrict_to
 from runner.judge.live import LiveJudge
 from runner.plan import planner as planning
 from runner.plan.model import Plan, PlanError, PlannedOccurrence
@@ -23,7 +24,7 @@ from runner.predicates.predicate import Answer
 from runner.records.events.evidence import PostponedEvent
 from runner.records.events.run import ProgressEvent, TriggerEvent
 from runner.records.events.writing import Write, emit
-from runner.scenario.model import Abort, All, Is, Named, Not, Step, That
+from runner.scenario.model import Abort, Step, That
 from runner.scenario.windows import wait_deadline
 
 REDRAW_S = 0.6
@@ -65,7 +66,20 @@ class Triggers:
         """Step → the time since which it has waited for the graph that selects its targets."""
         self._recovered_at: dict[str, float] = {}
         """Step → the time at which its wait for recovery succeeded."""
+        self._halt_waits: dict[str, HaltWait] = {}
         self._notices = WaitNotices()
+
+    @property
+    def has_undecided_exit(self) -> bool:
+        """Whether an exit that now looks like a crash may turn out to be planned."""
+        return any(wait.has_undecided_exit for wait in self._halt_waits.values())
+
+    def awaits_halt(self, node: str) -> bool:
+        """Return whether a step waits for the node's planned halt, or is about to upgrade it."""
+        halts = self._watch.history.memory.processes.halts
+        return halts.includes(node, self._clock.now()) or any(
+            node in one.awaited for one in self._halt_waits.values()
+        )
 
     def abandon_reason(self, step: str) -> str:
         """Return why a conditional step was abandoned, or "" if it started or still may."""
@@ -78,6 +92,7 @@ class Triggers:
             self._recoveries.pop(step, None)
             self._graph_unknown_since.pop(step, None)
             self._recovered_at.pop(step, None)
+            self._halt_waits.pop(step, None)
 
     def evaluate(self, plan: Plan) -> TriggerOutcome:
         """Evaluate all pending conditions."""
@@ -95,8 +110,11 @@ class Triggers:
         now = self._clock.timeline()
         new_plan = plan
         for step in plan.scenario.timeline:
-            if step.name in new_plan.open_steps and step.name not in self._given_up:
-                new_plan, unmet = self._start_if_due(new_plan, step, now)
+            is_open = step.name in new_plan.open_steps
+            awaits_halts = step.awaits_halts and any(one.pending for one in new_plan.index.by_name(step.name))
+            if (is_open or awaits_halts) and step.name not in self._given_up:
+                advance = self._start_if_due if is_open else self._upgrade_halted
+                new_plan, unmet = advance(new_plan, step, now)
                 if unmet:
                     self._given_up[step.name] = unmet
                     return TriggerOutcome(unmet=unmet, step=step.name)
@@ -149,7 +167,25 @@ class Triggers:
             return self._start_on_time(plan, step, opens_s, now)
         if now < opens_s:
             return plan, ""
-        return self._start_if_condition_met(plan, step, step.when, opens_s, now)
+        if not step.awaits_halts:
+            return self._start_if_condition_met(plan, step, step.when, opens_s, now)
+        if step.name not in self._halt_waits:
+            if self._awaits_graph(step, now):
+                return plan, ""
+            self._halt_waits[step.name] = HaltWait(plan, step, opens_s, self._clock, self._watch, self._write)
+        return self._upgrade_halted(plan, step, now)
+
+    def _upgrade_halted(self, plan: Plan, step: Step, now: float) -> tuple[Plan, str]:
+        """Upgrade the targets that have halted. Return the plan, and the reason if the wait timed out."""
+        wait = self._halt_waits[step.name]
+        new_plan = wait.advance(plan)
+        if new_plan is not plan or not wait.awaited:
+            return new_plan, ""
+        if now > wait_deadline(step.within, plan.scenario.network.units, wait.opens_s):
+            emit(self._write, TriggerEvent, step=step.name, when=wait.reason, met=False)
+            return plan, f"'{step.name}' was not completed within {step.within}: {wait.reason}"
+        self._announce(f"upgrade in '{step.name}'", wait.reason, now)
+        return plan, ""
 
     def _skip_missed_boundaries(self, plan: Plan, unit: str, boundary_s: float) -> float:
         """Advance ``boundary_s`` past the boundaries that went by while the genesis time was unknown.
@@ -341,7 +377,7 @@ class Triggers:
 
     def _abort_reason(self, plan: Plan, now: float) -> str:
         """Return the reason to abort if a condition has held for long enough, or an empty string."""
-        for index, abort in enumerate(plan.scenario.abort):
+        for index, abort in enumerate(() if self.has_undecided_exit else plan.scenario.abort):
             finding = self._watch.evaluate(abort.when, since=0.0)
             if finding.answer is not Answer.HELD:
                 self._abort_since.pop(index, None)
@@ -370,17 +406,3 @@ def _last_batch(occurrence: PlannedOccurrence) -> tuple[float, tuple[str, ...]]:
     for unit in units:
         nodes.update((unit,) if isinstance(unit, str) else unit)
     return done_s, tuple(sorted(nodes))
-
-
-def restrict_to(that: That, names: tuple[str, ...]) -> That:
-    """Restrict a condition to these nodes, unless it specifies its own targets."""
-    if isinstance(that, All):
-        return All(tuple(restrict_to(part, names) for part in that.parts), that.name)
-    if isinstance(that, Not):
-        return Not(restrict_to(that.inner, names))
-    if isinstance(that, Is):
-        return that if has_selector(that) else that.model_copy(update={"of": names})
-    predicate = that.predicate
-    if isinstance(predicate, Targets) and predicate.of is None:
-        return Named(predicate.model_copy(update={"of": names}), that.text)
-    return that

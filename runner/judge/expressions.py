@@ -8,7 +8,7 @@ from functools import partial
 from math import inf
 from typing import Any, TypeGuard, cast
 
-from faults.fields import Targets
+from faults.fields import Targets, has_selector
 from runner.predicates import after_fault, earlier_predicates, layer_split, soundness
 from runner.predicates.bounds import examine_bound, needs_of
 from runner.predicates.evidence import Evidence, Needs, NodeEvidence, Observed
@@ -432,6 +432,20 @@ def leaves(that: That) -> Iterator[Is | Named]:
         yield from leaves(that.inner)
     else:
         yield that
+
+
+def restrict_to(that: That, names: tuple[str, ...]) -> That:
+    """Restrict a condition to these nodes, unless it specifies its own targets."""
+    if isinstance(that, All):
+        return All(tuple(restrict_to(part, names) for part in that.parts), that.name)
+    if isinstance(that, Not):
+        return Not(restrict_to(that.inner, names))
+    if isinstance(that, Is):
+        return that if has_selector(that) else that.model_copy(update={"of": names})
+    predicate = that.predicate
+    if isinstance(predicate, Targets) and predicate.of is None:
+        return Named(predicate.model_copy(update={"of": names}), that.text)
+    return that
 
 
 def predicates(*expressions: That) -> list[Predicate]:

@@ -27,6 +27,8 @@ def model_at(
     fault is active at its start time, but not at its end time.
     """
     model = healthy_model(plan, t)
+    for node, version in plan.versions.items():
+        model = model.with_version([node], version)
     candidates = plan.index.within(t, t) if among is None else among
     for occurrence in candidates:
         if occurrence.fault.momentary:  # an event, such as a restart, which leaves the model unchanged

@@ -233,6 +233,8 @@ def describe_modifiers(step: Step) -> list[str]:
             f"rolling, {step.roll.batch} at a time, {every}"
             + (f", at most {step.roll.within}" if step.roll.within else "")
         )
+    if step.awaits_halts:
+        parts.append("each node once it has halted by plan")
     if step.flap:
         parts.append(f"on for {step.flap.lasting} every {step.flap.every}")
     if step.fault.stays and step.lasting is None:

@@ -232,7 +232,7 @@ def clear_faults(plan: Plan, at_s: float) -> Plan:
         for occurrence in plan.occurrences
         if "started" in occurrence.fault.claims() and occurrence.start_s <= at_s
     }
-    return replace(_keep_steps(plan, kept_steps), open_steps=(), next_draws={})
+    return replace(_keep_steps(plan, kept_steps), open_steps=(), next_draws={}, halted={})
 
 
 def prune_finished(plan: Plan, until_s: float) -> Plan:
@@ -259,6 +259,7 @@ def prune_finished(plan: Plan, until_s: float) -> Plan:
         activated={name: value for name, value in plan.activated.items() if _step_name(name) in kept_steps},
         finished={name: value for name, value in plan.finished.items() if name not in pruned},
         batches={name: value for name, value in plan.batches.items() if name not in pruned},
+        halted={name: value for name, value in plan.halted.items() if name in kept_steps},
     )
 
 

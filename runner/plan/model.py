@@ -47,7 +47,7 @@ class PlannedOccurrence:
     heals_s: float | None = None
     """The time at which healing starts: ``end_s``, or earlier with a gradual ``heal``."""
     pending: tuple[tuple[Unit, ...], ...] = ()
-    """Batches of ``roll: {next: …}`` not yet started. While any remain, ``end_s`` is provisional."""
+    """Batches of ``roll: {next: …}`` not yet started, or nodes yet to halt. ``end_s`` is then provisional."""
 
     awaited: bool = False
     """Whether ``finish`` has yet to report the activity's end. Until then ``end_s == start_s``."""
@@ -165,6 +165,10 @@ class Plan:
     """Cancelled steps, and cancelled occurrences of steps with ``repeat``."""
     next_draws: Mapping[str, NextDraw] = field(default_factory=dict)
     """Open steps that have already had an occurrence → their next one."""
+    halted: Mapping[str, Mapping[str, float]] = field(default_factory=dict)
+    """Step with ``upon`` → the upgrade time of each target that has halted."""
+    versions: Mapping[str, str] = field(default_factory=dict)
+    """Node → the version that a finished run has left on its kept network."""
 
     @cached_property
     def steps(self) -> Mapping[str, Step]:

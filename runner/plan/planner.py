@@ -9,7 +9,7 @@ name and the occurrence number, so editing one step does not change the random c
 from __future__ import annotations
 
 import random
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from types import MappingProxyType
 from typing import Any
@@ -101,6 +101,13 @@ def activate_batch(plan: Plan, occurrence_name: str, at_s: float) -> Plan:
         raise KeyError(occurrence_name)
     batch_starts = (*plan.batches.get(occurrence_name, ()), spans.round_time(at_s))
     return again(replace(plan, batches={**plan.batches, occurrence_name: batch_starts}))
+
+
+def activate_halted(plan: Plan, step_name: str, nodes: Iterable[str], at_s: float) -> Plan:
+    """Upgrade these targets of a step with ``upon`` at ``at_s``. The step starts with its first upgrade."""
+    starts = {**plan.halted.get(step_name, {}), **dict.fromkeys(nodes, spans.round_time(at_s))}
+    activated = {**plan.activated, step_name: min(starts.values())}
+    return again(replace(plan, activated=activated, halted={**plan.halted, step_name: starts}))
 
 
 def opens_at(plan: Plan, step_name: str, genesis_s: float | None = None) -> float | None:
@@ -466,6 +473,8 @@ def _schedule_occurrence(
     # A ``timed`` fault, such as churn, has its own schedule.
     if step.fault.timed:
         schedule = spans.schedule_own_spans(timing, step.fault.moments(chosen))
+    elif name in plan.halted:
+        schedule = spans.schedule_halted(timing, chosen.targets, plan.halted[name])
     else:
         schedule = spans.expand_units(spans.schedule_spans(timing, unit_names), unit_groups)
     # The end of an activity (``beside``) is only known once it has finished. Until then, use its start.

@@ -123,6 +123,15 @@ def schedule_spans(timing: Timing, units: Sequence[Unit]) -> SpanSchedule:
     return SpanSchedule(schedule.spans, end_s=last_start_s, heals_s=last_start_s, pending=schedule.pending)
 
 
+def schedule_halted(timing: Timing, nodes: Sequence[str], starts: Mapping[str, float]) -> SpanSchedule:
+    """Schedule the upgrade of the nodes in ``starts``. The others are pending, unless it is cancelled."""
+    pending = tuple((node,) for node in nodes if node not in starts and timing.stop_s is None)
+    last_s = max(starts.values())
+    return SpanSchedule(
+        _merge_spans([(at_s, None, node) for node, at_s in starts.items()]), last_s, last_s, pending
+    )
+
+
 def schedule_own_spans(timing: Timing, moments: Sequence[tuple[Unit, float, float | None]]) -> SpanSchedule:
     """Place a fault that has its own schedule, such as churn, on the timeline.
 

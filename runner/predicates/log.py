@@ -13,6 +13,7 @@ from faults.fields import problem
 from runner.predicates.evidence import Coverage, Evidence, Gap, NodeEvidence, Observed
 from runner.predicates.log_index import Line, Loss
 from runner.predicates.node_predicate import NodePredicate
+from runner.predicates.planned_halts import DATING_S
 from runner.predicates.share import ShareField, names
 from runner.predicates.view import View
 
@@ -131,8 +132,10 @@ class Log(NodePredicate, name="log", short="text"):
         """
         logs = view.memory.logs
         search_start, accepted_from = self._earliest_times(view, node, since)
-        borderline = None
+        borderline, is_forbidden = None, view.negated or self.has_capped_share()
         for line in logs.lines(node, self.pattern, search_start, view.until):
+            if is_forbidden and view.memory.processes.halts.includes(node, line.end, DATING_S):
+                continue  # an old version reports its planned halt as a failure
             if accepted_from <= line.start and line.end <= view.until:
                 return line
             borderline = borderline or line

@@ -12,7 +12,7 @@ from runner.predicates.visibility import STARTUP_GRACE_S
 
 
 class State(Enum):
-    """The first six states exclude each other. The last three can accompany any of them."""
+    """The first six states exclude each other. The others can accompany any of them."""
 
     ABSENT = "absent"
     STOPPED = "stopped"
@@ -23,6 +23,7 @@ class State(Enum):
     NO_QUORUM = "without a quorum"
     IMPAIRED = "impaired"
     NO_PARTNER = "without its partner"
+    CHAIN_HALTED = "in a planned halt of the chain"
 
 
 class Duty(Enum):
@@ -48,6 +49,7 @@ NOT_OWED: Mapping[State, frozenset[Duty]] = {
     State.NO_QUORUM: frozenset({Duty.SERVE, Duty.VOTE}),
     State.IMPAIRED: frozenset({Duty.VOTE}),
     State.NO_PARTNER: frozenset({Duty.VOTE}),
+    State.CHAIN_HALTED: LIVENESS - {Duty.RESPOND, Duty.CONNECT},
 }
 RESUMES_SERVING_S = STARTUP_GRACE_S
 """How long a node may take to serve again, once it runs and can reach a quorum: it may need an election."""

@@ -6,12 +6,15 @@ from collections.abc import Mapping
 from math import inf
 from typing import Any, NamedTuple
 
+from runner.predicates.planned_halts import PlannedHalts
 from runner.records.events import nodes, run
 from runner.records.events.union import kinds
 
 _Exit = nodes.ExitedEvent | nodes.CrashedEvent
 _Watch = nodes.WatchedEvent | nodes.LinkEvent | nodes.LostEvent | nodes.AmbiguousEvent
-_Event = run.RunEvent | nodes.StartedEvent | nodes.PlaceEvent | _Exit | _Watch | run.EndEvent
+_Event = (
+    run.RunEvent | nodes.StartedEvent | nodes.PlaceEvent | _Exit | _Watch | run.EndEvent | nodes.HaltedEvent
+)
 PROCESS_EVENTS = frozenset(kinds(_Event))
 _SAME_CRASH_S = 0.5
 _STOP_CODES = (None, 0, 137, 143, -9, -15)
@@ -76,12 +79,18 @@ class ProcessIndex:
         self._stopped_by_fault_at: dict[str, float] = {}
         """Node → when a fault stopped it, if no later process has been seen."""
         self._last_crash: dict[str, Crash] = {}
+        self.halts = PlannedHalts()
         self._run_ended = False
 
     def record(self, event: _Event) -> None:
         """Index one journal event about a node's processes (see ``PROCESS_EVENTS``)."""
         t = float(event["t"])
-        if event["event"] == "exited" or event["event"] == "crashed":
+        if event["event"] == "halted" or event["event"] == "started":
+            self.halts.record(event)
+        if event["event"] == "halted":  # it is journaled after the exit that it explains
+            for exits in (self.crashes, self.suspects):
+                exits[:] = [one for one in exits if not self.halts.includes(one.node, one.t)]
+        elif event["event"] == "exited" or event["event"] == "crashed":
             self._exit(event, t)
         elif event["event"] == "started" or (event["event"] == "place" and event.get("pids")):
             # The node was started, or was discovered (``place``) with running processes.
@@ -122,6 +131,10 @@ class ProcessIndex:
         if event["event"] == "exited":  # the node's main process ended
             self._open_stopped_period(crash.node, t, is_expected=bool(event.get("expected")))
         is_expected = event.get("expected")
+        if not is_expected:
+            self.halts.exits.setdefault(crash.node, []).append(t)
+        if self.halts.includes(crash.node, t):
+            return
         may_be_helper = not event.get("certain", True)
         may_be_other_container = crash.node in self.ambiguous
         if event.get("in_deployment"):

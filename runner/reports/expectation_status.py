@@ -17,6 +17,7 @@ from runner.judge.expressions import awaits_witness, conjuncts, is_cumulative, l
 from runner.judge.live import ExpectationStatus as Pending
 from runner.judge.live import LiveJudge
 from runner.judge.window_bounds import EDGE_S
+from runner.predicates.log import REPORT_LAG_S
 from runner.predicates.predicate import Answer
 from runner.predicates.visibility import RESOLUTION_S
 from runner.reports.formatting import format_duration
@@ -71,6 +72,8 @@ class ExpectationStatus:
         self._judge.feed(event)
         now = event["t"]
         self._is_over |= event["event"] == "heal"
+        if event.get("may_be_planned"):  # wait for the ``halted`` event, which shows that it is no crash
+            self._evaluated_at = now + REPORT_LAG_S
         if self._is_over or event["event"] != "sample" or now - self._evaluated_at < self._every_s:
             return None
         self._evaluated_at = now

@@ -405,7 +405,11 @@ class ProgressReporter:
             return []
         code = event.get("code")
         cause = f"killed by signal {-code}" if isinstance(code, int) and code < 0 else f"with code {code}"
-        return [self._line(f"{event['node']} exited unexpectedly, {cause}{Crash.of(event).quote}", "bad")]
+        how, tone = ("", "warn") if event.get("may_be_planned") else (" unexpectedly", "bad")
+        return [self._line(f"{event['node']} exited{how}, {cause}{Crash.of(event).quote}", tone)]
+
+    def _on_halted(self, event: Event) -> list[ProgressLine]:
+        return [self._line(f"{event['node']} has halted by plan")]
 
     def _on_sample(self, event: Event) -> list[ProgressLine]:
         """Report what the steady state still lacks; after it, the nodes that stop or resume responding."""
@@ -474,6 +478,7 @@ class ProgressReporter:
             return []
         crash = Crash.of(event)
         verb, tone = ("crashed", "bad") if event["certain"] else ("may have crashed", "warn")
+        verb, tone = ("exited", "warn") if event.get("may_be_planned") else (verb, tone)
         return [self._line(f"{crash.node} {verb} ({crash.how}){crash.quote}", tone)]
 
     def _on_log(self, event: Event) -> list[ProgressLine]:

@@ -7,9 +7,10 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
+from faults.fields import Targets, has_selector
 from faults.upgrade import Upgrade
 from runner.networks.description import Version
-from runner.scenario.model import Group
+from runner.scenario.model import All, Group, Named, Not, That
 from runner.scenario.parse_context import Context
 from runner.scenario.problems import Loc, nearest_or_all
 from runner.scenario.steps import ParsedStep
@@ -53,7 +54,7 @@ def check_versions(
 
 
 def check_upgrades(parsed_steps: Sequence[ParsedStep], groups: Sequence[Group], context: Context) -> None:
-    """Report upgrades to a version that no group defines."""
+    """Report upgrades to a version that no group defines, and keys that do not fit ``upon``."""
     initial_versions = {group.version for group in groups if group.version}
     other_versions = {version for group in groups for version in group.versions}
     known_versions = sorted(initial_versions | other_versions)
@@ -61,6 +62,8 @@ def check_upgrades(parsed_steps: Sequence[ParsedStep], groups: Sequence[Group], 
         fault = parsed.step.fault if parsed.step is not None else None
         if not isinstance(fault, Upgrade):
             continue
+        if fault.upon:
+            _check_planned_halt(parsed, context)
         if not other_versions:
             hint = ": no group of nodes has 'versions'"
         elif fault.to in known_versions:
@@ -68,3 +71,29 @@ def check_upgrades(parsed_steps: Sequence[ParsedStep], groups: Sequence[Group], 
         else:
             hint = nearest_or_all(fault.to, known_versions)
         context.report.add((*parsed.loc, parsed.kind, "to"), f"there is no version '{fault.to}'{hint}")
+
+
+def _check_planned_halt(parsed: ParsedStep, context: Context) -> None:
+    assert parsed.step is not None
+    for key in ("for", "roll", "onset", "repeat"):
+        if key in parsed.raw:
+            text = f"'upon' upgrades each target once and for good, when it halts: remove '{key}'"
+            context.report.add((*parsed.loc, key), text, key=True)
+    if parsed.step.when is None:
+        text = (
+            "'upon' needs 'when' and 'within' in its step, such as when: {log: UPGRADE NEEDED}, within: 60s"
+        )
+        context.report.add((*parsed.loc, parsed.kind, "upon"), text, key=True)
+    elif not _selects_no_nodes(parsed.step.when):
+        text = "with 'upon', 'when' is checked on each target: use conditions on single nodes, without 'of'"
+        context.report.add((*parsed.loc, "when"), text, key=True)
+
+
+def _selects_no_nodes(that: That) -> bool:
+    """Return whether every part of a condition takes targets, and has none of its own."""
+    if isinstance(that, All):
+        return all(map(_selects_no_nodes, that.parts))
+    if isinstance(that, Not):
+        return _selects_no_nodes(that.inner)
+    subject = that.predicate if isinstance(that, Named) else that
+    return isinstance(subject, Targets) and not has_selector(subject)

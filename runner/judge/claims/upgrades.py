@@ -53,6 +53,10 @@ def version_claim(index: JournalIndex, occurrence: Occurrence, interval: Interva
     exempt = down if upgraded else []
     not_upgraded = [node for node in nodes if node not in upgraded and node not in exempt]
     healed, healed_at, heal_problem = _verify_rollback(index, nodes, versions, start, end)
+    if (
+        occurrence.has_lasting_effect and healed_at == end == index.healing
+    ):  # the version stays after the final heal
+        healed, healed_at = None, None
 
     # Combine the findings into one result, with the first reason that applies.
     disproved = any(item.agrees is False for item in evidence)

@@ -62,7 +62,7 @@ class _Attempt:
             self.started, self.responded = t, inf
             self.exited = t if self.exited is None else self.exited
         elif kind == "crash":
-            self.crashed |= self.ready == inf
+            self.crashed |= self.ready == inf and self.exited is not None  # not the old process
             self.exited = t if self.exited is None else self.exited
         elif kind == "ready" and self.exited is not None:
             self.ready = min(self.ready, t)

@@ -18,7 +18,7 @@ from faults.conditions.condition import node_condition_kinds
 from runner.judge.state.desired_state import ModelTimeline
 from runner.judge.state.membership import Membership
 from runner.judge.state.node_life import Kind, Life, Mark, Readiness, life_of
-from runner.judge.state.quorum_loss import without_quorum
+from runner.judge.state.quorum_loss import without_enough_stake, without_quorum
 from runner.predicates.node_states import Duty, NodeStates, Start, State
 from runner.predicates.snapshot import Grace
 from runner.predicates.spans import ALWAYS, NEVER, Span, Spans
@@ -32,7 +32,7 @@ AFTERWARDS_S = 0.25
 """A sample taken this soon after a node's start or resumption may still show the time before."""
 SAMPLED_SPELL_S = 1.25
 """The shortest time between two pauses that a sample is sure to show."""
-NODE_EVENTS = frozenset(["started", "exited", "down", "replace", "ready"])
+NODE_EVENTS = frozenset(["started", "exited", "down", "replace", "ready", "halted"])
 
 
 class Status(NamedTuple):
@@ -119,12 +119,14 @@ class NodeTimeline(NodeStates):
         self._entries: dict[str, Mapping[str, Any]] = {}
         self._marks: dict[str, set[Mark]] = defaultdict(set)
         self._first_seen: dict[str, float] = {}
+        self._halts: set[tuple[str, float]] = set()
         self._starts_its_nodes = False
         self._behind: dict[str, dict[float, float]] = defaultdict(dict)
         self._version: tuple[int, ...] | None = None
         self._commands = _Commands(self._header, line)
         self._nodes: dict[str, _Node] = {}
         self._unsettled: Spans | None = None
+        self._halted: Spans | None = None
         self._exempt: dict[tuple[str, Duty, float], Spans] = {}
 
     # -- input, which may be repeated
@@ -150,6 +152,9 @@ class NodeTimeline(NodeStates):
             name = "exit" if name == "down" or event.get("expected") else "crash"
         elif name == "replace" and event["done"]:
             name = "replaced"
+        elif name == "halted":  # the node is stopping from then on, as if its restart had been commanded
+            name = "restart"
+            self._halts.add((node, t))
         if name != "ready" or event.get("up"):
             self._mark(node, t, name)
 
@@ -167,7 +172,7 @@ class NodeTimeline(NodeStates):
         if Mark(t, kind) not in self._marks[node]:
             self._marks[node].add(Mark(t, kind))
             self._nodes.pop(node, None)
-            self._unsettled = None
+            self._unsettled = self._halted = None
             self._exempt.clear()
 
     # -- derivation
@@ -175,7 +180,7 @@ class NodeTimeline(NodeStates):
     def _current_commands(self) -> _Commands:
         if self._version != self._line.version:
             self._version, self._commands = self._line.version, _Commands(self._header, self._line)
-            self._nodes, self._unsettled, self._exempt = {}, None, {}
+            self._nodes, self._unsettled, self._halted, self._exempt = {}, None, None, {}
         return self._commands
 
     def _node(self, name: str) -> _Node:
@@ -223,9 +228,22 @@ class NodeTimeline(NodeStates):
         self._current_commands()
         if self._unsettled is None:
             self._unsettled = Spans(span for name in self._entries for span in self._node(name).unsettled)
+        if self._halts and self._chain_halts().overlapping(start, end):
+            return list(self._entries)
         if not self._unsettled.overlapping(start, end):
             return []
         return [name for name in self._entries if self._node(name).unsettled.overlapping(start, end)]
+
+    def _chain_halts(self) -> Spans:
+        """Return when the nodes that halted by plan, and have not finished starting, leave no quorum."""
+        if self._halted is None:
+            away: dict[str, Spans] = defaultdict(Spans)
+            for name, t in self._halts:
+                life = self._node(name).life
+                restarts = life.stopping | Spans((start.commanded, start.end) for start in life.starts)
+                away[name] |= Spans(restarts.overlapping(t, t))
+            self._halted = without_enough_stake(away, self._header)
+        return self._halted
 
     # -- queries
 
@@ -238,6 +256,8 @@ class NodeTimeline(NodeStates):
             return self._commands.of(node, "impaired")
         if state is State.NO_PARTNER:
             return self._without_partner(node)
+        if state is State.CHAIN_HALTED:
+            return self._chain_halts()
         in_order_of_precedence = {
             State.ABSENT: known.absent,
             State.STOPPING: known.life.stopping,

@@ -20,7 +20,14 @@ from runner.predicates.node_states import State
 from runner.predicates.sample_changes import Change
 from runner.predicates.snapshot import NodeView
 from runner.predicates.visibility import STARTUP_GRACE_S
-from runner.records.events.nodes import DownEvent, ExitedEvent, ReadyEvent, ReplaceEvent, StartedEvent
+from runner.records.events.nodes import (
+    DownEvent,
+    ExitedEvent,
+    HaltedEvent,
+    ReadyEvent,
+    ReplaceEvent,
+    StartedEvent,
+)
 from runner.records.events.observations import NodeEntry, SampleEvent
 from runner.records.events.run import RunEvent
 
@@ -206,9 +213,11 @@ class NodeTracker:
         if event.get("why") != "first":
             self._memory.restarts.setdefault(event["node"], []).append(float(event["t"]))
 
-    def replace(self, event: ReplaceEvent) -> None:
-        """Record that Seatrial has begun or finished replacing a node's container."""
+    def replace(self, event: ReplaceEvent | HaltedEvent) -> None:
+        """Record the replacement of a node's container, or a planned halt."""
         self._states.record(event)
+
+    halted = replace
 
     # -- samples
 

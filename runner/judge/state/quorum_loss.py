@@ -9,10 +9,10 @@ from math import inf
 from typing import Any
 
 from faults.participants import Participants
-from faults.voting import Reach, Voting
+from faults.voting import Reach, Voting, running_stake
 from runner.judge.state.desired_state import AppliedState, ModelTimeline
 from runner.judge.state.membership import Members
-from runner.predicates.spans import Span, Spans
+from runner.predicates.spans import NEVER, Span, Spans
 from runner.records.events.run import RunEvent
 from runner.records.participants import participants_of
 
@@ -38,6 +38,20 @@ def without_quorum(line: ModelTimeline, header: RunEvent) -> dict[str, Spans]:
                 for node in _outvoted(participants, joined, stopped, links, members, quorum):
                     spans[node].append((start, stop))
     return {node: Spans(node_spans) for node, node_spans in spans.items()}
+
+
+def without_enough_stake(away: Mapping[str, Spans], header: RunEvent) -> Spans:
+    """Return when the nodes that are not ``away`` hold no quorum."""
+    if not away:
+        return NEVER
+    participants = participants_of(header)
+    needed = float(header.get("quorum") or 2 / 3) * participants.stake(participants.nodes) * (1 + 1e-9)
+    spans = []
+    for start, end in pairwise(sorted({t for times in away.values() for span in times for t in span})):
+        present = (node for node in participants.nodes if (start + end) / 2 not in away.get(node, NEVER))
+        if running_stake(participants, present) <= needed:
+            spans.append((start, end))
+    return Spans(spans)
 
 
 def severed(state: Mapping[str, Any]) -> Reach:

@@ -26,6 +26,8 @@ class ExitedEvent(FromHost):
     pid: int | None
     code: int | None
     expected: bool
+    may_be_planned: NotRequired[bool]
+    """A step awaited the node's halt. The exit is planned if a ``halted`` event is dated before it."""
     logged: NotRequired[int]
     text: NotRequired[str]
 
@@ -41,8 +43,18 @@ class CrashedEvent(FromHost):
     certain: bool
     expected: NotRequired[bool]
     """A request made the node leave, and its exit code is 0."""
+    may_be_planned: NotRequired[bool]
     in_deployment: NotRequired[bool]
     text: NotRequired[str]
+
+
+class HaltedEvent(Stamped):
+    """A node halted or exited by plan. Until it starts as ``version``, its exits are no crashes."""
+
+    event: NotRequired[Literal["halted"]]
+    node: str
+    step: str
+    version: str
 
 
 class AmbiguousEvent(FromHost):

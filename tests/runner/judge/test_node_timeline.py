@@ -124,7 +124,8 @@ def test_the_remedy_for_a_start_beyond_the_grace_names_the_setting():
 def test_the_documented_duties_are_those_of_the_code():
     page = (Path(__file__).parents[3] / "docs/contributing/judging.md").read_text()
     columns = [
-        {Duty.RESPOND, Duty.CONNECT, Duty.KEEP_UP, Duty.PROPOSE},
+        {Duty.RESPOND, Duty.CONNECT},
+        {Duty.KEEP_UP, Duty.PROPOSE},
         {Duty.SERVE},
         {Duty.VOTE},
         {Duty.SAFE},

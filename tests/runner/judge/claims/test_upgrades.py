@@ -261,3 +261,37 @@ def test_downtime_during_a_planned_restart_is_not_a_violation(change):
     assert verdict_after_restart(change, [], asked={"up": {"of": "n1"}}, ended=10.21) == "held", (
         "it was never seen away"
     )
+
+
+def halted_chain(halting):
+    """The chain stands still from 10 s to 18 s. The nodes halt at 10 s, and n1 alone starts again at once."""
+
+    def facts(t, node):
+        is_away = node in halting and 10 < t < (11 if node == "n1" else 18)
+        return "refused" if is_away else chain(t if t < 10 else max(10, t - 8))
+
+    journal = Journal(World(list(N), facts), until=30.0)
+    journal.step(
+        "up", "upgrade", 10.5, 10.5, targets=halting, claims=("version",), spans=[[10.5, None, halting]]
+    )
+    for t in (10.5, 30.0):
+        journal.model(t, {"versions": dict.fromkeys(halting, "v2")})
+    for node in halting:
+        journal.add("halted", 10.0, node=node, step="up", version="v2")
+        journal.add("log", 10.1, node=node, pattern="FAILURE", text="CONSENSUS FAILURE")
+        started(journal, 10.6, "v2", node)
+    return journal
+
+
+@pytest.mark.parametrize(("halting", "result"), [(["n1", "n2", "n3"], "held"), (["n1", "n2"], "violated")])
+def test_no_node_owes_progress_while_planned_halts_leave_no_quorum(halting, result):
+    verdict = judge(scenario(expect("always", {"progress": "height"})), halted_chain(halting).events())
+    assert verdict.expectations[0].verdict == result
+    assert (verdict.faults[0].permanent, verdict.faults[0].healed) == (True, None)
+
+
+def test_forbidden_lines_of_a_planned_halt_count_only_from_the_new_version():
+    quiet, journal = scenario(expect("always", {"not": {"log": "FAILURE"}})), halted_chain(list(N))
+    assert judge(quiet, journal.events()).expectations[0].verdict == "held"
+    journal.add("log", 10.8, node="n1", pattern="FAILURE", text="CONSENSUS FAILURE")
+    assert judge(quiet, journal.events()).expectations[0].verdict == "violated"
