@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Unpack
 
 from runner.api import arguments, html_reports, loading, manifest, output
-from runner.api.arguments import File
+from runner.api.arguments import Assignments, File
 from runner.api.campaign_session import CampaignOptions, CampaignResult, Session
 from runner.api.errors import InputError, RunError
 from runner.api.export_targets import event_callback
@@ -17,7 +18,7 @@ from runner.campaigns import model, resume
 from runner.campaigns.chart_pins import ChartPins
 from runner.campaigns.gate import state
 from runner.campaigns.gate.folder import GateFolder, GateFolderError, to_json
-from runner.campaigns.gate.preparation import choose_baseline, load_resumed, resumed_network
+from runner.campaigns.gate.preparation import choose_baseline, load_resumed, resumed_network, resumed_params
 from runner.campaigns.scheduler import CampaignScheduler, TrialProcesses
 from runner.networks.base import NetworkError
 from runner.records import exit_codes
@@ -63,6 +64,7 @@ def gate(
     file: File,
     *,
     baseline: File | None = None,
+    params: Assignments = None,
     run_all: bool = False,
     sign: File | None = None,
     keep_failed: bool = False,
@@ -81,6 +83,7 @@ def gate(
     if in_cluster and keep_failed:
         raise InputError("--keep-failed cannot be used with --in-cluster: replay the failed trial instead")
     manifest.validate_key(signing_key)
+    given = loading.parse_pairs("--param", arguments.assignments("params", params))
 
     # Load the gate with its baseline, and prepare its folder.
     with loading.campaign_errors():
@@ -89,7 +92,10 @@ def gate(
         network = resumed_network(stored.gate, session.network) if stored else session.network
         pins = ChartPins(resumed_gate)  # keeps the Helm charts the same for all trials
         source = Path(stored.gate.file) if stored else source
-        loaded_gate = loading.load_gate(source, network, allow_exec=session.allow_exec, survey=pins.survey)
+        loaded_gate = loading.load_gate(
+            source, network, allow_exec=session.allow_exec, survey=pins.survey,
+            params=resumed_params(stored.gate, given) if stored else given,
+        )  # fmt: skip
         assert loaded_gate.gate is not None
         if stored and stored.gate.sha256 != loaded_gate.gate.sha256:
             raise InputError(f"{stored.gate.file} has changed since the gate started; start a new gate")
@@ -168,7 +174,9 @@ def _complete(folder: Path, data: Mapping[str, Any], key: Path | None) -> GateRe
         rule["rule"] == "inconclusive" and rule["status"] != "passed" for rule in data["rules"]
     )
     if data["invalid"] or (inconclusive_rule_unmet and not is_complete):
-        output.warn(f"this gate can no longer launch; start again: seatrial gate {data['file']}")
+        flags = [f"--param={name}={value}" for name, value in data.get("parameters", {}).items()]
+        command = shlex.join(["seatrial", "gate", data["file"], *flags])
+        output.warn(f"this gate can no longer launch; start again: {command}")
     elif not is_complete:
         output.warn(f"to resume: seatrial gate {folder}")
     return GateResult(folder, data, is_complete=is_complete)

@@ -113,7 +113,12 @@ def load_network(file: Path, params: Sequence[str] = (), *, survey: Discovery | 
 
 
 def load_gate(
-    file: Path, network: Path | None, *, allow_exec: bool, survey: Discovery | None = None
+    file: Path,
+    network: Path | None,
+    *,
+    allow_exec: bool,
+    survey: Discovery | None = None,
+    params: Mapping[str, str] | None = None,
 ) -> LoadedGate:
     """Load and validate a gate file. Raises InputError or RunError."""
     from runner.campaigns.gate.gate_file import read_gate
@@ -121,7 +126,9 @@ def load_gate(
     from runner.networks import drivers
 
     with campaign_errors():
-        loaded_gate = read_gate(file, network=network, survey=survey or drivers.survey, allow_exec=allow_exec)
+        loaded_gate = read_gate(
+            file, network=network, survey=survey or drivers.survey, allow_exec=allow_exec, params=params
+        )
     print_notes(loaded_gate.notes)
     problems = [*loaded_gate.problems, *loaded_gate.missing]
     if not allow_exec:

@@ -105,6 +105,8 @@ class Gate:
     folder: str = "."
     image: str = ""
     """The image of the pods that run the trials; empty if they run on this machine."""
+    params: Mapping[str, str] = field(default_factory=dict)
+    """The values of ``--param``."""
 
     def trials(self) -> int:
         """Return the total number of planned trials."""
@@ -195,3 +197,4 @@ class Baseline:
     problem: str = ""
     regressed: bool | None = None
     """The outcome of the comparison, for an old gate that did not store the baseline's figures."""
+    params: Mapping[str, str] = field(default_factory=dict)

@@ -29,7 +29,8 @@ from runner.scenario.validation import RESOLVED
 
 _LABELS = frozenset({"seatrial", "name", "about", "parameters", "sweep", RESOLVED})
 _RELEASE = re.compile(
-    r"(parameters|network\.(setup|needs|deploy|nodes(\.\d+)?\.(run|env|files|bugs|bugs_path|versions?)))(\.|$)"
+    r"(parameters|network\.(setup|needs|deploy|nodes(\.\d+)?\.(run|env|files|bugs|bugs_path|versions?))"
+    r"|timeline\.\d+\.upgrade\.to)(\.|$)"
 )
 """Settings that say how the release is built and started. A parameter counts where it is substituted."""
 _INTERPRETER = re.compile(

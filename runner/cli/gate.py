@@ -12,6 +12,7 @@ from typing import Annotated
 import typer
 
 from runner.api import output
+from runner.api.arguments import Pairs
 from runner.api.errors import CampaignInterrupt
 from runner.api.export_targets import validate_targets
 from runner.cli.shared import console, inputs
@@ -23,6 +24,7 @@ from runner.cli.shared.options import (
     KeepFailed,
     NetworkFile,
     NoColor,
+    Params,
     PodTemplate,
     PodTimeout,
     Quiet,
@@ -34,6 +36,7 @@ EPILOG = (
     "\b\nExamples:\n"
     "  seatrial gate gates/launch.yaml\n"
     "  seatrial gate gates/launch.yaml --baseline last --junit report.xml\n"
+    "  seatrial gate gates/upgrade.yaml --param old=1.4.0 --param new=1.5.0\n"
     "  seatrial gate runs/20261221-101500-launch     resume after an interruption\n\n"
     "\b\nExit codes: 0 launch, 1 do not launch, 2 bad input (nothing was started), 3 cannot tell,\n"
     "4 interrupted, 5 a fault could not be healed."
@@ -107,6 +110,7 @@ def gate(
     json: JsonFlag = False,
     quiet: Quiet = False,
     no_color: NoColor = False,
+    param: Params = [],  # noqa: B006
 ) -> None:
     """Run the trials of a gate until its decision is certain: launch, do not launch, or cannot tell.
 
@@ -123,7 +127,7 @@ def gate(
             result = gates.gate(
                 file, baseline=baseline, run_all=whole, sign=sign, keep_failed=keep_failed, out=out,
                 in_cluster=cluster, network=network, jobs=jobs, export=export, allow_exec=allow_exec,
-                progress=not quiet,
+                progress=not quiet, params=Pairs(param),
             )  # fmt: skip
         except CampaignInterrupt as interrupt:
             result = interrupt.result

@@ -89,6 +89,7 @@ def read(path: Path) -> Baseline:
             recoveries={name: tally.recoveries for name, tally in tallies.items()},
             identities={name: tally.identity for name, tally in tallies.items()},
             problem=f"the baseline is unusable: {invalid}" if invalid else "",
+            params=gate_state.gate.params,
         )
     # Without trials, use the results that gate.json records.
     stored = folder.read(path)
@@ -102,7 +103,9 @@ def read(path: Path) -> Baseline:
         )
         for series_name in names
     }
-    return Baseline(_name(path, stored.answer), recoveries, stored.identities, problem)
+    return Baseline(
+        _name(path, stored.answer), recoveries, stored.identities, problem, params=stored.gate.params
+    )
 
 
 def _name(path: Path, decision: str) -> str:

@@ -68,7 +68,8 @@ def decide(
     checked_rules.append(rules.held(gate, tallies, results))
     if gate.rules.slower is not None:
         checked_rules.append(rules.slower(gate.rules.slower, tallies, baseline))
-    checked_rules.append(rules.inputs(tallies, results))
+    checked_rules.append(inputs := rules.inputs(tallies, results))
+    inputs.notes += rules.release_notes(gate, tallies, baseline)
     checked_rules.append(rules.records(gate, results, problems))
     answer, reasons = _conclude(gate, tallies, checked_rules)
     unique_reasons = tuple(dict.fromkeys(reasons))

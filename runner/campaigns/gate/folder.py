@@ -93,6 +93,7 @@ def definition(gate: Gate) -> dict[str, Any]:
         "file": gate.file,
         "network": gate.network,
         "baseline": gate.baseline,
+        **({"parameters": dict(gate.params)} if gate.params else {}),
         "sha256": gate.sha256,
         "pass": _rules_to_json(gate.rules),
         "undisturbed": gate.undisturbed,
@@ -124,6 +125,7 @@ def gate_of(data: Mapping[str, Any]) -> Gate:
         network=str(data["network"]),
         file=str(data["file"]),
         sha256=str(data["sha256"]),
+        params=dict(data.get("parameters", {})),
     )
 
 

@@ -143,7 +143,8 @@ class SeriesFields(Values):
     times: Annotated[int, Field(ge=1, le=MAX_GATE_TRIALS)] = 1
     """Number of conclusive trials to run."""
     set: dict[str, Any] = Field(default_factory=dict)
-    """Values for the scenario's parameters, or for paths in its file."""
+    """Values for the scenario's parameters, or for paths in its file. ``--param`` overrides a parameter, also
+    a swept one."""
     sweep: bool = False
     """Whether to run ``times`` trials for each combination of the values in the scenario's ``sweep``."""
     network: str | None = None
@@ -208,7 +209,7 @@ class GateFields(Values):
     """An earlier gate's folder or ``gate.json``, for the ``slower`` rule. ``last`` is the latest gate of the
     same name in ``--out`` that launched. ``--baseline`` overrides this key. The baseline may differ only in
     the release: node programs or images, the nodes' ``run``, ``env``, ``files``, ``bugs`` and ``versions``,
-    ``setup``, and the files that these name."""
+    ``setup``, the files that these name, and the version that an ``upgrade`` installs."""
     rules: Annotated[RuleFields, Field(alias="pass")] = RuleFields()
     """Rules that the release must pass. Default: every trial must hold."""
     undisturbed: Annotated[int, Field(ge=0, le=MAX_GATE_TRIALS)] = 0
@@ -238,11 +239,16 @@ class LoadedGate:
 
 
 def read_gate(
-    path: Path, *, network: Path | None = None, survey: Discovery | None = None, allow_exec: bool = False
+    path: Path,
+    *,
+    network: Path | None = None,
+    survey: Discovery | None = None,
+    allow_exec: bool = False,
+    params: Mapping[str, str] | None = None,
 ) -> LoadedGate:
     """Read a gate file and its scenarios; ``network`` overrides every scenario's network.
 
-    Exceptions from ``survey`` propagate.
+    Each of ``params`` applies to the scenarios that declare it. Exceptions from ``survey`` propagate.
     """
     problems: list[Problem] = []
     raw = read_file(path, str(path), problems)
@@ -263,15 +269,19 @@ def read_gate(
         return LoadedGate(None, sort_problems(report.found, str(path)))
 
     network_path = str(network.absolute()) if network else ""
-    reader = _Reader(path.parent, fields, document, report, survey, network_path, allow_exec=allow_exec)
+    params = dict(params or {})
+    reader = _Reader(path.parent, fields, document, report, survey, network_path, params, allow_exec)
     series = reader.series()
+    for name in () if report.found else (name for name in params if name not in reader.declared):
+        hint = nearest_or_all(name, reader.declared) if reader.declared else ": declare it in 'parameters'"
+        report.found.append(Problem(f"--param {name}", 0, 0, f"no scenario has this parameter{hint}"))
     notes = tuple(dict.fromkeys(report.notes))
     _check_never(fields.rules.never, reader.scenarios, report)
     _check_covers(fields.rules.covers, report)
     if report.found:
         return LoadedGate(None, sort_problems(report.found, str(path)), notes=notes)
 
-    gate = _build_gate(path, raw, fields, series, network_path)
+    gate = replace(_build_gate(path, raw, fields, series, network_path), params=params)
     gate_warnings = list(warnings(gate, reader.scenarios, has_network=bool(fields.network)))
     return LoadedGate(
         gate,
@@ -324,29 +334,21 @@ def _reset(fields: ResetFields) -> Reset:
     return Reset(tuple(map(os.path.expanduser, fields.run)), fields.within.seconds())
 
 
+@dataclass
 class _Reader:
     """Reads the scenarios of a gate; each combination of scenario, network and values is checked."""
 
-    def __init__(
-        self,
-        folder: Path,
-        fields: GateFields,
-        document: yaml_parser.Document,
-        report: Report,
-        survey: Discovery | None,
-        network: str,
-        *,
-        allow_exec: bool,
-    ) -> None:
-        """Prepare to read the scenarios of the gate file in ``folder``; problems go to ``report``.
-
-        ``document`` is the parsed file, and ``fields`` its validated content. ``survey`` discovers the nodes
-        of existing networks. ``network``, unless empty, is a file that overrides every scenario's network.
-        """
-        self._network, self._allow_exec = network, allow_exec
-        self._folder, self._fields, self._document = folder, fields, document
-        self._report, self._survey = report, survey
-        self.scenarios: dict[str, Scenario] = {}
+    _folder: Path
+    _fields: GateFields
+    _document: yaml_parser.Document
+    _report: Report
+    _survey: Discovery | None
+    _network: str
+    _params: Mapping[str, str]
+    _allow_exec: bool
+    scenarios: dict[str, Scenario] = field(default_factory=dict)
+    declared: list[str] = field(default_factory=list)
+    """The parameters of all scenarios."""
 
     def series(self) -> list[Series]:
         """Return all series, with sweeps expanded in the order of their values."""
@@ -363,7 +365,8 @@ class _Reader:
                     (*loc, "sweep"),
                     f"{item.file} has no 'sweep' section; add one, such as sweep: {{lasting: [10s, 30s]}}",
                 )
-            combinations = math.prod(map(len, scenario.sweep.values())) if item.sweep else 1
+            sweep = {name: values for name, values in scenario.sweep.items() if name not in self._params}
+            combinations = math.prod(map(len, sweep.values())) if item.sweep else 1
             # Each combination runs ``times`` trials, and ``undisturbed`` control trials without faults.
             total += combinations * (item.times + self._fields.undisturbed)
             if total > MAX_GATE_TRIALS:
@@ -372,7 +375,7 @@ class _Reader:
                     f"the gate has more than {MAX_GATE_TRIALS} trials: lower 'times' or the sweep",
                 )
                 break
-            entry_series = expand_sweep(plain_series, scenario.sweep) if item.sweep else [plain_series]
+            entry_series = expand_sweep(plain_series, sweep) if item.sweep else [plain_series]
             expanded += self._register_series(entry_series, scenario, loc)
         return expanded
 
@@ -401,8 +404,10 @@ class _Reader:
         }
         declared_parameters = raw_scenario.get("parameters")
         declared_parameters = declared_parameters if isinstance(declared_parameters, dict) else {}
+        given = {name: value for name, value in self._params.items() if name in declared_parameters}
+        self.declared += [name for name in declared_parameters if name not in self.declared]
         # An override of a declared parameter acts like ``--param``, and any other like ``--set``.
-        params = {name: value for name, value in overrides.items() if name in declared_parameters}
+        params = {name: value for name, value in (overrides | given).items() if name in declared_parameters}
         sets = {name: value for name, value in overrides.items() if name not in declared_parameters}
         loaded = load(
             Path(file),
@@ -416,7 +421,7 @@ class _Reader:
         self._report.notes += loaded.notes
         if loaded.problems and overrides:
             # If the scenario loads without the entry's overrides, then they are the cause.
-            without_overrides = load(Path(file), network=network_path or None, file=file)
+            without_overrides = load(Path(file), params=given, network=network_path or None, file=file)
             if without_overrides.scenario:
                 self._report.add((*loc, "set"), f"{item.file}: {loaded.problems[0].message}")
                 return None

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import replace
 from pathlib import Path
 
@@ -30,6 +30,16 @@ def resumed_network(stored: Gate, given: Path | None) -> Path | None:
     if given and given.resolve() != Path(stored.network).resolve():
         raise SetupError(f"--network {given}: a gate resumes on the network it began with; start a new gate")
     return Path(stored.network) if stored.network else None
+
+
+def resumed_params(stored: Gate, given: Mapping[str, str]) -> Mapping[str, str]:
+    """Return the parameters that a resumed gate began with, which cannot change."""
+    for name, value in given.items():
+        if stored.params.get(name) != value:
+            raise SetupError(
+                f"--param {name}: a gate resumes with the values it began with; start a new gate"
+            )
+    return stored.params
 
 
 def choose_baseline(

@@ -238,6 +238,21 @@ def slower(limit: float, tallies: Sequence[Tally], baseline: Baseline | None) ->
     return rule
 
 
+def release_notes(gate: Gate, tallies: Sequence[Tally], baseline: Baseline | None) -> list[str]:
+    """Describe the gate's parameters, and what differs from the baseline unless ``slower`` does."""
+    before = baseline.params if baseline else {}
+    values = [
+        f"{name}={value}" + (f" (baseline: {before[name]})" if before.get(name, value) != value else "")
+        for name, value in gate.params.items()
+    ]
+    notes = [f"parameters: {', '.join(values)}"] if values else []
+    if values and baseline and gate.rules.slower is None:
+        notes.append(
+            f"changed since the baseline: {short_list(_changed_inputs(tallies, baseline)) or 'nothing'}"
+        )
+    return notes
+
+
 def _changed_inputs(tallies: Sequence[Tally], baseline: Baseline) -> list[str]:
     """List how the inputs (``identity``) of these series differ from the baseline's, without duplicates."""
     changes: list[str] = []

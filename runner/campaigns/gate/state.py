@@ -97,6 +97,7 @@ def _baseline_json(baseline: Baseline) -> dict[str, Any]:
     return {
         "name": baseline.name,
         "problem": baseline.problem,
+        **({"parameters": dict(baseline.params)} if baseline.params else {}),
         "recoveries": {
             series: {
                 name: [None if math.isinf(t) else t for t in times] for name, times in recoveries.items()
@@ -119,4 +120,5 @@ def _baseline_of(data: Mapping[str, Any] | None) -> Baseline | None:
         for series, by_expectation in data["recoveries"].items()
     }
     identities = {series: Identity.from_json(inputs) for series, inputs in data["inputs"].items()}
-    return Baseline(str(data["name"]), recoveries, identities, str(data["problem"]))
+    params = dict(data.get("parameters", {}))
+    return Baseline(str(data["name"]), recoveries, identities, str(data["problem"]), params=params)

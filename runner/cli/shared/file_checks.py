@@ -37,7 +37,7 @@ def check_files(
     problems += planning_problems
     sizes = {str(file): _describe_size(scenario) for file, scenario in scenarios.items()}
     for file in gates:
-        file_problems, file_warnings, size = _check_gate(file, network)
+        file_problems, file_warnings, size = _check_gate(file, network, param)
         problems += file_problems
         warnings += [{"file": str(file), "text": text} for text in file_warnings]
         if not file_problems:
@@ -91,13 +91,15 @@ def _print_results(
             console.out(f"{name}: ok ({size})")
 
 
-def _check_gate(file: Path, network: Path | None) -> tuple[list[Problem], Sequence[str], str]:
+def _check_gate(
+    file: Path, network: Path | None, param: Sequence[str]
+) -> tuple[list[Problem], Sequence[str], str]:
     """Return a gate file's problems (including its scenarios'), warnings and size description."""
     from runner.campaigns.gate.baselines import check_configured_baseline
     from runner.campaigns.gate.gate_file import read_gate
     from runner.reports.formatting import count
 
-    loaded = read_gate(file, network=network)
+    loaded = read_gate(file, network=network, params=inputs.parse_pairs("--param", param))
     inputs.print_notes(loaded.notes)
     if loaded.gate is None:
         return list(loaded.problems), (), ""

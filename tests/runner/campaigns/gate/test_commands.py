@@ -8,7 +8,10 @@ import subprocess
 import pytest
 
 from runner.campaigns import resume, scheduler
+from runner.campaigns.gate.gate_file import read_gate
+from runner.campaigns.trial_identity import differences, of_scenario
 from runner.cli.main import main
+from runner.scenario import load
 from tests.runner.campaigns.builders import put
 from tests.runner.campaigns.scripted_project import Project, ScriptedTrials
 
@@ -228,3 +231,60 @@ def test_check_does_not_call_a_gate_ok_if_one_of_its_scenarios_cannot_be_planned
     put(user.project.path / "s.yaml", "kill: n3", "kill: {pick: 2}")  # loses the quorum
     assert user("check", "g.yaml") == 2
     assert "g.yaml: ok" not in user.output
+
+
+UPGRADE = """seatrial: 1
+name: upgrade
+parameters: {new: v2, lasting: 1s}
+sweep: {new: [v2, v3], lasting: [1s, 2s]}
+network:
+  driver: local
+  nodes: {count: 3, run: [./node], version: v1, versions: {v2: {env: {V: "2"}}, v3: {env: {V: "3"}}}}
+timeline: [{at: $lasting, upgrade: {of: n1, to: $new}}]
+expect: [{always: no_crash}]
+"""
+
+
+@pytest.fixture
+def upgrade_gate(user):
+    (user.project.path / "u.yaml").write_text(UPGRADE)
+    entries = "{file: s.yaml}, {file: u.yaml, set: {new: v2}}, {file: u.yaml, sweep: true, name: swept}"
+    (gate := user.project.path / "g.yaml").write_text(f"seatrial: 1\ngate: g\nscenarios: [{entries}]\n")
+    return gate
+
+
+def test_a_parameter_reaches_every_scenario_that_declares_it(upgrade_gate):
+    series = read_gate(upgrade_gate, params={"new": "v3"}).gate.series
+    assert [dict(one.params) for one in series] == [
+        {},
+        {"new": "v3"},
+        {"new": "v3", "lasting": "1s"},
+        {"new": "v3", "lasting": "2s"},
+    ]
+
+
+@pytest.mark.parametrize("param", ["nwe=v3", "new=v9", "new"])
+def test_a_bad_parameter_is_refused_before_any_trial(user, upgrade_gate, param):
+    assert user("gate", "g.yaml", "--param", param) == user("check", "g.yaml", "--param", param) == 2
+    assert not user.project.started
+
+
+def test_parameters_are_recorded_compared_with_the_baseline_and_kept_on_resume(user, upgrade_gate):
+    assert user("gate", "g.yaml", "--param", "new=v2") == 0
+    arguments = "gate", "g.yaml", "--param", "new=v3", "--baseline", "last"
+    assert user(*arguments, trials=["held", "interrupted"]) == 4
+    assert user("gate", user.folder, "--param", "new=v2") == 2
+    assert user("gate", user.folder) == 0
+    decision = json.loads((user.folder / "gate.json").read_text())
+    assert (decision["parameters"], len(decision["series"])) == ({"new": "v3"}, 4)
+    assert "new=v3 (baseline: v2)" in (user.folder / "summary.md").read_text()
+
+
+def test_the_target_of_an_upgrade_is_part_of_the_release(upgrade_gate):
+    v2, v3, later = (
+        of_scenario(load(upgrade_gate.with_name("u.yaml"), params=params).scenario)
+        for params in ({}, {"new": "v3"}, {"lasting": "2s"})
+    )
+    assert differences(v2, v3)
+    assert not differences(v2, v3, ignore_release=True)
+    assert differences(v2, later, ignore_release=True)
