@@ -4,13 +4,15 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from runner.predicates.workload import MIN_REQUESTS, recent_s
 from runner.workload.history import Baseline, Tally, WorkloadHistory, tally
 
 BASELINE_LATE_S = 0.05
 """The baseline leaves out the intervals in which the load generator was later than this."""
+MIN_NODE_REQUESTS = 3
+"""The fewest requests that describe a single node."""
 _WEIGHT_SCALE = 10**18
 """Keeps weighted counts integers, with a negligible rounding error."""
 
@@ -40,6 +42,36 @@ def measure_baseline(load: WorkloadHistory, recipients: list[str], start: float,
     all_requests = total(by_node.values())
     late_s = load.late_s(recipients, start, end)
     return Baseline(all_requests, busy=all_requests.due > on_time.due, late_s=late_s, by_node=by_node)
+
+
+def node_baselines(baseline: Baseline, recent_by_node: Mapping[str, Tally]) -> list[dict[str, Baseline]]:
+    """Return the ways to give each node a baseline: its own, or else that of the node whose role it has now.
+
+    A leader may be faster than its followers, or the only node that accepts writes. So the second way pairs
+    the best node now with the best node before. A node that was not measured gets the median node's baseline.
+    """
+    measured = {node: own for node, own in baseline.by_node.items() if own.codes.total() >= MIN_NODE_REQUESTS}
+    if not baseline.by_node:  # before the faults
+        return [dict.fromkeys(recent_by_node, baseline)]
+    if not any(own.acknowledged for own in measured.values()):
+        measured = dict.fromkeys(recent_by_node, baseline.requests)
+
+    def rank(requests: Tally) -> tuple[bool, float]:
+        return requests.success_rate < 0.5, requests.median_ms or 0.0
+
+    median = sorted(measured.values(), key=rank)[len(measured) // 2]
+    own = {node: measured.get(node, median) for node in recent_by_node}
+    best_now = sorted(own, key=lambda node: rank(recent_by_node[node]))
+    by_role = dict(zip(best_now, sorted(own.values(), key=rank), strict=True))
+    return [
+        {
+            node: replace(
+                baseline, requests=usual if usual.acknowledged else baseline.requests, by_node={node: usual}
+            )
+            for node, usual in pairing.items()
+        }
+        for pairing in (own, by_role)
+    ]
 
 
 @dataclass(frozen=True)

@@ -20,8 +20,16 @@ from faults.fields import (
     parse_duration,
     problem,
 )
-from runner.predicates.evidence import Coverage, Evidence, Gap, Observed
-from runner.predicates.request_baseline import ExpectedService, expected_service, measure_baseline, total
+from runner.predicates.evidence import Coverage, Evidence, Gap, NodeEvidence, Observed
+from runner.predicates.latency_tail import Tail, fewest_requests
+from runner.predicates.request_baseline import (
+    MIN_NODE_REQUESTS,
+    ExpectedService,
+    expected_service,
+    measure_baseline,
+    node_baselines,
+    total,
+)
 from runner.predicates.service_start import failed_after_serving, failing_period, service_start
 from runner.predicates.share import PercentField, names
 from runner.predicates.targets import refuse_pick
@@ -45,8 +53,6 @@ NOISE_MS = 10.0
 """An increase in latency that is always allowed."""
 _ROUNDING_TOLERANCE = 1e-9
 """Keeps floating-point error from failing a success rate that is met exactly."""
-MIN_SLOW_REQUESTS = 3
-"""The fewest responses from which a single node is reported as slow."""
 SILENT_S = 3.0
 """The longest time without a report from a running workload."""
 CHECK_FAILOVER = "only other nodes accepted requests; to check that a replica takes over, expect 'available'"
@@ -87,11 +93,24 @@ LatencyField = Annotated[
 ]
 
 
+def _percentile(value: Any) -> float:
+    if (match := re.fullmatch(rf"p?({NUMBER})%?", str(value))) and 50 <= float(match[1]) <= 99.9:
+        return float(match[1])
+    raise problem(
+        "percentile", "invalid 'percentile' {v}: expected 50 to 99.9, such as 99", v=format_value(value)
+    )
+
+
+PercentileField = Annotated[
+    float, FieldParser(_percentile, {"type": ["number", "string"], "examples": [99, "p95"]})
+]
+
+
 class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
     """Checks availability: the targets serve requests about as well as they did before the first fault.
 
-    It evaluates the last second, or the last ten requests plus one per target if those take longer. The
-    targets' requests are pooled, so select a single node to check it by itself.
+    It evaluates the last second, or the last ten requests plus one per target if those take longer. By
+    default the targets' requests are pooled, which can hide a slow node; prefer ``each``.
 
     The result is unknown if a crashed client, a late load generator or a host stall can explain a
     failure. If the host was busy before the faults, a relative ``latency`` may be undecidable; use a
@@ -102,8 +121,15 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
     share: Annotated[PercentField, Field(gt=0, le=1)] = 0.9
     """Minimum success rate, relative to the pre-fault rate. In ``before: faults`` it is absolute."""
     latency: LatencyField = 3.0
-    """Maximum median latency. A percentage is relative to the pre-fault median and always allows 10 ms more.
-    """
+    """Maximum latency at the ``percentile``. A percentage is relative to the same percentile before the
+    faults, and always allows 10 ms more."""
+    percentile: PercentileField = 50
+    """The percentile that ``latency`` limits. Above 50, a request without a response counts as slow. p95 is
+    taken from the last 100 requests and needs 20; p99 is taken from 500 and needs 100. A relative ``latency``
+    needs as many before the first fault."""
+    each: bool = False
+    """Whether each target must pass by itself, on its own requests. Nodes may swap roles: the best node now
+    may be compared with the best node before."""
 
     @model_validator(mode="after")
     def _no_pick(self) -> Self:
@@ -118,26 +144,42 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
         recipients = [node for node in running if node in load.streams]
         if not recipients:
             return _gap(f"no requests are sent to {names(running)}", "add the nodes to the workload's 'to'")
+        baseline = self._baseline(load, recipients, view)
+        if not self.each or isinstance(baseline, Gap):
+            return self._examine_pool(load, recipients, baseline, view)
+        recent = {node: tally(_recent_spans(load, [node], view).values()) for node in recipients}
+        attempts = []
+        for baselines in node_baselines(baseline, recent):
+            attempts.append(
+                {node: self._examine_pool(load, [node], baselines[node], view) for node in recipients}
+            )
+            if not any(own.counterexample for own in attempts[-1].values()):
+                return _of_each(attempts[-1])
+        return _of_each(
+            min(attempts, key=lambda by_node: sum(bool(e.counterexample) for e in by_node.values()))
+        )
+
+    def _examine_pool(
+        self, load: WorkloadHistory, recipients: list[str], baseline: Baseline | Gap, view: View
+    ) -> Evidence:
         now = evaluation_time(load, recipients, view)
         if view.now.t - now > load.timeout + SILENT_S:
             return _gap(f"no responses were recorded since {view.at(now)}", CHECK_AGENT)
-        # Count only requests since the workload started, the window opened and the fault took effect.
-        since = load.started_at
-        if view.phase != "before":
-            since = max(load.started_at, view.since, view.onset or 0.0)
         averaged_s = recent_s(load, len(recipients))
-        start = max(since, now - averaged_s)
-        # A span is a node's requests with the period to evaluate, which begins after its last downtime.
-        spans = {node: (load.streams[node], max(start, _resumed_at(view, node)), now) for node in recipients}
+        start = max(_counted_since(load, view), now - averaged_s)
+        spans = _recent_spans(load, recipients, view)
         recent_by_node = {node: tally([span]) for node, span in spans.items()}
         recent = total(recent_by_node.values())
         if recent.due < MIN_REQUESTS:
             text = f"only {recent.due} requests were due yet, {MIN_REQUESTS} are needed"
             return Evidence(pending=Gap(text, sending_remedy(load)))
 
-        baseline = self._baseline(load, recipients, view)
         if isinstance(baseline, Gap):
             return Evidence(gaps=(baseline,))
+        needed, measured = fewest_requests(self.percentile), baseline.requests.acknowledged
+        if self.percentile > 50 and isinstance(self.latency, float) and 0 < measured < needed:
+            text = f"only {measured} requests were acknowledged before the first fault, {needed} are needed"
+            return _gap(text, "start the first fault later, increase 'rate', or set 'latency' to a duration")
         expected = expected_service(baseline, recent_by_node)
         if expected is None:
             text = "only some nodes accept requests, and a request was not yet due at every node"
@@ -154,7 +196,7 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
             text = f"but the load generator's host was short of CPU (CPU pressure {in_percent(pressure)})"
             return _gap(f"{evidence.counterexample}; {text}", MORE_CPU)
 
-        limit_ms = self._limit_ms(expected.latencies.median_ms, view)
+        limit_ms = self._limit_ms(self._usual_ms(expected), view)
         if evidence.summary and view.phase != "before":
             evidence = replace(evidence, caveats=_averaging_caveats(averaged_s, recent_by_node, limit_ms))
 
@@ -183,13 +225,38 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
                 text = "requests failed until shortly before the deadline, and too few were due since then"
                 return Evidence(pending=Gap(text, MORE_REQUESTS))
 
-        if evidence.counterexample:
+        if evidence.summary and self.percentile > 50 and recent.acknowledged and limit_ms < inf:
+            evidence = self._with_tail(evidence, load, recipients, limit_ms, view)
+        elif evidence.counterexample and not self.each:
             note = _failing_nodes_note(recent_by_node)
             evidence = replace(evidence, counterexample=evidence.counterexample + note)
             if view.phase == "after" and len(view.memory.loads) == 1:
                 evidence = _by_node(evidence, load.name, recent_by_node, limit_ms)
         requests = Coverage("requests per sample", recent.due - recent.missed)
         return replace(evidence, coverage=(requests,))
+
+    def _with_tail(
+        self, passed: Evidence, load: WorkloadHistory, recipients: list[str], limit_ms: float, view: View
+    ) -> Evidence:
+        """Add the check of the percentile, which needs more requests than the median that has ``passed``."""
+        is_recovery = view.phase == "after"
+        spans = _recent_spans(load, recipients, view, last_s=inf)
+        tail = Tail.of(self.percentile, spans, limit_ms if is_recovery else None)
+        slow = f"{tail.slower_than(limit_ms)} of the last {tail.size} requests took over {_ms(limit_ms)}"
+        meets = tail.meets(limit_ms)
+        if meets:
+            resumed = max(start for _, start, _ in tail.spans) if is_recovery else None
+            return replace(passed, summary=f"{passed.summary}; {slow}", measured_from=resumed)
+        if meets is None:
+            return Evidence(pending=Gap(f"{slow}, too few for p{self.percentile:g}", MORE_REQUESTS))
+        late_s = max(stream.late_s(start, end) for stream, start, end in tail.spans)
+        if tail.meets(limit_ms + 1000 * late_s) is not False:
+            return _gap(f"{slow}; but the load generator was up to {late_s:.2f} s late", MORE_CPU)
+        excess = 100 * tail.slower_than(limit_ms) / tail.size - (100 - self.percentile)
+        return Evidence(counterexample=f"{slow}; p{self.percentile:g} wanted", distance=excess, unit="%")
+
+    def _usual_ms(self, expected: ExpectedService) -> float | None:
+        return expected.latencies.quantile_ms(self.percentile / 100)
 
     def _passes_since(
         self,
@@ -239,7 +306,7 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
         self, load: WorkloadHistory, recent: Tally, expected: ExpectedService, late_s: float, view: View
     ) -> Evidence:
         """Judge the ``recent`` requests. A failure is a gap if the load generator can explain it."""
-        usual_rate, usual_ms = expected.outcomes.success_rate, expected.latencies.median_ms
+        usual_rate, usual_ms = expected.outcomes.success_rate, self._usual_ms(expected)
         required_acks = self.share * usual_rate * recent.due - _ROUNDING_TOLERANCE
         median_ms, limit_ms = recent.median_ms, self._limit_ms(usual_ms, view)
         is_slow = median_ms is not None and median_ms > limit_ms
@@ -285,7 +352,7 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
         """
         # On an idle host, the median would lack the CPU wait and the load generator's delay, but would not
         # beat the fastest responses.
-        unloaded_ms = (expected.latencies.median_ms or 0.0) - CPU_WAIT_MS - 1000 * late_s
+        unloaded_ms = (self._usual_ms(expected) or 0.0) - CPU_WAIT_MS - 1000 * late_s
         best_ms = max(expected.latencies.quantile_ms(FASTEST) or 0.0, unloaded_ms)
         # On an idle host, only the rejected requests would have failed.
         best_rate = 1 - expected.outcomes.rejected / expected.outcomes.due
@@ -296,7 +363,6 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
         )
 
     def _limit_ms(self, usual_ms: float | None, view: View) -> float:
-        """Return the allowed median latency: the duration, or a multiple of the pre-fault median."""
         if isinstance(self.latency, Duration):
             return 1000 * self.latency.seconds(view.units)
         return inf if usual_ms is None else max(self.latency * usual_ms, usual_ms + NOISE_MS)
@@ -310,6 +376,47 @@ def evaluation_time(load: WorkloadHistory, nodes: Iterable[str], view: View) -> 
     return now
 
 
+def _counted_since(load: WorkloadHistory, view: View) -> float:
+    """Return when the workload had started, the window had opened and the fault had taken effect."""
+    return load.started_at if view.phase == "before" else max(load.started_at, view.since, view.onset or 0.0)
+
+
+def _recent_spans(
+    load: WorkloadHistory, nodes: list[str], view: View, last_s: float | None = None
+) -> dict[str, tuple[Stream, float, float]]:
+    """Return each node's requests with the period to evaluate, which begins after its last downtime."""
+    now = evaluation_time(load, nodes, view)
+    start = max(_counted_since(load, view), now - (last_s or recent_s(load, len(nodes))))
+    return {node: (load.streams[node], max(start, _resumed_at(view, node)), now) for node in nodes}
+
+
+def _of_each(by_node: Mapping[str, Evidence]) -> Evidence:
+    """Combine the evidence of single nodes."""
+
+    def outcome(own: Evidence) -> NodeEvidence:
+        if own.counterexample:
+            return Observed.MISMATCH, own.counterexample
+        if own.pending:
+            return Observed.PENDING, own.pending.text
+        return (Observed.GAP, own.gaps[0].text) if own.gaps else (Observed.MATCH, own.summary)
+
+    parts = by_node.values()
+    worst = max(parts, key=lambda own: (bool(own.counterexample), own.distance or 0.0))
+    return Evidence(
+        summary="each node serves requests",
+        nodes={node: outcome(own) for node, own in by_node.items()},
+        remedy=next((gap.remedy for own in parts for gap in own.gaps), MORE_REQUESTS),
+        caveats=tuple(dict.fromkeys(caveat for own in parts for caveat in own.caveats)),
+        distance=worst.distance,
+        unit=worst.unit,
+        measured_from=max(
+            (own.measured_from for own in parts if own.measured_from is not None), default=None
+        ),
+        is_average=any(own.is_average for own in parts),
+        failing_period=min((own.failing_period for own in parts if own.failing_period), default=None),
+    )
+
+
 def _averaging_caveats(averaged_s: float, by_node: Mapping[str, Tally], limit_ms: float) -> tuple[str, ...]:
     """Describe what a pass may hide, because it averages ``averaged_s`` seconds and several nodes."""
     caveats = []
@@ -318,7 +425,7 @@ def _averaging_caveats(averaged_s: float, by_node: Mapping[str, Tally], limit_ms
     slow_nodes = [
         node
         for node, requests in by_node.items()
-        if requests.acknowledged >= MIN_SLOW_REQUESTS and (requests.quantile_ms(FASTEST) or 0.0) > limit_ms
+        if requests.acknowledged >= MIN_NODE_REQUESTS and (requests.quantile_ms(FASTEST) or 0.0) > limit_ms
     ]
     if slow_nodes:
         caveats.append(f"'latency' limits the median of all targets, and {names(slow_nodes)} exceeded it")

@@ -8,6 +8,8 @@ from math import inf
 
 from runner.workload.history import ACKNOWLEDGED, ERROR, REFUSED, UNKNOWN, Stream, latency_ms
 
+STEADY_REQUESTS = 3
+
 
 def service_start(spans: Iterable[tuple[Stream, float, float]], limit_ms: float) -> float:
     """Return the time since which the serving nodes have acknowledged every request within ``limit_ms``.
@@ -15,6 +17,16 @@ def service_start(spans: Iterable[tuple[Stream, float, float]], limit_ms: float)
     Each span is one node's requests, with the start and end of the period to examine.
     """
     return max(_node_service_start(stream, start, end, limit_ms) for stream, start, end in spans)
+
+
+def first_steady_service(stream: Stream, start: float, end: float, limit_ms: float) -> float:
+    """Return when a node first served several requests in a row; ``start`` if it never did."""
+    served = 0
+    for number in range(stream.from_(start), min(stream.from_(end), len(stream.outcomes))):
+        served = served + 1 if _is_served(stream.outcomes[number], limit_ms) else 0
+        if served == STEADY_REQUESTS:
+            return stream.due(number + 1 - served)
+    return start
 
 
 def failed_after_serving(spans: Iterable[tuple[Stream, float, float]], limit_ms: float) -> bool:

@@ -259,7 +259,7 @@ PREDICATES: Mapping[str, str] = {
     "prefix_intact": "{after: split, within: 15s, that: prefix_intact}",
     "probe": "{always: {probe: {name: api, tolerance: 200, provider: {type: http, url: 'http://127.0.0.1:80'}}}}",
     "progress": "{after: split, within: 15s, that: {progress: height}}",
-    "serves": "{during: split, that: {serves: {of: split.b, share: 90%, latency: 300%}}}",
+    "serves": "{during: split, that: {serves: {of: split.b, each: true, percentile: 95, latency: 1s}}}",
     "stalled": "{during: split, within: 3s, that: {stalled: finalized}}",
     "up": "{after: split, within: 5s, that: up}",
 }

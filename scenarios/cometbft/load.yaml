@@ -10,6 +10,6 @@ timeline:
 expect:
   - {before: faults, that: [connected, {progress: height}]}
   # A round whose proposer is down takes about 6 s with the default time-outs.
-  - {during: crash, within: 3s, that: {serves: {but: crash, share: 90%, latency: 8s}}}
-  - {after: faults, within: 15s, that: [connected, {serves: {latency: 5s}}, {progress: finalized}]}
+  - {during: crash, within: 3s, that: {serves: {but: crash, share: 90%, latency: 8s, each: true}}}
+  - {after: faults, within: 15s, that: [connected, {serves: {latency: 5s, each: true}}, {progress: finalized}]}
   - {always: [no_crash, nothing_lost, nothing_twice, {no_conflict: finalized}, {never_back: finalized}]}

@@ -14,5 +14,5 @@ timeline:
   - {at: end of killed + 4s, for: 6s, partition: halves, name: split}
 expect:
   - {before: faults, that: [connected, {agree: head}]}
-  - {after: faults, within: 10s, that: [connected, {agree: head}, {agree: state}, serves, {progress: finalized}]}
+  - {after: faults, within: 10s, that: [connected, {agree: head}, {agree: state}, {serves: {latency: 1s, each: true}}, {progress: finalized}]}
   - {always: [no_crash, nothing_lost, nothing_twice, {no_conflict: finalized}, {never_back: finalized}]}

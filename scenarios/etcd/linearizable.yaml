@@ -14,6 +14,6 @@ timeline:
   - {at: end of deposed + 4s, for: 5s, partition: halves, name: split}
 expect:
   - {before: faults, that: [connected, {is: leader, share: exactly 1}]}
-  - {after: faults, within: 15s, hold: 2s, that: {serves: {latency: 1s}}}
+  - {after: faults, within: 15s, hold: 2s, that: {serves: {latency: 1s, each: true}}}
   # https://etcd.io/docs/v3.6/learning/api_guarantees
   - {always: [no_crash, linearizable]}

@@ -8,7 +8,7 @@ timeline:
   - {at: end of split + 8s, for: 6s, kill: {pick: f}, name: crash}
 expect:
   - {before: faults, that: [connected, {is: leader, share: exactly 1}]}
-  - {during: split, within: 4s, that: {serves: {of: split.a, share: 90%, latency: 1s}}}
-  - {after: faults, within: 15s, that: [connected, {serves: {latency: 1s}}]}
+  - {during: split, within: 4s, that: {serves: {of: split.a, share: 90%, latency: 1s, each: true}}}
+  - {after: faults, within: 15s, that: [connected, {serves: {latency: 1s, each: true}}]}
   # https://etcd.io/docs/v3.6/learning/api_guarantees
   - {always: [no_crash, nothing_lost, no_stale_read, {no_conflict: head}, {never_back: height}]}

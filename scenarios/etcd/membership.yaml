@@ -11,6 +11,6 @@ timeline:
   - {at: 10s, for: 10s, kill: {pick: 1, but: removal}}
 expect:
   - {before: faults, that: {is: leader, share: exactly 1}}
-  - {after: faults, within: 15s, that: [up, {is: leader, share: exactly 1}, {serves: {latency: 1s}}]}
+  - {after: faults, within: 15s, that: [up, {is: leader, share: exactly 1}, {serves: {latency: 1s, each: true}}]}
   - {always: [no_crash, nothing_lost, no_stale_read, {never_back: height}]}
   - {always: {available: 8s}}

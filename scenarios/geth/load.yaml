@@ -8,6 +8,6 @@ timeline:
   - {at: end of split + 20s, for: 8s, kill: {pick: f}, name: crash}
 expect:
   - {before: faults, that: [connected, synced, {agree: head}, {progress: height}]}
-  - {after: faults, within: 40s, that: [connected, synced, {agree: head}, {progress: height}, serves]}
+  - {after: faults, within: 40s, that: [connected, synced, {agree: head}, {progress: height}, {serves: {latency: 1s, each: true}}]}
   - {always: [no_crash, nothing_lost, nothing_twice]}
 # Intended blind spot: a rollback, because a reorg to a heavier chain may lower the height.

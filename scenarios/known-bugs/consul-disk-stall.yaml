@@ -11,5 +11,5 @@ timeline:
 expect:
   - {before: faults, that: {is: leader, share: exactly 1}}
   - {during: stall, within: 20s, that: {is: leader, but: stall, share: any}}
-  - {after: stall, within: 20s, hold: 2s, that: [{is: leader, share: exactly 1}, {serves: {latency: 3s}}]}
+  - {after: stall, within: 20s, hold: 2s, that: [{is: leader, share: exactly 1}, {serves: {latency: 3s, each: true}}]}
 # Blind spots are intended: the expectations check only this bug's symptom, so that a violation identifies the bug.

@@ -12,6 +12,6 @@ timeline:
   - {at: 3s, for: 2s, kill: nodes, name: blackout}
 expect:
   - {before: faults, that: {is: leader, share: exactly 1}}
-  - {after: faults, within: 40s, hold: 1s, that: [{is: leader, share: exactly 1}, {serves: {latency: 2s}}]}
+  - {after: faults, within: 40s, hold: 1s, that: [{is: leader, share: exactly 1}, {serves: {latency: 2s, each: true}}]}
   - {always: nothing_lost}
 # Blind spots are intended: the expectations check only this bug's symptom, so that a violation identifies the bug.

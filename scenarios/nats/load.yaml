@@ -14,7 +14,7 @@ timeline:
   - {at: end of headless + 12s, for: 4s, kill: nodes, name: blackout}
 expect:
   - {before: faults, that: [connected, {is: leader, share: exactly 1}]}
-  - {after: faults, within: 30s, that: [connected, {is: leader, share: exactly 1}, {agree: head}, serves]}
+  - {after: faults, within: 30s, that: [connected, {is: leader, share: exactly 1}, {agree: head}, {serves: {latency: 1s, each: true}}]}
   # README.md explains why this is violated.
   - {always: [nothing_lost, nothing_twice]}
 # Blind spots are intended: the expectations check only the loss of writes that this scenario demonstrates.

@@ -60,6 +60,7 @@ def _load(checks: str, topic: str, duty: str, defect: str, fields: Any = (), **m
 _HEIGHT, _FINAL = {"fact": "height"}, {"fact": "finalized"}
 _SAFETY: dict[str, Any] = {"form": "event", "intolerable": True}
 _DELAYED: dict[str, Any] = {"form": "delayed"}
+_EACH = {"each": True, "percentile": 75}
 _NO_FAULT_YET = {"before": "It compares with the time before a fault, or before its window."}
 _NO_WORKLOAD = {"before": "A workload's steady state has its own tests."}
 _AT_THE_END = {"before": REFUSED}
@@ -159,6 +160,16 @@ ROWS = (
         **_DELAYED,
     ),
     Row("serves", "requests", "serve", "refusing", except_in=_NO_WORKLOAD, **_DELAYED),
+    Row(
+        "serves",
+        "requests",
+        "serve",
+        "refusing",
+        _EACH,
+        label="serves, each",
+        except_in=_NO_WORKLOAD,
+        **_DELAYED,
+    ),
     _load("no_stale_read", "reads", "stay_safe", "stale", form="event", except_in=_NO_WORKLOAD),
     _load("nothing_lost", "store", "keep_data", "loss", form="event", except_in=_AT_THE_END),
     _load("nothing_twice", "ledger", "work", "duplicated", form="event", except_in=_AT_THE_END),
