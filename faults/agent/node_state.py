@@ -14,10 +14,15 @@ from faults.agent.discovery import location
 from faults.agent.discovery.restart_records import RestartRecord
 from faults.agent.event_loop import Timer
 from faults.agent.ports import Ports, read_ports
+from faults.agent.processes.graceful_stop import GracefulStop
 from faults.agent.processes.signal_tasks import Task, TerminateTask
 from faults.agent.request_fields import mapping_field, string_field, string_mapping_field
 
 RUNNING, PAUSED, DOWN = "running", "paused", "down"
+STOP_S = 10.0
+"""The stop timeout of a node whose group and platform set none."""
+LONGEST_STOP_S = 3600.0
+"""The stop timeout on a platform that would wait forever."""
 
 File = tuple[str, int, int]
 """A file's path, size and modification time."""
@@ -117,6 +122,8 @@ class Spec(NamedTuple):
     """The starts that the runner performs instead of ``back``: each container's ``first``, or ``all``."""
     container: str | None = None
     """The container of a pod whose exits are the node's. Faults still apply to the whole pod."""
+    stop_s: float = STOP_S
+    """The time from a fault's signal until SIGKILL."""
 
     def program(self, version: str | None) -> Program:
         """Return the program of a version, or the initial program for None."""
@@ -164,6 +171,7 @@ class Node:
         "start_requested",
         "started_at",
         "starting",
+        "stop",
         "supervisor",
         "supervisor_s",
         "task",
@@ -207,6 +215,7 @@ class Node:
         self.pid: int | None = None
         self.pidfd: int | None = None
         self.task: Task | None = None
+        self.stop: GracefulStop | None = None
         self.timer: Timer | None = None
         self.started_at = 0.0
         self.settled_at = 0.0
@@ -306,7 +315,13 @@ def read_spec(raw: Mapping[str, Any]) -> Spec:
         replaceable=bool(raw.get("replaceable")),
         runner_starts=string_field(raw, "runner_starts"),
         intercept=bool(raw.get("intercept")),
+        stop_s=_stop_timeout_s(raw.get("stop_s")),
     )
+
+
+def _stop_timeout_s(seconds: Any) -> float:
+    """Parse ``stop_s``, which is negative for a platform without a limit."""
+    return STOP_S if seconds is None else LONGEST_STOP_S if float(seconds) < 0 else float(seconds)
 
 
 def _read_version(raw: Mapping[str, Any]) -> Program:

@@ -38,7 +38,7 @@ from faults.agent.processes.reconciler import Nodes
 from faults.agent.processes.spawn import Stdio
 from faults.agent.processes.spawner_client import Spawner
 from faults.agent.reply import Refused, Reply
-from faults.agent.request_fields import command_field, read_line, string_field
+from faults.agent.request_fields import command_field, read_line, string_field, string_mapping_field
 from faults.agent.schedule import StaleGeneration
 from faults.agent.timeline import Timeline
 from faults.agent.undo import Record, UndoLog
@@ -276,6 +276,9 @@ class Server:
         if self._lab is not None:
             raise Refused("a local agent does not support 'refind': its nodes are never replaced externally")
         self._timeline.require_nodes(request["nodes"])
+        for name, log in string_mapping_field(request, "logs").items():
+            if name in request["nodes"]:
+                self._nodes[name].spec = self._nodes[name].spec._replace(log=log)
         self._tracker.rediscover(
             {name: None if raw is None else read_description(raw) for name, raw in request["nodes"].items()}
         )

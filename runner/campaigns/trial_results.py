@@ -77,13 +77,15 @@ def read_result(trial: GateTrial, folder: Path, *, never: Sequence[str] = (), me
     # An inconclusive trial may hide a crash or a violation, so inspect its journal.
     inspection = _Inspection(directory)
     exited = cause == "node_exited"
+    stopped_badly = any(stop.outcome in ("crashed", "unknown") for stop in verdict.stops)
     is_truncated = not end_reason and verdict.exit_code != ABORTED  # a killed runner writes no end
     return replace(
         result,
         is_unreadable=is_truncated or inspection.is_damaged,
         crashed_at_start=exited or inspection.exited_in_deployment,
         failed_start=_was_ended_by_network(verdict, end_reason, cause) and not reached_steady_state,
-        may_have_crashed="no_crash" in unchecked and (is_truncated or exited or inspection.may_have_crashed),
+        may_have_crashed="no_crash" in unchecked
+        and (is_truncated or exited or stopped_badly or inspection.may_have_crashed),
     )
 
 

@@ -15,6 +15,7 @@ from runner.engine.readiness import Readiness
 from runner.engine.scheduler import Scheduler
 from runner.engine.triggers import Triggers
 from runner.engine.workloads import WorkloadController
+from runner.networks.base import group_of
 from runner.records.events.nodes import PlaceEvent
 from runner.records.events.observations import SampleEvent
 from runner.records.events.run import ProgressEvent
@@ -183,6 +184,9 @@ class AgentEvents:
             event = {**event, "expected": True}
         elif name in ("exited", "crashed") and self._live.triggers.awaits_halt(event["node"]):
             event = {**event, "may_be_planned": True}
+        if name == "stopping":
+            stop = group_of(self._live.driver.network, event["node"]).stop
+            event = {**event, "clean_codes": stop.clean_codes} if stop and stop.clean_codes else event
         if name in ("started", "resumed"):
             self._record_start(event)
         if name in ("started", "exited"):

@@ -55,6 +55,8 @@ class EarlyEnd:
         live_violations = _possibly_final_violations(live_statuses)
         # Without expectations, ``closes_at`` gives a time just after the last fault's end.
         faults_end_s = closes_at(plan, ())
+        if faults_end_s is not None:
+            faults_end_s = max(faults_end_s, self._watch.stops_end(now) - (now - at))
         are_windows_finished = self._are_recovery_windows_finished(live_statuses)
         # Only the mode ``decided`` may end a run that has no violation.
         are_faults_over = self._mode == "decided" and faults_end_s is not None and at > faults_end_s + AFTER_S

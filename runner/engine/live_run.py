@@ -457,7 +457,8 @@ class LiveRun:
         self.reachability.run_due()
         self.scheduler.send_ahead()
         closes_s = self._last_window_closes_s()
-        restart_delay_s = self.agent_events.restart_delay_s(self.clock.now())
+        now = self.clock.now()
+        restart_delay_s = self.watch.longest_stop_s(now) + self.agent_events.restart_delay_s(now)
         # Slow the heartbeats and the event loop down while no fault is near, unless something needs them.
         needs_exact_timers = self.reachability.busy or self.readiness.is_waiting or self.activities.has_probes
         no_fault_is_near = self._quiet_periods.includes(self.scheduler.plan, self.clock.timeline(), closes_s)
@@ -470,7 +471,7 @@ class LiveRun:
         The planned end is ``closes_s``, the timeline time at which the last expectation window closes. It is
         None while unknown. Four things can postpone that end:
 
-        - Nodes were restarted late, by ``restart_delay_s``.
+        - Nodes were slow to stop or were restarted late, by ``restart_delay_s``.
         - A host stalled, and an expectation is failing.
         - A restarted node is still starting. The run waits for at most ``_start_wait_s``.
         - The judge needs more time to see whether the chain keeps growing.

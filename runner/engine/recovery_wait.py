@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from itertools import takewhile
+from math import inf
 
-from runner.judge.live import LiveJudge
+from runner.judge.live import LATER_S, LiveJudge
 from runner.plan.model import Plan
 
 LATE_WINDOW_S = 5.0
@@ -38,9 +39,14 @@ class RecoveryWait:
         self._timeline_start = watch.history.zero or 0.0
         self.unmet = ""
         """Why a condition did not hold at the latest sample; empty if all did."""
+        self._watch, self._expectations, self._began_s = watch, plan.scenario.expect, began_s
+        self._follow_from(ended_s)
+
+    def _follow_from(self, ended_s: float) -> None:
+        self._ended_s = ended_s
         self._recoveries = [
-            watch.follow_recovery(expectation, began_s, ended_s)
-            for expectation in plan.scenario.expect
+            self._watch.follow_recovery(expectation, self._began_s, ended_s)
+            for expectation in self._expectations
             if (expectation.phase, expectation.of) == ("after", "faults")
         ]
 
@@ -51,6 +57,13 @@ class RecoveryWait:
         missed its deadline, and ``(False, "")`` while the wait goes on. ``now`` is in timeline seconds. This
         also updates ``unmet``, the reason for the wait.
         """
+        zero = self._timeline_start
+        stopped_s = self._watch.stops_end(zero + now, zero + self._began_s, zero + self._ended_s) - zero
+        if stopped_s == inf:
+            self.unmet = "a node is still stopping"
+            return False, ""
+        if stopped_s > self._ended_s + LATER_S:
+            self._follow_from(stopped_s)
         waiting = [recovery for recovery in self._recoveries if not recovery.has_recovered]
         failing = [recovery for recovery in waiting if recovery.state.start is None]
         self.unmet = failing[0].last.reason if failing else ""

@@ -31,7 +31,7 @@ def evaluation_of(window: Window, track: Track) -> Evaluation:
     signal = Signal(frame.sample_s, frame.least_hold_s if is_recovery else None).extend(track.all_results)
     # Outside a recovery, silence is a gap unless the condition is about responding.
     counts_silence = is_recovery or all(_needs_response(leaf) for leaf in conjuncts(track.that))
-    doubt, noise = _doubt_of(window, track), _noise(track)
+    doubt, noise = _doubt_of(window, track) | Spans(track.damaged), _noise(track)
     missing = window.expectation.missing
     return Evaluation(
         signal, frame, window.due(track), missing, doubt, noise, _notice_s(window, track), counts_silence
@@ -133,7 +133,7 @@ def explains_history(window: Window, track: Track, finding: Finding) -> bool:
     """Return whether the excuses explain the failure of a condition on the window's whole history."""
     frame, check = window.frame, _predicate(track.that)
     doubt = _doubt(window) | times_of(frame.excuses, "delay", "liveness")
-    if not (doubt or frame.stalls) or _is_safety(track.that):
+    if not (doubt or frame.stalls) or (_is_safety(track.that) and not finding.outages):
         return False
     if check and check.forbids_changes:
         (fact,) = check.needs().facts

@@ -14,8 +14,8 @@ from runner.predicates.spans import Spans
 
 Effect = Literal["exempt", "doubt", "delay"]
 """``exempt``: nothing is owed. ``doubt``: a failure is unknown. ``delay``: so is a deadline's miss."""
-Scope = Literal["relapse", "liveness", "everything"]
-"""The failures that an excuse applies to. Only ``everything`` includes those of safety."""
+Scope = Literal["relapse", "liveness", "damage", "everything"]
+"""The failures that an excuse applies to. The last two include those of safety."""
 
 
 @dataclass(frozen=True)
@@ -28,6 +28,8 @@ class Excuse:
     end: float
     cause: str
     remedy: str = ""
+    node: str = ""
+    """For ``damage``: the node that a forced stop may have damaged."""
 
 
 def times_of(excuses: Iterable[Excuse], effect: Effect, scope: Scope) -> Spans:

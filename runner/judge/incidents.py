@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from itertools import islice
+from math import inf
 
 from runner.judge.state.history import History
 from runner.judge.state.index import JournalIndex
@@ -11,6 +12,7 @@ from runner.predicates.fact_history import FactHistory
 from runner.predicates.process_index import Crash
 from runner.predicates.share import names
 from runner.records.blind_spots import Incident
+from runner.records.stops import StopVerdict
 
 FINAL = "finalized"
 
@@ -21,6 +23,22 @@ def incidents(index: JournalIndex, history: History) -> tuple[Incident, ...]:
     layers = history.memory.by_layer.values() or (history.memory,)
     conflicts = (conflict for memory in layers for conflict in _conflict(index, history, memory))
     return (*islice(conflicts, 1), *_crashes(index))
+
+
+def stop_verdicts(index: JournalIndex) -> Iterator[StopVerdict]:
+    """Yield how each graceful stop ended."""
+    for stop in index.processes.graceful_stops:
+        duration_s, line = stop.end - stop.began if stop.end < inf else None, stop.text or ""
+        yield StopVerdict(
+            stop.node,
+            stop.began - index.start,
+            duration_s,
+            stop.timeout_s,
+            stop.code,
+            stop.forced,
+            stop.outcome,
+            line,
+        )
 
 
 def _crashes(index: JournalIndex) -> Iterator[Incident]:

@@ -22,7 +22,7 @@ from runner.judge.fault_verification import Proof, prove
 from runner.judge.frame import Frame
 from runner.judge.hints import slow_start_advice, wall_clock_hint
 from runner.judge.host_stalls import HostStalls
-from runner.judge.incidents import incidents
+from runner.judge.incidents import incidents, stop_verdicts
 from runner.judge.outcome import conclude, gaps, remedies
 from runner.judge.peer_comparison import PeerComparisons
 from runner.judge.propagation import propagation_stats
@@ -146,6 +146,7 @@ def judge(
         gaps=gaps(*outcome_inputs) if verdict == "inconclusive" else (),
         incidents=(*incidents(index, history), *excused_incidents(containers)),
         containers=containers,
+        stops=tuple(stop_verdicts(index)),
     )
 
 

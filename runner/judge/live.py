@@ -34,6 +34,7 @@ from runner.predicates.predicate import Answer, Finding
 from runner.predicates.reported import missing_lists
 from runner.predicates.share import grouped, names
 from runner.predicates.snapshot import Snapshot
+from runner.predicates.stops import Stop
 from runner.predicates.view import View
 from runner.predicates.visibility import exceeds_resolution
 from runner.scenario.layers import declarations
@@ -42,6 +43,8 @@ from runner.scenario.windows import BEFORE_WITHIN_S, WindowTimes, window_times, 
 
 LATER_S = 1.0
 """The judge opens a window later if nodes are slow to start."""
+STOP_REPORT_S = 10.0
+"""The time after a stop timeout in which the agent reports the end of the stop."""
 
 
 @dataclass(frozen=True)
@@ -394,6 +397,21 @@ class LiveJudge:
         )
         recovery.feed(t, finding, self.history.memory.sample_s, others)
 
+    def _stops(self, now: float) -> Iterator[Stop]:
+        """Yield the stops so far, without those whose end is overdue because their host is lost."""
+        for stop in self.history.memory.processes.stops:
+            if stop.end < inf or now < stop.began + stop.timeout_s + STOP_REPORT_S:
+                yield stop
+
+    def longest_stop_s(self, now: float) -> float:
+        """Return the longest time that a node has spent stopping, by which later windows may be shifted."""
+        return max((min(stop.end, now) - stop.began for stop in self._stops(now)), default=0.0)
+
+    def stops_end(self, now: float, since: float = -inf, until: float = inf) -> float:
+        """Return when the stops that were commanded in a period had ended; inf while one is in progress."""
+        ends = (stop.end for stop in self._stops(now) if since - LATER_S <= stop.began <= until + LATER_S)
+        return max(ends, default=-inf)
+
     @property
     def awaits_progress(self) -> bool:
         """Return whether the run must continue to see if the chain keeps growing.
@@ -516,9 +534,10 @@ class LiveJudge:
             return None if result is None else float(result["t"])
         # The heal is the network change that was scheduled for the planned end.
         heal = self.history.model_timeline.near(occurrence.end)
-        if heal is not None:
-            return heal.done  # when the change was fully applied
         snapshot = self.history.snapshot
+        if heal is not None:
+            stopped = self.stops_end(snapshot.t, occurrence.start, heal.done) if snapshot else -inf
+            return None if stopped == inf else max(heal.done, stopped)
         # Without a recorded change of the network, trust the planned end once a sample is 1 s past it.
         return occurrence.end if snapshot is not None and snapshot.t > occurrence.end + 1.0 else None
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from runner.judge import forced_stops
 from runner.judge.containers import REMEDIES
 from runner.judge.state import failed_commands
 from runner.judge.state.index import JournalIndex
@@ -102,6 +103,13 @@ def _ranked_reasons(
     reasons += [failure.text for failure in containers]
     reasons += [outage.text(index.start) for outage in index.outages if outage.since < index.closed]
     reasons += index.command_failures
+    if forced := index.forced_stops:
+        more = (
+            f" (and in {len(forced) - 1} more stops)"
+            if len(forced) > 2
+            else " (and once more)" * (len(forced) - 1)
+        )
+        reasons.append(f"forced stop: {forced[0].forced_text(index.start)}{more}")
 
     # Missing evidence.
     unproved = [fault for fault in faults if _is_unverified(fault)]
@@ -156,6 +164,7 @@ def gaps(
         "host": any(outage.since < index.closed for outage in index.outages),
         "command": index.command_failures,
         "container": containers,
+        "forced_stop": index.forced_stops,
         "fault": any(map(_is_unverified, faults)),
         "expectation": not expectations or any(result.verdict == "unknown" for result in expectations),
         "stop_condition": any(conditions),
@@ -187,6 +196,7 @@ def remedies(
         "remove the cause of the early end and repeat the run": timeline_was_cut_short,
         "restore the lost host and repeat the run": host_was_lost,
         failed_commands.REMEDY: index.command_failures,
+        forced_stops.REMEDY: index.forced_stops,
         UNVERIFIED: fault_lacks_remedy and not abnormal_end(index),  # the general advice
         **{fault.remedy: True for fault in faults if fault.remedy},
         **{result.remedy: True for result in expectations if result.remedy},

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from math import inf
 
-from runner.judge import host_stalls
+from runner.judge import forced_stops, host_stalls
 from runner.judge.excuses import Effect, Excuse
 from runner.judge.fault_verification import Proof
 from runner.judge.frame import Frame
@@ -45,6 +45,11 @@ class RunExcuses:
             yield Excuse(
                 "doubt", "liveness", command.since, command.until, command.text, failed_commands.REMEDY
             )
+        for stop in self._index.forced_stops:
+            wipes = (one["t"] for one in self._index.wipes if one["node"] == stop.node and one["gone"])
+            until = min((t for t in wipes if t >= stop.end), default=inf)
+            cause = stop.forced_text(zero)
+            yield Excuse("doubt", "damage", stop.end, until, cause, forced_stops.REMEDY, stop.node)
         for start, end in self._stalls.disruptions:
             yield self._stall("doubt", start, end, since=start)
 

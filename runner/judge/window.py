@@ -10,6 +10,7 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property
 from math import inf
 
+from runner.judge import forced_stops
 from runner.judge import sample_results as rules
 from runner.judge.evaluator import Evaluation
 from runner.judge.expressions import (
@@ -69,6 +70,8 @@ class Track:
     """The nodes that had such a failure."""
     steady_failures: float = 0.0
     """The fraction of the samples before the first fault in which it failed, if that was looked up."""
+    damaged: list[tuple[float, float]] = field(default_factory=list)
+    """The periods of failure that a forced stop explains."""
 
     @property
     def awaits_witness(self) -> bool:
@@ -151,6 +154,8 @@ class Window:
         ]
         """The members that also count events just before and after the sampled spans, until that is over."""
         self._timing_only = timing_only
+        self.forced_stops = [row for row in frame.excuses if row.scope == "damage"]
+        self._fed_at = -inf
         recovering = self.tracks() if self.phase == "after" else ()
         self._signals = {track: Signal(frame.sample_s, frame.least_hold_s) for track in recovering}
         self._evaluations: dict[Track, Evaluation] = {}
@@ -246,6 +251,10 @@ class Window:
         by_track = dict(zip(self._sampled, findings, strict=True)) | {self.joint_track: joint}
         for track, signal in self._signals.items():
             signal.feed(t, by_track[track])
+        for track, finding in by_track.items() if self.forced_stops else ():
+            if forced_stops.explain_sample(self.forced_stops, finding, t, self.memory.processes):
+                track.damaged.append((min(max(self._fed_at, self.onset), finding.polled or t), t + EPSILON))
+        self._fed_at = t
         self._evaluations.clear()
         return by_track
 

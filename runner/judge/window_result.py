@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from runner.judge import doubts, host_stalls
+from runner.judge import doubts, forced_stops, host_stalls
 from runner.judge.causes import causes_of
 from runner.judge.invariant_result import resolve_invariant
 from runner.judge.recovery_result import resolve_recovery
 from runner.judge.sample_results import Resolution, samples, unknown
-from runner.judge.window import Window
+from runner.judge.window import Track, Window
 from runner.predicates.logic import SEVERITY
 from runner.predicates.predicate import Answer
 from runner.predicates.share import names
@@ -24,10 +24,16 @@ def resolve(window: Window) -> Resolution:
         return unknown(frame.why_unknown, frame.remedy)
     is_recovery = window.phase == "after"
     resolve_track = resolve_recovery if is_recovery else resolve_invariant
-    results = [resolve_track(window, track) for track in window.tracks()]
+    results = [_unless_damage(window, track, resolve_track(window, track)) for track in window.tracks()]
     member_results = results[-len(window.member_tracks) :]
     errors = [unknown(track.error, FIX_CUSTOM_CODE) for track in window.member_tracks if track.error]
-    owed = [Resolution(one.answer, one.reason, remedy=one.remedy) for one in [window.unchecked] if one]
+    owed = [
+        _unless_forced(
+            window, Resolution(one.answer, one.reason, remedy=one.remedy), forced_stops.blamed(one)
+        )
+        for one in [window.unchecked]
+        if one
+    ]
     resolution = worst([*errors, *results, *owed])
     if window.phase == "before" and resolution.answer is Answer.VIOLATED:
         # A network that was unhealthy to begin with shows nothing about its fault tolerance.
@@ -37,6 +43,23 @@ def resolve(window: Window) -> Resolution:
     caveat_sources = results if is_recovery else member_results
     caveats = [text for part in caveat_sources for text in part.caveats]
     return _with_excuses(window, _with_evidence(window, resolution, member_results, caveats))
+
+
+def _unless_damage(window: Window, track: Track, result: Resolution) -> Resolution:
+    """Excuse a safety failure that forced stops explain. The evaluator does that for other failures."""
+    if track.counterexample:
+        return _unless_forced(window, result, [frozenset([node]) for node in track.refuted_by])
+    if track.last and (track.cumulative or track.is_irreversible):
+        return _unless_forced(window, result, forced_stops.blamed(track.last))
+    return result
+
+
+def _unless_forced(window: Window, result: Resolution, parts: Sequence[frozenset[str]]) -> Resolution:
+    until = window.frame.run_end if result.failed_at is None else max(window.end, result.failed_at)
+    row = forced_stops.for_counterexample(window.forced_stops, parts, result.failed_at or until, until)
+    if result.answer is not Answer.VIOLATED or row is None:
+        return result
+    return unknown(f"{result.reason}; not counted as a violation, because {row.cause}", row.remedy)
 
 
 def _with_excuses(window: Window, result: Resolution) -> Resolution:

@@ -13,7 +13,7 @@ from pydantic import Field, model_validator
 
 from faults.conditions.condition import OnLinks
 from faults.fields import NAME, Values, format_value, problem
-from runner.networks.description import Argument, Network, PortField, Ready
+from runner.networks.description import Argument, Network, PortField, Ready, StopSettings
 from runner.networks.secret_fields import SecretFields as SecretFields
 
 Text = Annotated[Argument, Field(min_length=1)]
@@ -110,6 +110,8 @@ class DiscoveredGroup(Values):
     """Listening ports of the nodes, by name: ``{p2p: 7000}``."""
     ready: Ready | None = None
     """Readiness check, which decides when a node has started."""
+    stop: StopSettings | None = None
+    """Timeout and clean exit codes of a graceful stop: ``{timeout: 2m, clean_codes: [0]}``."""
     names: Annotated[list[Text], Field(min_length=1)] | None = None
     """Names of the nodes that ``deploy`` creates. Required only if its files do not show them: with ``up``,
     or if an operator or a DaemonSet creates the pods."""

@@ -54,6 +54,8 @@ class ExitAudit:
         self._early_exits: Counter[str] = Counter()
         """Node → the signalled exits that the runtime reported while the node's agent was unreachable."""
         self._failed_stops: set[str] = set()
+        self._stopping: set[str] = set()
+        """The nodes whose graceful stop the runtime has yet to record."""
 
     def forward(self, event: Mapping[str, Any]) -> None:
         """Record an agent's event and pass it on. This runs in a link's thread."""
@@ -71,6 +73,8 @@ class ExitAudit:
             self._kept_down.add(node)
         elif kind in ("awaited", "started"):
             self._kept_down.discard(node)
+        elif kind == "stopping":
+            self._stopping.add(node)
         elif kind == "problem" and event.get("command") == "stop":
             self._failed_stops.add(node)
         if kind == "started" and event["pid"] is not None:
@@ -96,6 +100,7 @@ class ExitAudit:
         """Stop expecting the exits of a node's previous container, whose record is gone."""
         with self._lock:
             self._unmatched.pop(node, None)
+            self._stopping.discard(node)
             self._early_exits.pop(node, None)
 
     def report_deployment_exits(self, nodes: Iterable[str]) -> None:
@@ -118,6 +123,11 @@ class ExitAudit:
             report = self._pop_agent_report(node)
         if report == "fault":
             self._fault_codes[node] = ended.code  # remember how this program exits on a fault's signal
+            if node in self._stopping and ended.code is not None:  # an old kernel hides it from the agent
+                self._on_event(
+                    {"event": "stop_code", "at": time.monotonic(), "node": node, "code": ended.code}
+                )
+            self._stopping.discard(node)
         elif report == "crash":
             # The agent has already reported the crash, but without an exit code. If the node's stop command
             # has failed, the judge would ascribe the exit to that command, so report an abnormal exit again.

@@ -66,6 +66,30 @@ class Ready(Values):
         return self
 
 
+class StopSettings(Values):
+    """How a node stops gracefully: in an ``upgrade``, or a fault with ``signal: term`` or ``int``.
+
+    A fatal signal or a panic during the stop is a crash, and violates ``no_crash``.
+    """
+
+    timeout: DurationField | None = None
+    """Time from the signal until Seatrial sends SIGKILL. Such a forced stop makes the run inconclusive.
+    Default: the container's ``stop_grace_period``, the pod's ``terminationGracePeriodSeconds`` (at least 2 s)
+    or the unit's ``TimeoutStopSec``; otherwise ``10s``.
+    """
+    clean_codes: Annotated[list[Annotated[int, Field(ge=0, le=255)]], Field(min_length=1)] | None = None
+    """Exit codes of a clean stop; any other is a crash. Death by signal n is 128 + n, so 143 for SIGTERM.
+    Default: every code, unless it shows a fatal signal or a panic.
+    """
+
+    @field_validator("timeout")
+    @classmethod
+    def _is_in_seconds(cls, timeout: Duration | None) -> Duration | None:
+        if timeout is not None and (timeout.is_protocol or timeout.seconds() <= 0):
+            raise ValueError(f"the stop timeout must be a positive time such as 30s, not {timeout}")
+        return timeout
+
+
 class Version(Values):
     """Another version of a group's program, for the 'upgrade' fault. Omitted fields come from the group.
 
@@ -177,6 +201,7 @@ class Group:
     images: Mapping[str, str] = field(default_factory=dict, kw_only=True)
     """Version name → its image, for the ``versions`` of deployed containers and pods."""
     helper: bool = field(default=False, kw_only=True)
+    stop: StopSettings | None = field(default=None, kw_only=True)
     participants: tuple[str, ...] = field(default=(), kw_only=True)
     """The participant of each member; empty unless the group is a layer of ``network.participants``."""
     consensus: bool = field(default=False, kw_only=True)
@@ -210,6 +235,10 @@ class Group:
     def known_ports(self) -> Mapping[str, int]:
         """The group's ports by name, including those of the built-in network."""
         return {**(DEVNET_PORTS if self.use == "devnet" else {}), **self.ports}
+
+    def stop_s(self, platform_s: float | None = None) -> float | None:
+        """Return the group's stop timeout, or else the platform's."""
+        return self.stop.timeout.seconds() if self.stop and self.stop.timeout else platform_s
 
 
 class Setup(Targets):

@@ -298,6 +298,7 @@ class LocalDriver:
             "log": str(self.log_of(node.name)),
             "data": str(self.data_of(node.name)),
             "restarts": group.restarts,
+            "stop_s": group.stop_s(),
             "ports": dict(group.known_ports),
             "spawner": "devnet" if is_devnet else None,
             "files": self._expanded_files(node, group) if argv else {},

@@ -6,24 +6,34 @@ from collections.abc import Collection
 from math import inf
 from typing import TYPE_CHECKING, ClassVar
 
+from faults.fields import DurationField
 from runner.predicates.evidence import Coverage, Evidence, Gap, Needs, NodeEvidence, Observed
 from runner.predicates.node_predicate import NodePredicate
+from runner.predicates.spans import NEVER, Spans
 from runner.records.cause import Cause
 
 if TYPE_CHECKING:
+    from runner.predicates.process_index import Crash
+    from runner.predicates.stops import Stop
     from runner.predicates.view import View
 
 _OLD_JOURNAL = "this journal records only main processes, so a crash under a wrapper script would not show"
 _UNDER_WRAPPER = "start the node's program with 'exec', and have long-running helpers exit with code 0"
+_IN_STOP = "set 'log' or 'stop.clean_codes' in the node's group; exit codes may need Linux 6.15"
+_NO_STOP = "no target was stopped gracefully, so 'stop_within' checked nothing"
+_NO_CODE = "the exit code of a graceful stop is unknown, so a fatal signal would not show"
 
 
 class NoCrash(NodePredicate, name="no_crash"):
     """Checks that no target's program exited, unless a fault stopped it.
 
-    This includes a program under a wrapper script, but not the script's short-lived helpers.
+    This includes a program under a wrapper script, but not the script's short-lived helpers. A graceful stop
+    is a crash if it ends in a fatal signal, a panic, or a code that the group's ``stop.clean_codes`` omits.
     """
 
     cumulative: ClassVar[bool] = True
+    stop_within: DurationField | None = None
+    """Maximum duration of each graceful stop. Default: a slow or forced stop is no violation."""
 
     def needs(self) -> Needs:
         """Return the observations needed; a crash counts even if a host was lost."""
@@ -31,36 +41,66 @@ class NoCrash(NodePredicate, name="no_crash"):
 
     def is_clean(self, view: View) -> bool:
         """Check that no node has crashed at any time."""
-        return self.share == "all" and not view.memory.processes.crashes
+        index = view.memory.processes
+        return self.share == "all" and not index.crashes and not (self.stop_within and index.stops)
 
     def examine(self, view: View) -> Evidence:
         """Find each target's first crash in the window, and the targets that were not watched throughout."""
         index, targets = view.memory.processes, view.targets(self)
         nodes: dict[str, NodeEvidence] = dict.fromkeys(targets, (Observed.MATCH, "did not crash"))
         gaps = _gaps(view, nodes.keys())
+        crashes = [crash for crash in index.crashes if _is_in_window(view, crash) and crash.node in nodes]
+        limit_s = self.stop_within.seconds(view.units) if self.stop_within else inf
+        stops = [stop for stop in _stops(view) if stop.node in nodes] if self.stop_within else []
+        slow = [stop for stop in stops if stop.began + limit_s < stop.end < inf]
+        for stop in stops:
+            if stop.outcome == "forced" or (stop.end == inf and view.phase == "always"):
+                text = f"was not seen to finish the stop that began at {view.at(stop.began)}"
+                gaps[stop.node] = Gap(text, "set 'stop.timeout' in its group to 'stop_within' or more")
         nodes |= {node: (Observed.GAP, gap.text) for node, gap in gaps.items()}
-        crashes = [
-            crash for crash in index.crashes if view.since <= crash.t <= view.until and crash.node in nodes
-        ]
-        # A crash overrides a gap. Go in reverse, so that a node's earliest crash is the one that remains.
+        # A failure overrides a gap. Go in reverse, so that a node's earliest is the one that remains.
+        for stop in reversed(slow):
+            took = "had not stopped after" if stop.forced else "stopped only after"
+            text = f"was signalled at {view.at(stop.began)} and {took} {stop.end - stop.began:.1f} s"
+            nodes[stop.node] = Observed.MISMATCH, f"{text} ({self.stop_within} wanted)"
         for crash in reversed(crashes):
-            nodes[crash.node] = (
-                Observed.MISMATCH,
-                f"exited unexpectedly at {view.at(crash.t)} ({crash.how}){crash.quote}",
-            )
-            gaps.pop(crash.node, None)
+            text = f"exited unexpectedly at {view.at(crash.t)} ({crash.how}){crash.quote}"
+            nodes[crash.node] = Observed.MISMATCH, text
+        gaps = {node: gap for node, gap in gaps.items() if nodes[node][0] is Observed.GAP}
+        # An old journal watched only main processes, which matters only if no crash was found.
+        caveats = [] if index.records_coverage or crashes else [_OLD_JOURNAL]
+        caveats += [_NO_STOP] if self.stop_within and not stops else []
+        caveats += [_NO_CODE for stop in _stops(view) if stop.node in nodes and stop.code is None][:1]
         return Evidence(
             nodes=nodes,
             share=self.share,
             summary="no node crashed",
             coverage=(Coverage("nodes watched for crashes", len(nodes) - len(gaps), len(nodes), minimum=0),),
             remedy=next((gap.remedy for gap in gaps.values()), ""),
-            # An old journal watched only main processes, which matters only if no crash was found.
-            caveats=() if index.records_coverage or crashes else (_OLD_JOURNAL,),
-            distance=float(len(crashes)),
+            caveats=tuple(caveats),
+            distance=float(len(crashes)) if crashes or not slow else None,
             unit="crashes",
             causes=tuple(Cause(output=crash.text) for crash in crashes[:1]),
+            outages=NEVER if crashes else Spans((stop.began, stop.end) for stop in slow),
+            allowed_s=limit_s if slow else 0.0,
+            # An earlier forced stop does not explain how a node stops.
+            explained_by=(frozenset(),) if slow or any(crash.in_stop for crash in crashes) else (),
         )
+
+
+def _stops_count_from(view: View) -> float:
+    """A fault's stops belong to its recovery window, which opens only after them."""
+    return min(view.begun, view.since) if view.phase == "after" else view.since
+
+
+def _is_in_window(view: View, crash: Crash) -> bool:
+    return (_stops_count_from(view) if crash.in_stop else view.since) <= crash.t <= view.until
+
+
+def _stops(view: View) -> list[Stop]:
+    """Return the graceful stops that ended in the window, or began in it and never ended."""
+    stops, since = view.memory.processes.graceful_stops, _stops_count_from(view)
+    return [stop for stop in stops if since <= (stop.end if stop.end < inf else stop.began) <= view.until]
 
 
 def _gap(view: View, node: str) -> Gap | None:
@@ -101,9 +141,8 @@ def _gaps(view: View, targets: Collection[str]) -> dict[str, Gap]:
     for suspect in index.suspects:
         if suspect.node in index.ambiguous:
             continue  # the node's container is not known, which ``_gap`` has already reported
-        if view.since <= suspect.t <= view.until and suspect.node in targets:
-            gaps[suspect.node] = Gap(
-                f"may have crashed at {view.at(suspect.t)} ({suspect.how})",
-                _UNDER_WRAPPER if suspect.program else "check the node's log for a failed start",
-            )
+        if _is_in_window(view, suspect) and suspect.node in targets:
+            remedy = _UNDER_WRAPPER if suspect.program else "check the node's log for a failed start"
+            text = f"may have crashed at {view.at(suspect.t)} ({suspect.how})"
+            gaps[suspect.node] = Gap(text, _IN_STOP if suspect.in_stop else remedy)
     return gaps

@@ -113,6 +113,8 @@ class Evidence:
     """For a counterexample to liveness: the times of the failure, of which a host stall may explain some."""
     allowed_s: float = 0.0
     """The longest of the ``outages`` that is no failure."""
+    explained_by: tuple[frozenset[str], ...] = ()
+    """For each part of a failure, the nodes whose forced stop explains it. Default: each failing node."""
 
 
 class Needs(NamedTuple):

@@ -62,6 +62,7 @@ class Finding(NamedTuple):
     """For an average: the start and end of an ongoing, total failure, which the average may not show yet."""
     outages: Spans = NEVER
     allowed_s: float = 0.0
+    explained_by: tuple[frozenset[str], ...] = ()
 
 
 # It was a dataclass in commit 655a1e8, so predicates may pass it to ``dataclasses.replace``.

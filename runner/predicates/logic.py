@@ -49,6 +49,7 @@ def conjunction(parts: Sequence[Finding]) -> Finding:
         reason="; ".join(dict.fromkeys(part.reason for part in worst if part.reason)),
         nodes=nodes,
         causes=tuple(cause for part in worst for cause in part.causes),
+        explained_by=tuple(nodes for part in worst for nodes in part.explained_by),
         # The result is about the whole run, rather than this instant, only if all the worst ones are.
         overall=all(part.overall for part in worst),
         coverage=tuple(dict.fromkeys(item for part in parts for item in part.coverage)),

@@ -7,14 +7,15 @@ from math import inf
 from typing import Any, NamedTuple
 
 from runner.predicates.planned_halts import PlannedHalts
+from runner.predicates.stops import GRACEFUL, Stop
 from runner.records.events import nodes, run
 from runner.records.events.union import kinds
 
 _Exit = nodes.ExitedEvent | nodes.CrashedEvent
 _Watch = nodes.WatchedEvent | nodes.LinkEvent | nodes.LostEvent | nodes.AmbiguousEvent
-_Event = (
-    run.RunEvent | nodes.StartedEvent | nodes.PlaceEvent | _Exit | _Watch | run.EndEvent | nodes.HaltedEvent
-)
+_Stop = nodes.StoppingEvent | nodes.StoppedEvent | nodes.StopCodeEvent
+_Life = nodes.StartedEvent | nodes.PlaceEvent | nodes.HaltedEvent | _Exit | _Stop
+_Event = run.RunEvent | _Life | _Watch | run.EndEvent
 PROCESS_EVENTS = frozenset(kinds(_Event))
 _SAME_CRASH_S = 0.5
 _STOP_CODES = (None, 0, 137, 143, -9, -15)
@@ -30,6 +31,8 @@ class Crash(NamedTuple):
     program: str = ""
     text: str = ""
     """The panic or other fatal line in the node's log, if there is one."""
+    in_stop: bool = False
+    """Whether it ended a graceful stop."""
 
     @classmethod
     def of(cls, event: Mapping[str, Any]) -> Crash:
@@ -49,6 +52,7 @@ class Crash(NamedTuple):
             status = "exit status unknown"
         else:
             status = f"signal {-self.code}" if self.code < 0 else f"exit code {self.code}"
+        status += " during a graceful stop" * self.in_stop
         return f"child process {self.program}, {status}" if self.program else status
 
 
@@ -59,6 +63,10 @@ class ProcessIndex:
         self.crashes: list[Crash] = []
         self.suspects: list[Crash] = []
         """Exits of child processes that may have been the node's program or a helper."""
+        self.stops: list[Stop] = []
+        self.is_torn_down = False
+        """Whether the final heal has begun, whose stops are not judged."""
+        self._last_stop: dict[str, Stop] = {}
         self.deployment_exits: set[str] = set()
         """The nodes that exited during their deployment, and were restarted."""
         self.ambiguous: dict[str, str] = {}
@@ -92,6 +100,8 @@ class ProcessIndex:
                 exits[:] = [one for one in exits if not self.halts.includes(one.node, one.t)]
         elif event["event"] == "exited" or event["event"] == "crashed":
             self._exit(event, t)
+        elif event["event"] == "stopping" or event["event"] == "stopped" or event["event"] == "stop_code":
+            self._stop(event)
         elif event["event"] == "started" or (event["event"] == "place" and event.get("pids")):
             # The node was started, or was discovered (``place``) with running processes.
             self._stopped_by_fault_at.pop(event["node"], None)
@@ -103,14 +113,11 @@ class ProcessIndex:
             if "host" in event:
                 self._hosts[event["node"]] = event["host"]
         elif event["event"] == "watched":
-            # These nodes were watched for crashes up to the end of the run.
             self._confirmed_watched.update(event["nodes"])
             self.missing_since = {node: t - float(age) for node, age in event["missing"].items()}
         elif event["event"] == "ambiguous":
-            # It is unknown which of a pod's containers is the node.
             self.ambiguous[event["node"]] = ", ".join(event["containers"])
         elif event["event"] == "link":
-            # The connection to a host's agent broke at the time ``lost``.
             self._link_lost_at[event["host"]] = float(event["lost"])
         elif event["event"] == "lost":
             # The host's events are missing from when the link to it was last lost.
@@ -149,6 +156,39 @@ class ProcessIndex:
             program_just_crashed = previous and previous.program and t - previous.t < _SAME_CRASH_S
             if crash.program or not program_just_crashed:
                 self.crashes.append(crash)
+
+    def _stop(self, event: _Stop) -> None:
+        """Record an event of a stop, and count the stop as a crash, or a suspected one, once that shows."""
+        node = event["node"]
+        if event["event"] == "stopping":
+            self._last_stop.pop(node, None)
+            if not self.is_torn_down:
+                self.stops.append(self._last_stop.setdefault(node, Stop.of(event)))
+            return
+        stop = self._last_stop.get(node)
+        if stop is None or (stop.end < inf and stop.code is not None):
+            return
+        if event["event"] == "stopped":
+            stop.finish(event)
+        elif event["event"] == "stop_code":
+            stop.code = event["code"]
+        for found in (self.crashes, self.suspects):  # a late exit code revises the outcome
+            found[:] = [one for one in found if not (one.in_stop and (one.node, one.t) == (node, stop.end))]
+        is_judged = stop.signal in GRACEFUL and not self.halts.includes(node, stop.end)
+        if is_judged and stop.outcome in ("crashed", "unknown"):
+            program, code = stop.failure or ("", stop.code)
+            found = self.crashes if stop.outcome == "crashed" else self.suspects
+            found.append(Crash(stop.end, node, code, program, stop.text or "", in_stop=True))
+
+    @property
+    def graceful_stops(self) -> list[Stop]:
+        """The stops by a signal that requests a shutdown."""
+        return [stop for stop in self.stops if stop.signal in GRACEFUL]
+
+    def stop_end(self, node: str, since: float, until: float) -> float:
+        """Return when a node's stops that began in a period had ended; -inf without one, inf if never."""
+        ends = (stop.end for stop in self.stops if stop.node == node and since <= stop.began <= until)
+        return max(ends, default=-inf)
 
     def _open_stopped_period(self, node: str, t: float, *, is_expected: bool) -> None:
         """Note that the node has no main process from ``t`` on, unless it is stopped already.

@@ -69,6 +69,7 @@ def decide(evidence: Evidence, view: View, needs: Needs) -> Finding:
         failing_period=evidence.failing_period,
         outages=evidence.outages,
         allowed_s=evidence.allowed_s,
+        explained_by=evidence.explained_by,
     )
 
 

@@ -124,6 +124,11 @@ class NothingLost(ReadBackPredicate, name="nothing_lost", short="load"):
             counterexample=counterexample,
             causes=_first_write(load, reported_writes) if lost_count else (),
             coverage=_read_back(load, view),
+            explained_by=tuple(
+                frozenset([reader, load.nodes[stream]])
+                for reader, lost in losses.lost.items()
+                for stream in lost
+            ),
             caveats=rules.value_caveats(load, "find"),
             distance=float(lost_count),
             unit="requests",
@@ -250,9 +255,9 @@ class NoStaleRead(WorkloadPredicate, name="no_stale_read", short="load"):
             if first.wrong_value:
                 text += _quote_mismatch(load, "read", [first.reader])
             causes = (Cause(workload=load.name, key=key),)
-            return replace(
-                evidence, counterexample=text, distance=float(stale_count), unit="readings", causes=causes
-            )
+            involved = tuple({frozenset([read.reader, load.nodes[read.stream]]) for read in stale})
+            evidence = replace(evidence, counterexample=text, causes=causes, explained_by=involved)
+            return replace(evidence, distance=float(stale_count), unit="readings")
         if not total and _has_just_opened(load, view):
             return Evidence(pending=Gap("no write has been read yet", rules.sending_remedy(load)))
         return replace(evidence, summary=f"none of {total} reads was stale", distance=0.0, unit="readings")

@@ -14,6 +14,7 @@ from runner.records.containers import ContainerFailure
 from runner.records.peer_comparison import PeerComparison
 from runner.records.progress_limit import ProgressLimit
 from runner.records.propagation import Propagation
+from runner.records.stops import StopVerdict
 
 SCHEMA = 0
 
@@ -27,6 +28,7 @@ _RECORDS = {
     "blind_spots": BlindSpot,
     "would_have_caught": CaughtDefect,
     "containers": ContainerFailure,
+    "stops": StopVerdict,
 }
 
 
@@ -270,10 +272,12 @@ class Verdict:
     """The defects that the run would have caught; only written if the analysis is complete."""
     gaps: tuple[str, ...] = ()
     """The kinds of gap of an inconclusive run: ``heal``, ``early_end``, ``host``, ``command``, ``container``,
-    ``fault``, ``expectation`` or ``stop_condition``. Only written for such a run.
+    ``forced_stop``, ``fault``, ``expectation`` or ``stop_condition``. Only written for such a run.
     """
     containers: tuple[ContainerFailure, ...] = ()
     """The failures of a deployment's containers that are not nodes; only written if there are any."""
+    stops: tuple[StopVerdict, ...] = ()
+    """How each graceful stop ended; only written if there are any."""
 
     def to_json(self) -> dict[str, Any]:
         """Return the verdict as plain data, with keys in the documented order."""
@@ -293,7 +297,7 @@ class Verdict:
                 if expectation[optional] in (None, []):  # a time of 0 is kept
                     del expectation[optional]
         _drop_if_empty(plain, "undisturbed", "workload", "remedies", "reported_peers", "propagation")
-        _drop_if_empty(plain, "plugins", "gaps", "incidents", "containers", "blind_spot_analysis")
+        _drop_if_empty(plain, "plugins", "gaps", "incidents", "containers", "stops", "blind_spot_analysis")
         if self.blind_spot_analysis != "complete":
             del plain["blind_spots"], plain["would_have_caught"]
         order = ("seatrial", "schema", "run", "scenario", "seed", "verdict", "exit_code", "reasons")

@@ -399,6 +399,15 @@ class ProgressReporter:
 
     # --- nodes ------------------------------------------------------------------------------------
 
+    def _on_stopped(self, event: Event) -> list[ProgressLine]:
+        """Report how a stop ended, unless it was quick and its exit code is 0."""
+        if event["code"] == 0 and event["took_s"] < 1:
+            return []
+        crash = Crash.of(event)
+        how = "SIGKILL was needed" if event["forced"] else crash.how
+        text = f"{crash.node} stopped after {event['took_s']:.1f} s ({how}){crash.quote}"
+        return [self._line(text, "warn") if event["forced"] or crash.text else self._line(text)]
+
     def _on_exited(self, event: Event) -> list[ProgressLine]:
         """Report a node's unexpected exit. A negative code is the number of the signal that killed it."""
         if event.get("expected"):

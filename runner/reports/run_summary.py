@@ -7,6 +7,7 @@ by ``Paint``. For output during a trial, see ``progress`` and ``live_view``.
 from __future__ import annotations
 
 import statistics
+from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import Any
 
@@ -329,6 +330,7 @@ def _footer(verdict: Verdict, directory: str, width: int, paint: Paint) -> list[
     lines = [
         "",
         *_recovery_lines(verdict, width),
+        *_stop_lines(verdict.get("stops", ()), width),
         *_workload_lines(verdict, width),
         *_peer_and_propagation_lines(verdict, width),
     ]
@@ -338,6 +340,19 @@ def _footer(verdict: Verdict, directory: str, width: int, paint: Paint) -> list[
     lines.append(paint(truncate(files, width), "dim"))
     lines.append(paint(NEXT_STEPS + run, "dim"))
     return lines
+
+
+def _stop_lines(stops: Sequence[Mapping[str, Any]], width: int) -> list[str]:
+    """Count the graceful stops by outcome, and name the slowest."""
+    if not stops:
+        return []
+    outcomes = ", ".join(
+        f"{n} {outcome}" for outcome, n in Counter(stop["outcome"] for stop in stops).items()
+    )
+    slowest = max(stops, key=lambda stop: stop["duration_s"] or 0.0)
+    if slowest["duration_s"] is not None:
+        outcomes += f"; slowest {slowest['duration_s']:.1f} s ({clean(slowest['node'])})"
+    return [truncate(f"  graceful stops: {outcomes}", width)]
 
 
 def _recovery_lines(verdict: Verdict, width: int) -> list[str]:

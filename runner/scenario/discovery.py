@@ -182,6 +182,7 @@ def _build_group(fields: DiscoveredGroup, find: Mapping[str, Any]) -> Group:
         members=tuple(node.name for node in nodes),
         ports=fields.ports or {},
         ready=fields.ready,
+        stop=fields.stop,
         helper=fields.helper,
         waits=fields.waits,
         version=fields.version,

@@ -16,7 +16,7 @@ from pydantic import Field, model_validator
 
 from faults.fields import Duration, DurationField, NamesField, Values, format_value, graph_criterion
 from runner.limits import MAX_NODES
-from runner.networks.description import Argument, NodeList, PortField, Version
+from runner.networks.description import Argument, NodeList, PortField, StopSettings, Version
 from runner.networks.drivers import DRIVERS, driver_keys
 from runner.scenario.attach_fields import FindFields, check_attach_group, reject_attach_keys
 from runner.scenario.hosts import assign_hosts, describe_shortage, resolve_path
@@ -70,6 +70,8 @@ class GroupFields(Values):
     """Ports that the node listens on, by name. Commands use them as ``$port_NAME``."""
     ready: Ready | None = None
     """Readiness check that determines when a node has started."""
+    stop: StopSettings | None = None
+    """Timeout and clean exit codes of a graceful stop: ``{timeout: 2m, clean_codes: [0]}``."""
     restarts: Literal["never", "always"] = "never"
     """Restart policy for a process that exits by itself."""
     stake: float | list[float] | dict[str, int] | None = None
@@ -419,6 +421,7 @@ def _build_group(
         lists=fields.lists,
         ports=fields.ports or {},
         ready=fields.ready,
+        stop=fields.stop,
         restarts=fields.restarts,
         stakes=stakes,
         zones=zones,

@@ -8,7 +8,9 @@ import pytest
 
 pytestmark = [pytest.mark.system, pytest.mark.lab]
 
-STUBBORN = "{names: s, count: 5, run: [sh, -c, \"trap '' TERM; while :; do sleep 0.2; done\"]}"
+STUBBORN = (
+    "{names: s, count: 5, stop: {timeout: 5s}, run: [sh, -c, \"trap '' TERM; while :; do sleep 0.2; done\"]}"
+)
 
 
 def planned_changes(events: list[dict]) -> list[float]:
@@ -69,6 +71,6 @@ def test_slow_fault_does_not_delay_later_faults(trial, scenario):
     found = {f["name"]: f for f in ended.verdict["faults"]}
     assert found["asleep"]["effective"] is True
     assert found["alone"]["effective"] is True
-    assert found["slow"]["effective"] is not True, "that is no kill"
+    assert [stop["outcome"] for stop in ended.verdict["stops"]] == ["forced", "forced"]
     assert found["slow"]["healed"] is True
     assert ended.code == 3

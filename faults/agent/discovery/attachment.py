@@ -13,7 +13,7 @@ from faults.agent.discovery.container_engines import is_name, look_up, stop_star
 from faults.agent.discovery.location import NodeLocation, pack_address
 from faults.agent.discovery.lookup import FoundProcesses, NotFound, find, read_description
 from faults.agent.discovery.restart_records import RestartRecord
-from faults.agent.discovery.supervisor_state import unit_commands
+from faults.agent.discovery.supervisor_state import unit_commands, unit_stop_s
 from faults.agent.node_state import Node, Spec, read_spec
 from faults.agent.processes.members import ExcludedProcesses
 from faults.agent.processes.reconciler import Nodes
@@ -237,6 +237,8 @@ class AttachedNodes:
 def _attached_spec(raw: Mapping[str, Any]) -> Spec:
     """Parse an existing node's description, completed with the settings of its container or systemd unit."""
     fixed_settings: dict[str, Any] = {"restarts": "never", "spawner": None, "files": {}}
+    if raw.get("stop_s") is not None:  # the group's timeout overrides the platform's
+        fixed_settings["stop_s"] = raw["stop_s"]
     return read_spec({**raw, **_container_settings(raw), **_unit_settings(raw), **fixed_settings})
 
 
@@ -255,7 +257,11 @@ def _container_settings(raw: Mapping[str, Any]) -> Mapping[str, Any]:
     if settings.passing:  # it was started with --rm
         reason = f"the container {name} is removed when it exits, so it cannot be restarted"
         raise ValueError(f"{raw['name']}: {reason}: start it without --rm")
-    return {**stop_start_commands(settings, name), "log": raw.get("log") or settings.log}
+    return {
+        **stop_start_commands(settings, name),
+        "log": raw.get("log") or settings.log,
+        "stop_s": settings.stop_s,
+    }
 
 
 def _unit_settings(raw: Mapping[str, Any]) -> Mapping[str, Any]:
@@ -268,7 +274,10 @@ def _unit_settings(raw: Mapping[str, Any]) -> Mapping[str, Any]:
         return {}
     commands = unit_commands(unit)
     has_own_start_method = any(map(raw.get, ("run", "back", "supervised")))
-    return {"state": commands["state"]} if has_own_start_method else commands
+    return {
+        **({"state": commands["state"]} if has_own_start_method else commands),
+        "stop_s": unit_stop_s(unit),
+    }
 
 
 def _location(node: Node) -> NodeLocation:

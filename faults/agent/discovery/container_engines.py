@@ -28,6 +28,8 @@ class ContainerInfo(NamedTuple):
     """The path of its log file, if it has one."""
     passing: bool
     """Whether it is removed when it ends (``--rm``)."""
+    stop_s: float | None = None
+    """Its stop timeout, if it sets one."""
 
 
 def is_name(text: str) -> bool:
@@ -85,11 +87,11 @@ def _endpoint(engine: str) -> list[str]:
 
 
 def _parse_inspection(raw: Mapping[str, Any], client: Sequence[str]) -> ContainerInfo:
-    """Extract a container's ID, log path and ``--rm`` flag from the output of ``container inspect``."""
     config = raw.get("HostConfig") or {}
     log = raw.get("LogPath") or (config.get("LogConfig") or {}).get("Path")
     is_auto_removed = bool(config.get("AutoRemove"))
-    return ContainerInfo(str(raw["Id"]), client, log=log or None, passing=is_auto_removed)
+    stop_s = (raw.get("Config") or {}).get("StopTimeout")
+    return ContainerInfo(str(raw["Id"]), client, log=log or None, passing=is_auto_removed, stop_s=stop_s)
 
 
 def _last_line(output: bytes) -> str:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+import subprocess
 from typing import NamedTuple
 
 _UNIT_PROPERTIES = (
@@ -9,6 +11,7 @@ _UNIT_PROPERTIES = (
 )
 _KILLED = ("2", "3")
 """CLD_KILLED and CLD_DUMPED, with which ``ExecMainStatus`` is a signal."""
+_SECONDS = {"us": 1e-6, "ms": 1e-3, "s": 1, "min": 60, "h": 3600, "d": 86400, "w": 604800}
 
 
 class SupervisorState(NamedTuple):
@@ -65,6 +68,17 @@ def unit_commands(unit: str) -> dict[str, list[str]]:
         "back": ["sh", "-c", start, unit],
         "state": ["sh", "-c", f'echo $(systemctl show --property={_UNIT_PROPERTIES} -- "$0")', unit],
     }
+
+
+def unit_stop_s(unit: str) -> float | None:
+    """Return a unit's ``TimeoutStopSec``: -1 if it has no limit, and None if systemd does not report it."""
+    argv = ["systemctl", "show", "--property=TimeoutStopUSec", "--value", "--", unit]
+    try:
+        text = subprocess.run(argv, capture_output=True, text=True, timeout=5, check=False).stdout.strip()
+    except (OSError, subprocess.TimeoutExpired):
+        return None
+    parts = re.findall(rf"\b(\d+(?:\.\d+)?)({'|'.join(_SECONDS)})\b", text)  # such as "1min 30s"
+    return -1 if text == "infinity" else sum(float(number) * _SECONDS[name] for number, name in parts) or None
 
 
 def _parse_int(text: str) -> int | None:

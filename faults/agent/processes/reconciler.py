@@ -23,14 +23,28 @@ from faults.agent.discovery.restart_commands import (
     await_supervisor,
     finish_wait,
     is_stopping,
+    read_state,
     run_restart_command,
     run_stop_command,
 )
+from faults.agent.discovery.supervisor_state import SupervisorState
 from faults.agent.disk_wipe import DiskWiper
 from faults.agent.event_loop import Loop, Timer, now
 from faults.agent.kernel import syscalls
 from faults.agent.monitor.logs.container_logs import size
-from faults.agent.node_state import DOWN, PAUSED, DesiredState, Emit, Location, Node, signal_number
+from faults.agent.node_state import (
+    DOWN,
+    PAUSED,
+    RUNNING,
+    STOP_S,
+    DesiredState,
+    Emit,
+    Location,
+    Node,
+    signal_number,
+)
+from faults.agent.processes import process_info
+from faults.agent.processes.graceful_stop import GracefulStop
 from faults.agent.processes.members import ExcludedProcesses, Member, all_processes, is_alive, members, read
 from faults.agent.processes.pause_records import PausedProcesses
 from faults.agent.processes.signal_tasks import PauseTask, ResumeTask, Task, TerminateTask
@@ -40,8 +54,8 @@ from faults.agent.storage.operations import DiskOperations
 from faults.agent.undo import UndoLog
 
 _MIN_POLL_S, _MAX_POLL_S = 0.001, 0.05
-_ESCALATE_S = 10.0
-"""The grace period between a fault's signal and SIGKILL."""
+_LAST_STOP_S = 2.0
+"""The time that a stop in progress still gets when the agent lets go of its node."""
 _BACK_OFF_S = (0.1, 0.5, 1.0, 2.0, 5.0)
 _SETTLED_S = 10.0
 _RUNNING = DesiredState()
@@ -273,6 +287,7 @@ class Nodes:
         node.released_at = now()  # the exits of its current processes are not crashes
         self._paused_processes.resume(node.name)
         if node.pidfd is not None:
+            self._end_stop(node, None)
             self._loop.forget(node.pidfd)
             os.close(node.pidfd)
         node.pid = node.pidfd = None
@@ -301,6 +316,7 @@ class Nodes:
         # Handle the pending result of exec first. It sets ``failed_before_exec`` if the program never ran.
         if node.exec_callback:
             node.exec_callback()
+        self._end_stop(node, code)
         if node.pidfd is not None:
             self._loop.forget(node.pidfd)
             os.close(node.pidfd)
@@ -315,6 +331,23 @@ class Nodes:
             )
         if node.start_requested and not node.must_stop and node.spec.restarts == "always":
             self._schedule_auto_restart(node)
+
+    def _end_stop(self, node: Node, code: int | None) -> None:
+        """Pass the exit of the main process to the node's graceful stop, if it has one."""
+        if node.stop and node.pid is not None:
+            if code is None and node.pidfd is not None:
+                code = process_info.exit_code(node.pid, node.pidfd)
+            node.stop.exited(node.pid, code)
+
+    def _ask_for_stop_code(self, node: Node) -> None:
+        """Report the exit code that the node's supervisor has recorded, unless it has restarted the node."""
+
+        def report(state: SupervisorState) -> None:
+            if state.status in ("exited", "restarting"):
+                self._emit("stop_code", node=node.name, code=state.code)
+
+        if node.spec.state:
+            read_state(self._loop, node, report)
 
     def _schedule_auto_restart(self, node: Node) -> None:
         """Restart an exited node after a delay that grows with each short-lived process in a row.
@@ -390,7 +423,7 @@ class Nodes:
         """Stop a node gracefully and start its desired version. The upgrade was due at ``since``."""
         wipes = False  # an upgrade keeps the node's data
         on_stopped = partial(self._restart_after_stop, "upgrade", node, wipes)
-        self._begin_task(node, TerminateTask(since, on_stopped, signal.SIGTERM, force_at=now() + _ESCALATE_S))
+        self._begin_task(node, _stop_task(node, since, on_stopped, signal.SIGTERM))
 
     def suspend(self, node: Node) -> None:
         """Pause a node outside the schedule. SIGSTOP reaches all its processes before this returns."""
@@ -409,7 +442,7 @@ class Nodes:
         new_status = node.desired.status
         node.down_reported = False
         if isinstance(node.task, TerminateTask):
-            self._escalate_to_kill(node, node.task)
+            _hurry(node, node.task)
         elif new_status == DOWN:
             self._begin_task(node, self._down_task(node, since))
         elif old_status == DOWN:
@@ -420,23 +453,11 @@ class Nodes:
             paused_by_agent = partial(self._paused_processes.paused_by_agent, node.name)
             self._begin_task(node, ResumeTask(since, partial(self._on_resumed, node), paused_by_agent))
 
-    def _escalate_to_kill(self, node: Node, task: TerminateTask) -> None:
-        """Speed up a termination in progress with SIGKILL, because the node's desired status has changed.
-
-        The new status can only be applied once the old processes are gone. The termination stays graceful
-        only if the new status is itself a graceful stop.
-        """
-        is_graceful_stop = (
-            node.desired.status == DOWN and signal_number(node.desired.signal) != signal.SIGKILL
-        )
-        if not is_graceful_stop:
-            task.number = signal.SIGKILL  # the signal that the task sends
-
     def _down_task(self, node: Node, since: float) -> TerminateTask:
         """Create the task that terminates a node for a ``down`` condition that was due at ``since``."""
         signum = signal_number(node.desired.signal)
         on_down = partial(self._on_down, node, node.desired.wipe)
-        return TerminateTask(since, on_down, signum, force_at=now() + _ESCALATE_S)
+        return _stop_task(node, since, on_down, signum)
 
     def _on_down(self, node: Node, wipe_requested: bool, task: Task) -> None:
         """Finish a ``down`` condition's termination, once all of the node's processes have ended.
@@ -508,7 +529,10 @@ class Nodes:
         ``done`` receives the seconds from ``since`` to completion.
         """
         if node.desired.status == DOWN:
-            task: Task = self._down_task(node, since)
+            repeat = self._down_task(node, since)
+            # This is no stop of the node, but of an instance that should not have started.
+            repeat.is_unannounced, repeat.force_at = False, min(repeat.force_at, now() + STOP_S)
+            task: Task = repeat
         else:
             task = self._pause_task(node, since)
         original_done = task.done
@@ -533,6 +557,9 @@ class Nodes:
             return node.task is not None or node.starting or awaits_agent_restart
 
         attached_nodes = [node for node in self.all.values() if node.location.is_discovered]
+        for node in attached_nodes:
+            if isinstance(node.task, TerminateTask) and node.task.force_at > now() + _LAST_STOP_S:
+                node.task.force_at, node.task.is_overruled = now() + _LAST_STOP_S, True
         busy = any(has_pending_operation(node) for node in attached_nodes)
         if busy and patience_s > 0:
             self._loop.after(_MAX_POLL_S, partial(self.when_quiet, then, patience_s - _MAX_POLL_S))
@@ -572,8 +599,7 @@ class Nodes:
                 # Unless the agent forks the node itself, processes that start from now on belong to a
                 # supervisor's restart, and are spared.
                 spare_after = None if node.forked else _boot_ticks()
-                force_at = now() + _ESCALATE_S  # when to escalate to SIGKILL
-                self._begin_task(node, TerminateTask(since, on_stopped, signum, force_at, latest=spare_after))
+                self._begin_task(node, _stop_task(node, since, on_stopped, signum, latest=spare_after))
             elif node.start_requested and wipes:
                 reason = "not wiped, because an earlier step was still stopping the node"
                 self._emit("wiped", node=name, gone=None, why=reason)
@@ -680,6 +706,13 @@ class Nodes:
             task = node.task
             if task is None:
                 continue
+            if isinstance(task, TerminateTask) and task.is_unannounced:
+                task.is_unannounced = False
+                if node.pid is not None and not node.stop and is_alive(node.pid):
+                    ask = partial(self._ask_for_stop_code, node)
+                    node.stop = GracefulStop(
+                        self._loop, self._emit, node, task, members_by_node[node.name], ask
+                    )
             is_done = task.step(members_by_node[node.name], scanned_at)
             if isinstance(task, TerminateTask) and isinstance(node.location, NodeLocation):
                 self._report_containers(node.name, node.location, task)
@@ -688,7 +721,7 @@ class Nodes:
             # A termination also waits for the exit of the main process to be handled. It does not if it
             # spares the processes that started after ``latest``, because the main process may then be new.
             awaits_main_exit = isinstance(task, TerminateTask) and task.latest is None
-            if awaits_main_exit and (node.pid is not None or node.starting):
+            if node.stop or (awaits_main_exit and (node.pid is not None or node.starting)):
                 continue  # the process is dead, but its exit has not been handled yet
             self._finish_task(node, task, scanned_at)
         if self._check_timer is None and any(candidate.task for candidate in self.all.values()):
@@ -719,6 +752,23 @@ class Nodes:
         pod_uid = location.what.value  # the identifier by which the node is discovered
         for container in sorted(location.containers.take_unreported(task.pids)):
             self._emit("signalled", node=name, pod=pod_uid, container=container.name, id=container.id)
+
+
+def _stop_task(
+    node: Node, since: float, done: Callable[[Task], None], signum: int, latest: int | None = None
+) -> TerminateTask:
+    """Create the task with which a fault ends a node's processes: SIGKILL follows after its stop timeout."""
+    task = TerminateTask(since, done, signum, now() + node.spec.stop_s, latest)
+    task.is_unannounced = signum != signal.SIGKILL
+    return task
+
+
+def _hurry(node: Node, task: TerminateTask) -> None:
+    """Send SIGKILL to a node that is stopping, if its new status cannot wait. A heal waits for the exit."""
+    status = node.desired.status
+    if status == RUNNING or (status == DOWN and signal_number(node.desired.signal) != signal.SIGKILL):
+        return
+    task.force_at, task.is_overruled = now(), status == DOWN
 
 
 def _shared_location(node: Node) -> NodeLocation | None:

@@ -76,9 +76,15 @@ class TerminateTask(Task):
         Processes that started after ``latest``, in ticks since boot, are spared.
         """
         super().__init__(since, done)
-        self.number = number
+        self.number = self.first_signal = number
         self.force_at = force_at
         self.latest = latest
+        self.killed: set[int] = set()
+        """The processes that were sent SIGKILL after a milder signal was due."""
+        self.is_overruled = False
+        """Whether a later fault or the agent's exit asked for SIGKILL, rather than the timeout."""
+        self.is_unannounced = False
+        """Whether its next step begins a ``GracefulStop``."""
         self._signalled: set[int] = set()
 
     def _work(self, members: Sequence[Member], now: float) -> bool:
@@ -89,6 +95,7 @@ class TerminateTask(Task):
             members = [process for process in members if process.started <= latest_start]
         for member in members:
             if first_signal == signal.SIGKILL or now >= self.force_at:
+                self.killed.add(member.pid)
                 self._signal(member, signal.SIGKILL)
             elif member.pid not in self._signalled:
                 self._signalled.add(member.pid)

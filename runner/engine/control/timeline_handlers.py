@@ -270,6 +270,8 @@ class TimelineRequests:
         # The end of the run matters only to a client that controls it. Others go on using the network.
         is_over = live.has_ended and live.run_control.is_externally_controlled
         closes_s = now if is_over else judged_at(plan, scenario.expect, live.expected)
+        if closes_s is not None and not is_over:
+            closes_s += live.watch.longest_stop_s(live.clock.now())
         reply({"scenario": scenario.resolved, "closes_s": closes_s, "now_s": now, "over": is_over})
 
     def _steady(self, message: Mapping[str, Any], reply: Reply) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from functools import partial
+from math import inf
 from typing import Literal, NamedTuple
 
 from faults.model import NodeStatus
@@ -139,7 +140,9 @@ def _check_stopped_node(
     ran again too early.
     """
     # The agent reports the fault with an event named like the claim: ``down`` or ``paused``.
-    report = _first_event(index, claim, node, interval.start - TOLERANCE_S, end)
+    # A graceful stop may outlast the fault.
+    stop_end = index.processes.stop_end(node, -inf, end) if claim == "down" else -inf
+    report = _first_event(index, claim, node, interval.start - TOLERANCE_S, max(end, stop_end + LATE_S))
     reported_at = None if report is None else float(report["t"])
     had_exited = report is not None and _had_exited(index, report, claim)
     is_unreported = report is None and not _was_already_stopped(index, node, claim, interval.start)
@@ -205,7 +208,8 @@ def _late_evidence(
         return None
     status = index.model_timeline.state(float(event["t"])).get("status", {}).get(node) or {}
     delay_s = float(event["t"]) - interval.start
-    may_exit_slowly = claim == "down" and status.get("signal", "kill") != "kill"
+    initial = index.model_timeline.state(interval.start + TOLERANCE_S).get("status", {}).get(node) or {}
+    may_exit_slowly = claim == "down" and (status or initial).get("signal", "kill") != "kill"
     if delay_s <= LATE_S or may_exit_slowly:
         return None
     text = f"{node} was {VERBS[claim]} only {delay_s:.2f} s after the fault began"
@@ -411,7 +415,9 @@ def _verify_heal(
 
     verb = "started again" if claim == "down" else "resumed"
     problem = f"{names(not_resumed)} {'was' if len(not_resumed) == 1 else 'were'} not {verb}"
-    last_due_at = max(float(due_times[node] or end) for node in not_resumed)
+    last_due_at = max(
+        max(float(due_times[node] or end), index.processes.stop_end(node, -inf, end)) for node in not_resumed
+    )
     if index.observed_until - last_due_at < _HEAL_REPORT_S:
         return None, None, problem  # the run may have ended before the report
     return False, None, problem
@@ -499,15 +505,16 @@ def _reported_start(
     """Return the agent's report that a node was started or restarted in time, if there is one.
 
     The start is due when the fault's ``interval`` begins. For a restart, the agent must first report an exit
-    within ``RESTART_S``, and the start is due from that exit on.
+    within ``RESTART_S`` of the end of its stop, and the start is due from that exit on.
     """
-    due = interval.start - TOLERANCE_S
+    due = stopped = interval.start - TOLERANCE_S
     if claim == "restarted":
-        exited = _first_event(index, "exited", node, due, interval.start + RESTART_S)
+        stopped = max(interval.start, index.processes.stop_end(node, due, interval.start + LATE_S))
+        exited = _first_event(index, "exited", node, due, stopped + RESTART_S)
         if not exited:
             return None
         due = float(exited["t"])
-    return _first_event(index, "started", node, due, _start_deadline(index, node, due))
+    return _first_event(index, "started", node, due, _start_deadline(index, node, max(due, stopped)))
 
 
 def _verify_momentary(

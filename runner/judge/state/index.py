@@ -22,6 +22,7 @@ from runner.predicates.log_index import LOG_EVENTS, LogIndex
 from runner.predicates.node_states import Duty, State
 from runner.predicates.process_index import PROCESS_EVENTS, ProcessIndex
 from runner.predicates.spans import Spans
+from runner.predicates.stops import Stop
 from runner.predicates.visibility import resolution_s
 from runner.records.events import evidence, run, workloads
 from runner.records.events import nodes as node_events
@@ -396,6 +397,9 @@ class JournalIndex(Timeline):
         """Record an expired lease as a heal, because the agent then removes all faults on its host."""
         self.heals.append({"t": event["t"], "why": "lease"})
 
+    def _heal(self, event: run.HealEvent) -> None:
+        self.processes.is_torn_down = True
+
     def _healed(self, event: run.HealedEvent) -> None:
         self.healed = event
 
@@ -406,6 +410,13 @@ class JournalIndex(Timeline):
     def command_failures(self) -> list[str]:
         """The descriptions of the stop and start commands that failed or timed out."""
         return [command.text for command in self.commands if not command.is_pending]
+
+    @property
+    def forced_stops(self) -> list[Stop]:
+        """The graceful stops that Seatrial ended with SIGKILL while the run was observed."""
+        return [
+            one for one in self.processes.graceful_stops if one.outcome == "forced" and one.end <= self.closed
+        ]
 
     @property
     def left_behind(self) -> list[str]:

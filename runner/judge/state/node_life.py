@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from math import inf
 from typing import Literal, NamedTuple
@@ -12,9 +12,22 @@ from runner.predicates.spans import NEVER, Spans
 from runner.predicates.visibility import STARTUP_GRACE_S
 
 Kind = Literal[
-    "revive", "restart", "replace", "replaced", "exit", "crash", "started", "ready", "response", "stop"
+    "revive",
+    "restart",
+    "replace",
+    "replaced",
+    "exit",
+    "crash",
+    "started",
+    "ready",
+    "response",
+    "stop",
+    "stopping",
+    "stopped",
 ]
-"""``revive`` starts a node that is down or absent, and ``stop`` takes it down. ``exit`` is a planned exit."""
+"""``revive`` starts a node that is down or absent, and ``stop`` takes it down. ``exit`` is a planned exit.
+``stopping`` and ``stopped`` enclose a stop by a signal that the node can handle.
+"""
 _OPENS_A_START = ("revive", "restart", "replace", "exit")
 
 
@@ -90,6 +103,26 @@ class Life:
     starts: tuple[Start, ...] = ()
     stopping: Spans = field(default=NEVER)
     between_processes: Spans = field(default=NEVER)
+
+
+def stops_of(marks: Iterable[Mark]) -> Spans:
+    """Return the times from each ``stopping`` to its ``stopped``, or to a start if that report was lost."""
+    spans: list[tuple[float, float]] = []
+    for t, kind in sorted(mark for mark in marks if mark.kind in ("stopping", "stopped", "started")):
+        is_open = bool(spans) and spans[-1][1] == inf
+        if is_open and kind != "stopping":
+            spans[-1] = spans[-1][0], t
+        elif kind == "stopping" and not is_open:
+            spans.append((t, inf))
+    return Spans(spans)
+
+
+def outside_stops(marks: Iterable[Mark], stops: Spans) -> Iterator[Mark]:
+    """Replace what a node does while it stops, such as the exit of its wrapper, by one exit at the end."""
+    for mark in marks:
+        if mark.kind not in ("stopping", "stopped") and (mark.kind == "started" or mark.t not in stops):
+            yield mark
+    yield from (Mark(end, "exit") for _, end in stops)
 
 
 def life_of(marks: Iterable[Mark], down: Spans, paused: Spans, readiness: Readiness) -> Life:

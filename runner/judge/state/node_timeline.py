@@ -17,7 +17,7 @@ from typing import Any, NamedTuple, cast
 from faults.conditions.condition import node_condition_kinds
 from runner.judge.state.desired_state import ModelTimeline
 from runner.judge.state.membership import Membership
-from runner.judge.state.node_life import Kind, Life, Mark, Readiness, life_of
+from runner.judge.state.node_life import Kind, Life, Mark, Readiness, life_of, outside_stops, stops_of
 from runner.judge.state.quorum_loss import without_enough_stake, without_quorum
 from runner.predicates.node_states import Duty, NodeStates, Start, State
 from runner.predicates.snapshot import Grace
@@ -32,7 +32,7 @@ AFTERWARDS_S = 0.25
 """A sample taken this soon after a node's start or resumption may still show the time before."""
 SAMPLED_SPELL_S = 1.25
 """The shortest time between two pauses that a sample is sure to show."""
-NODE_EVENTS = frozenset(["started", "exited", "down", "replace", "ready", "halted"])
+NODE_EVENTS = frozenset(["started", "exited", "down", "replace", "ready", "halted", "stopping", "stopped"])
 
 
 class Status(NamedTuple):
@@ -197,7 +197,10 @@ class NodeTimeline(NodeStates):
         absent = commands.of(name, "away")
         if entry.get("waits") or self._starts_its_nodes:
             absent |= Spans([(-inf, min([*joins, self._first_seen.get(name, inf)]))])
-        marks = [*orders, *self._marks.get(name, ()), *(Mark(start, "stop") for start, _ in down)]
+        events = self._marks.get(name, set())
+        stops = stops_of(events)
+        down |= Spans(stop for stop in stops if down.overlapping(*stop))  # a heal waits for the exit
+        marks = [*orders, *outside_stops(events, stops), *(Mark(start, "stop") for start, _ in down)]
         marks += [Mark(end, "revive") for _, end in down if end < inf]
         readiness = Readiness(bool(entry.get("ready")), entry.get("grace_s"), self.resolution_s, self.is_live)
         life = life_of(marks, down, paused, readiness)

@@ -27,6 +27,8 @@ from runner.records.events.nodes import (
     ReadyEvent,
     ReplaceEvent,
     StartedEvent,
+    StoppedEvent,
+    StoppingEvent,
 )
 from runner.records.events.observations import NodeEntry, SampleEvent
 from runner.records.events.run import RunEvent
@@ -213,11 +215,11 @@ class NodeTracker:
         if event.get("why") != "first":
             self._memory.restarts.setdefault(event["node"], []).append(float(event["t"]))
 
-    def replace(self, event: ReplaceEvent | HaltedEvent) -> None:
-        """Record the replacement of a node's container, or a planned halt."""
+    def replace(self, event: ReplaceEvent | HaltedEvent | StoppingEvent | StoppedEvent) -> None:
+        """Record the replacement of a node's container, a planned halt or a stop."""
         self._states.record(event)
 
-    halted = replace
+    halted = stopping = stopped = replace
 
     # -- samples
 

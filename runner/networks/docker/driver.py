@@ -165,6 +165,9 @@ class DockerDriver(FoundDriver):
     def _find(self, node: NodeInfo) -> Mapping[str, str]:
         return {"container": self._containers[node.name].id}
 
+    def _platform_stop_s(self, node: NodeInfo) -> float | None:
+        return self._containers[node.name].stop_s
+
     def _described(self, node: NodeInfo) -> dict[str, Any]:
         """Describe a node for its agent, with the commands that stop, restart and inspect its container."""
         name = self._containers[node.name].name

@@ -62,6 +62,8 @@ class Container:
     """Whether it runs, and its health check has failed."""
     is_health_pending: bool = False
     """Whether it runs, and its last health check has not passed, but Docker has not given up yet."""
+    stop_s: float | None = None
+    """Its stop timeout, if it sets one; negative for no limit."""
 
 
 class DockerEngine:
@@ -173,6 +175,7 @@ def _parse_container(inspected: Mapping[str, Any]) -> Container:
         image=inspected["Config"].get("Image", ""),
         image_id=inspected.get("Image", ""),
         started_ns=int(datetime.fromisoformat(started).timestamp() * 1e9) if started else 0,
+        stop_s=inspected["Config"].get("StopTimeout"),
         restarts=inspected.get("RestartCount", 0),
         is_unhealthy=health.get("Status") == "unhealthy",
         is_health_pending=health.get("Status") == "starting" or is_starting_to_fail,

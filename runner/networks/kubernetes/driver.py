@@ -37,6 +37,8 @@ MAX_BACKOFF_S = 360.0
 """The maximum CrashLoopBackOff delay (five minutes) plus time for the container to start."""
 BACKOFF_REPORT_TIMEOUT_S = 5.0
 """The time allowed for the cluster to report CrashLoopBackOff."""
+MIN_GRACE_S = 2.0
+"""The kubelet gives a container this long to stop, even if its pod allows less."""
 
 
 @dataclass(frozen=True)
@@ -187,9 +189,9 @@ class KubernetesDriver(FoundDriver):
 
     def log_of(self, name: str) -> Path | None:
         """Return a glob for the pod's kubelet log files; each container restart adds a file."""
-        if name not in self._pods:
-            return None
-        pod = self._pod_of(name)
+        return self._log_in(name, self._pod_of(name)) if name in self._pods else None
+
+    def _log_in(self, name: str, pod: Pod) -> Path:
         container = group_of(self.network, name).find.get("container", "*")
         folder = f"{self._namespace}_{pod.name}_{pod.host_uid}"
         return Path(f"{deployment.HOST_ROOT}/var/log/pods/{folder}/{container}/*.log")
@@ -277,6 +279,9 @@ class KubernetesDriver(FoundDriver):
             return {"pod": pod.host_uid}
         return {"container": pod.containers[container]} if container in pod.containers else {}
 
+    def _platform_stop_s(self, node: NodeInfo) -> float:
+        return max(self._pods[node.name].grace_s, MIN_GRACE_S)
+
     def _described(self, node: NodeInfo) -> dict[str, Any]:
         """Describe a node for its agent, as one that the cluster restarts (``supervised``).
 
@@ -347,7 +352,8 @@ class KubernetesDriver(FoundDriver):
             if pod is None or pod.host == self.link.host_of(name):
                 # The host is the same. Send its agent the new selector, or None if there is nothing to find.
                 selector = self._find_in(name, pod) if pod else None
-                self.link.request("refind", nodes={name: selector or None})
+                logs = {name: str(self._log_in(name, pod))} if pod else {}
+                self.link.request("refind", nodes={name: selector or None}, logs=logs)
             else:
                 self._move(name, pod)
         except (NetworkError, LinkError, OSError) as error:

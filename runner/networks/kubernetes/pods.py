@@ -62,6 +62,8 @@ class Pod:
     """Container name → the image in the pod's specification; without init containers."""
     oom_killed: frozenset[str] = frozenset()
     """The containers whose last exit was an OOM kill."""
+    grace_s: float = 30
+    """Its ``terminationGracePeriodSeconds``."""
 
     @property
     def workload_kind(self) -> str:
@@ -118,6 +120,7 @@ def read(item: Mapping[str, Any]) -> Pod:
         host_network=bool(spec.get("hostNetwork")),
         comes_back=spec.get("restartPolicy", "Always") == "Always",
         leaving=leaving,
+        grace_s=spec.get("terminationGracePeriodSeconds", Pod.grace_s),
         keeps_data=any("emptyDir" in volume for volume in spec.get("volumes", ())),
         # Why the pod is not running; empty if it is.
         wrong=", ".join(sorted(waiting_reasons)) if phase == "Running" else phase,

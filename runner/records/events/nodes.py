@@ -1,7 +1,7 @@
 """Events about the nodes' processes and their hosts."""
 
 from collections.abc import Mapping, Sequence
-from typing import Literal, NotRequired
+from typing import Any, Literal, NotRequired
 
 from runner.records.containers import ContainerKind
 from runner.records.events.base import FromHost, Stamped
@@ -30,6 +30,41 @@ class ExitedEvent(FromHost):
     """A step awaited the node's halt. The exit is planned if a ``halted`` event is dated before it."""
     logged: NotRequired[int]
     text: NotRequired[str]
+
+
+class StoppingEvent(FromHost):
+    """A fault sent a signal other than SIGKILL to a node. SIGKILL follows after ``timeout_s``."""
+
+    event: NotRequired[Literal["stopping"]]
+    node: str
+    signal: str
+    timeout_s: float
+    clean_codes: NotRequired[Sequence[int]]
+
+
+class StoppedEvent(FromHost):
+    """The programs of a node that was ``stopping`` have ended."""
+
+    event: NotRequired[Literal["stopped"]]
+    node: str
+    took_s: float
+    code: int | None
+    """That of the node's program, which may run under a wrapper script."""
+    forced: bool
+    interrupted: NotRequired[bool]
+    """A later ``kill`` fault or the end of the run asked for the SIGKILL."""
+    others: NotRequired[Sequence[Sequence[Any]]]
+    """The node's other processes, each as ``[program, code]``."""
+    text: NotRequired[str]
+    """The panic in the log since the signal, or "". The log is read only after an abnormal exit."""
+
+
+class StopCodeEvent(FromHost):
+    """The exit code that a container runtime or systemd recorded for a node's last stop."""
+
+    event: NotRequired[Literal["stop_code"]]
+    node: str
+    code: int
 
 
 class CrashedEvent(FromHost):

@@ -174,7 +174,8 @@ def test_upgrade_kills_a_node_that_ignores_sigterm(agent: Agent, tmp_path: Path)
     started(
         agent,
         tmp_path,
-        two(tmp_path, script="trap '' TERM; echo $0 >> {log}; while true; do sleep 0.01; done"),
+        two(tmp_path, script="trap '' TERM; echo $0 >> {log}; while true; do sleep 0.01; done")
+        | {"stop_s": 3},
     )
     assert ran(tmp_path, "one")
     agent.change(1, versions(a="v2"))

@@ -15,12 +15,17 @@ FATAL = re.compile(
     r"|crashed by signal|terminate called|^Exception in thread|^[\w.]*(?:Error|Exception)(?::|$)"
 )
 """How Go, Rust, C, C++, Java, Python, Node.js and common loggers report a fatal error."""
+PANIC = re.compile(
+    r"\bpanic(?::|ked at)|^fatal error:|[Aa]ssertion .{0,200}failed|Segmentation fault|crashed by signal"
+    r'|terminate called|level"?[:=] ?"?panic'
+)
+"""The reports that an orderly shutdown never prints, unlike an error that ends it."""
 _TAIL_BYTES = 1 << 18
 """Leaves room for the stack traces that follow a panic."""
 _MAX_CHARS = 300
 
 
-def crash_line(path: str, start: int = 0) -> str:
+def crash_line(path: str, start: int = 0, pattern: re.Pattern[str] = FATAL) -> str:
     """Return the last fatal line after byte ``start`` of a log, or "" if there is none."""
     size = container_logs.size(path)
     # If ``start`` lies outside the log, as after a truncation, the whole log counts as new.
@@ -28,7 +33,7 @@ def crash_line(path: str, start: int = 0) -> str:
     data = _log_tail(path, min(_TAIL_BYTES, new_bytes))
     entries = (container_logs.strip_escapes(container_logs.read(line).text) for line in data.split(b"\n"))
     lines = [entry.decode(errors="replace") for entry in entries]
-    return excerpt(_last_fatal(lines), _MAX_CHARS)
+    return excerpt(_last_fatal(lines, pattern), _MAX_CHARS)
 
 
 def _log_tail(path: str, size: int) -> bytes:
@@ -51,10 +56,9 @@ def _tail(path: str, size: int) -> bytes:
         return b""
 
 
-def _last_fatal(lines: Sequence[str]) -> str:
-    """Return the last line that reports a fatal error, or an empty string."""
+def _last_fatal(lines: Sequence[str], pattern: re.Pattern[str]) -> str:
     for index in reversed(range(len(lines))):
-        if FATAL.search(lines[index], 0, _MAX_CHARS):
+        if pattern.search(lines[index], 0, _MAX_CHARS):
             # Rust prints the position of a panic, and its message on the next line.
             line_count = 2 if lines[index].endswith(":") else 1
             return " ".join(lines[index : index + line_count]).strip()

@@ -1,0 +1,56 @@
+"""The failures that a forced stop can explain: those of its own node, and those that follow from them."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Sequence
+
+from runner.judge.excuses import Excuse
+from runner.predicates.finding import Answer, Finding
+from runner.predicates.process_index import ProcessIndex
+
+REMEDY = (
+    "raise 'stop.timeout' in the node's group, or make the node handle SIGTERM; "
+    "'no_crash: {stop_within: …}' makes a slow stop a violation"
+)
+
+
+def blamed(finding: Finding) -> list[frozenset[str]]:
+    """Return, for each part of a failure, the nodes of which any one can explain it by being damaged."""
+    failing = (node for node, (answer, _) in finding.nodes.items() if answer is Answer.VIOLATED)
+    return list(finding.explained_by) or [frozenset([node]) for node in failing]
+
+
+def for_counterexample(
+    rows: Iterable[Excuse], parts: Collection[frozenset[str]], first_seen: float, until: float
+) -> Excuse | None:
+    """Return the forced stop behind a safety failure, if forced stops explain all of its ``parts``.
+
+    A failure without parts, such as a history that is not linearizable, may be due to any node.
+    """
+    active = [row for row in rows if row.start <= until and row.end >= first_seen]
+    damaged = {row.node for row in active}
+    if any(damaged.isdisjoint(part) for part in parts):
+        return None
+    involved = damaged.intersection(node for part in parts for node in part) or damaged
+    return next((row for row in active if row.node in involved and row.start <= first_seen), None)
+
+
+def explain_sample(rows: Sequence[Excuse], finding: Finding, t: float, processes: ProcessIndex) -> bool:
+    """Return whether forced stops explain why a condition that can recover is not met at ``t``.
+
+    Other nodes may fail for want of a damaged one, but only while that node fails too.
+    """
+    if finding.answer is Answer.HELD:
+        return False
+    parts = blamed(finding)
+    if parts and any(cause.kind == "fork" for cause in finding.causes):
+        return for_counterexample(rows, parts, t, t) is not None
+    for row in (row for row in rows if row.start <= t <= row.end):
+        if finding.nodes.get(row.node, (Answer.HELD,))[0] is not Answer.HELD:
+            return True
+        if processes.was_stopped(row.node, t, 0.0):
+            if any(crash.node == row.node and row.start < crash.t <= t for crash in processes.crashes):
+                return True
+        elif not finding.per_node and not parts:
+            return True
+    return False

@@ -1,0 +1,89 @@
+"""The journal's record of graceful stops, and the one rule for how each has ended."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from math import inf
+from typing import Any
+
+from runner.records.stops import StopOutcome
+
+GRACEFUL = {"term": 15, "int": 2}
+"""The signals that request a shutdown. Any other is meant to crash a node."""
+_FATAL = (4, 5, 6, 7, 8, 11, 31)
+"""SIGILL, SIGTRAP, SIGABRT, SIGBUS, SIGFPE, SIGSEGV and SIGSYS."""
+_KILLED = 137
+_GO_PANIC, _RUST_PANIC = 2, 101
+
+
+def _shell_code(code: int | None) -> int | None:
+    """Return an exit code as a shell or a container runtime reports it: 128 + n for the signal n."""
+    return 128 - code if code is not None and code < 0 else code
+
+
+@dataclass
+class Stop:
+    """The time from a fault's signal, other than SIGKILL, until the node's programs have ended."""
+
+    node: str
+    began: float
+    signal: str
+    timeout_s: float
+    clean_codes: Sequence[int] | None = None
+    end: float = inf
+    code: int | None = None
+    forced: bool = False
+    interrupted: bool = False
+    others: Sequence[Sequence[Any]] = ()
+    text: str | None = None
+    """The panic in the node's log; None if the log was not read."""
+
+    @classmethod
+    def of(cls, event: Mapping[str, Any]) -> Stop:
+        """Read a ``stopping`` event."""
+        return cls(
+            event["node"], float(event["t"]), event["signal"], event["timeout_s"], event.get("clean_codes")
+        )
+
+    def finish(self, event: Mapping[str, Any]) -> None:
+        """Read a ``stopped`` event. The code may be known already, from the node's supervisor."""
+        self.end, self.forced = float(event["t"]), event["forced"]
+        self.code = self.code if event["code"] is None else event["code"]
+        self.interrupted, self.others = event.get("interrupted", False), event.get("others", ())
+        self.text = event.get("text")
+
+    @property
+    def failure(self) -> tuple[str, int | None] | None:
+        """The process that crashed, as its name ("" for the node's program) and its exit code."""
+        for program, code in (("", self.code), *self.others):
+            status = _shell_code(code)
+            # The kernel kills the rest of a container when its first process exits.
+            was_killed = status in (None, _KILLED) and (self.forced or program)
+            if was_killed or status in (0, 128 + GRACEFUL.get(self.signal, 0)):
+                continue
+            is_fatal = status in (_KILLED, _RUST_PANIC) or (status or 0) - 128 in _FATAL
+            if self.text or (is_fatal and status not in (self.clean_codes or ())):
+                return program, code
+        is_listed = self.clean_codes is None or _shell_code(self.code) in (None, *self.clean_codes)
+        return None if is_listed or self.forced else ("", self.code)
+
+    @property
+    def outcome(self) -> StopOutcome:
+        """How the stop ended."""
+        if self.end < inf and self.failure:
+            return "crashed"
+        if self.end == inf or self.interrupted:
+            return "interrupted"
+        if self.forced:
+            return "forced"
+        if self.clean_codes is not None:
+            return "unknown" if self.code is None else "clean"
+        return "unknown" if self.code == _GO_PANIC and self.text is None else "clean"
+
+    def forced_text(self, zero: float) -> str:
+        """Describe a forced stop. ``zero`` is the start of the timeline."""
+        return (
+            f"{self.node} was still running {self.end - self.began:.1f} s after SIG{self.signal.upper()}, "
+            f"so Seatrial sent SIGKILL at {self.end - zero:.1f} s"
+        )

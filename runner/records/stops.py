@@ -1,0 +1,27 @@
+"""The part of a verdict that says how each graceful stop ended."""
+
+from dataclasses import dataclass
+from typing import Literal
+
+StopOutcome = Literal["clean", "crashed", "forced", "interrupted", "unknown"]
+
+
+@dataclass(frozen=True)
+class StopVerdict:
+    """One graceful stop of a node."""
+
+    node: str
+    at_s: float
+    """When the signal was sent, in timeline seconds."""
+    duration_s: float | None
+    """The time until the node's programs had ended; null if the run ended first."""
+    timeout_s: float
+    """The stop timeout."""
+    code: int | None
+    """The exit code, negative for a signal; null if unknown."""
+    forced: bool
+    """Whether Seatrial sent SIGKILL."""
+    outcome: StopOutcome
+    """``interrupted``: by a ``kill`` fault or the end of the run. ``unknown``: it may have been a crash."""
+    log_line: str = ""
+    """The panic that the node logged."""
