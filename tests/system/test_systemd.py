@@ -152,3 +152,21 @@ def test_a_unit_that_crashes_at_its_start_prevents_a_held_verdict(
     env = {**os.environ, "SEATRIAL_STATE": str(tmp_path / "state")}
     ended = subprocess.run([*systemd, *argv], cwd=ROOT, env=env, capture_output=True, text=True, check=False)
     assert json.loads(ended.stdout)["verdict"] == verdict, ended.stdout + ended.stderr
+
+
+def test_a_stop_has_the_timeout_of_its_unit_and_reports_a_fatal_signal(systemd, tmp_path):
+    start = "/bin/sh -c 'trap \"exit 139\" TERM; sleep 999 & wait'"
+    text = f"[Unit]\nDefaultDependencies=no\n[Service]\nExecStart={start}\nTimeoutStopSec=75\n"
+    install = "cat > /run/units/stop.service; systemctl daemon-reload; systemctl start stop; sleep 0.5"
+    subprocess.run([*systemd, "sh", "-ec", install], input=text, text=True, check=True)
+    scenario = SCENARIO.replace("FAULT", "restart: {of: n1, signal: term}").replace("chain@$index", "stop")
+    scenario = scenario.replace("count: 3", "count: 1").replace(
+        "after: crash, within: 12s, that: up", "always: no_crash"
+    )
+    path = tmp_path / "unit.yaml"
+    path.write_text(scenario + "limits: {hit: 100%, lose_quorum: true}\n")
+    argv = [*COMMAND, "run", str(path), "--json", "--out", str(tmp_path / "runs")]
+    env = {**os.environ, "SEATRIAL_STATE": str(tmp_path / "state")}
+    ended = subprocess.run([*systemd, *argv], cwd=ROOT, env=env, capture_output=True, text=True, check=False)
+    (stop,) = json.loads(ended.stdout)["stops"]
+    assert (stop["timeout_s"], stop["code"], stop["outcome"], ended.returncode) == (75, 139, "crashed", 1)

@@ -67,6 +67,8 @@ class GracefulStop:
             self._program = next(servers, programs[0]).pid
         name = signal.Signals(task.number).name.removeprefix("SIG").lower()
         emit("stopping", node=node.name, signal=name, timeout_s=node.spec.stop_s)
+        if task.force_at > now() and not task.is_overruled:
+            task.force_at = now() + node.spec.stop_s  # the timeout counts from the signal
 
     def _child_exited(self, pid: int, pidfd: int) -> None:
         if is_alive(pid):  # a stale event for a reused descriptor

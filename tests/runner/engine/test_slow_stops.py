@@ -1,0 +1,44 @@
+"""The time that a node spends stopping postpones what follows."""
+
+import pytest
+
+from tests.builders.simulated_engine import simulated_run
+
+RESTART = {"name": "step", "at": "5s", "restart": {"of": "n1", "signal": "term"}}
+RECOVERS = {"after": "faults", "within": "5s", "hold": "3s", "that": "connected"}
+STOP_S = 40.0
+
+
+def stop_slowly(run, *, ends: bool = True) -> None:
+    def schedule() -> None:
+        at = run.when("steady")[0] + 5
+        run.clock.at(at, lambda: run.hosts.emit("stopping", node="n1", signal="term", timeout_s=60.0))
+        if ends:
+            run.clock.at(
+                at + STOP_S, lambda: run.hosts.emit("stopped", node="n1", took_s=STOP_S, code=0, forced=False)
+            )
+            run.clock.at(at + STOP_S, lambda: run.hosts.emit("started", node="n1", pid=9, why="restart"))
+
+    run.clock.at(4.0, schedule)
+
+
+def test_a_slow_stop_does_not_shorten_the_recovery_window(monkeypatch, tmp_path):
+    with simulated_run(monkeypatch, tmp_path, timeline=[RESTART], expect=[RECOVERS]) as run:
+        stop_slowly(run)
+        assert run.end()[0] == "plan"
+        assert run.when("heal") == [pytest.approx(run.when("stopped")[0] + 5 + 3 + 1, abs=0.2)]
+
+
+def test_the_wait_for_a_stop_that_is_never_reported_is_bounded(monkeypatch, tmp_path):
+    with simulated_run(monkeypatch, tmp_path, timeline=[RESTART], expect=[RECOVERS]) as run:
+        stop_slowly(run, ends=False)
+        assert run.end()[0] == "plan"
+        assert 60 < run.when("heal")[0] - run.when("stopping")[0] < 80
+
+
+def test_a_step_that_waits_for_a_recovery_also_waits_for_the_stop(monkeypatch, tmp_path):
+    later = {"name": "later", "at": "0s", "after_recovery": True, "for": "2s", "pause": "n2"}
+    with simulated_run(monkeypatch, tmp_path, timeline=[RESTART, later], expect=[RECOVERS]) as run:
+        stop_slowly(run)
+        assert run.end()[0] == "plan"
+        assert run.when("trigger")[0] >= run.when("stopped")[0] + 3

@@ -1,0 +1,162 @@
+"""How a graceful stop's end is judged, and what a forced stop excuses."""
+
+import pytest
+
+from runner.judge.judge import index_of, judge
+from runner.predicates.node_states import State
+from runner.records.verdict import Verdict
+from runner.reports.run_summary import summary
+from tests.builders.journals import Journal, World, chain, expect, names, scenario
+
+SIGNALLED = 10.0
+PANIC = "panic: close of closed channel"
+NO_CRASH = expect("always", "no_crash")
+
+
+def restarted(took_s=1.0, *, facts=None, node="n2", stopping=(), start=SIGNALLED, journal=None, **stopped):
+    """Return a journal in which a node restarts gracefully."""
+    world = World(names(4), facts or (lambda t, node: chain(t)))
+    journal, end, name = journal or Journal(world, until=80.0), start + took_s, f"restart-{node}"
+    order = {"do": "restart", "nodes": [node], "signal": "term"}
+    journal.step(name, "restart", start, start, targets=[node], claims=("restarted",))
+    journal.add("model", start, state={}, events=[order], asked=start, at=start, done=start, key=name)
+    journal.add(
+        "stopping", start + 0.001, node=node, **{"signal": "term", "timeout_s": 10.0, **dict(stopping)}
+    )
+    journal.add("stopped", end, node=node, took_s=took_s, **{"code": 0, "forced": False, **stopped})
+    journal.add("exited", end, node=node, pid=7, code=None, expected=True)
+    return journal.add("started", end + 0.1, node=node, pid=8, why="restart")
+
+
+def forced(**more):
+    return restarted(10.01, code=-9, forced=True, **more)
+
+
+def judged(journal, *expectations):
+    return judge(scenario(*expectations or [NO_CRASH]), journal.events())
+
+
+def result(journal, expectation):
+    return judged(journal, expectation).expectations[0].verdict
+
+
+ONLY_0 = {"stopping": {"clean_codes": [0]}}
+ENDINGS = [
+    *(({"code": code, "text": ""}, "clean") for code in (0, 1, 2, 130, 143, 255, -15, None)),
+    *(({"code": code}, "crashed") for code in (-11, 139, -6, 134, 101, -9, 137)),
+    ({"code": 2, "text": PANIC}, "crashed"),
+    ({"code": 2, "text": PANIC, "stopping": {"clean_codes": [2]}}, "crashed"),
+    ({"code": None, "text": PANIC}, "crashed"),
+    ({"code": 0, "text": PANIC, "others": [["sh", -15]]}, "clean"),
+    ({"code": 0, "others": [["worker", -11]]}, "crashed"),
+    ({"code": 0, "others": [["exporter", -9], ["sh", 1]], **ONLY_0}, "clean"),
+    ({"code": 2}, "unknown"),
+    ({"code": 1, **ONLY_0}, "crashed"),
+    ({"code": -15, **ONLY_0}, "crashed"),
+    ({"code": None, **ONLY_0}, "unknown"),
+    ({"code": -15, "stopping": {"clean_codes": [143]}}, "clean"),
+    ({"code": 101, "stopping": {"clean_codes": [101]}}, "clean"),
+    ({"code": -9, "forced": True, **ONLY_0}, "forced"),
+    ({"code": -9, "forced": True, "interrupted": True}, "interrupted"),
+]
+VERDICTS = {"clean": "held", "interrupted": "held", "crashed": "violated"}
+
+
+@pytest.mark.parametrize(("ending", "outcome"), ENDINGS, ids=str)
+def test_the_end_of_a_stop_decides_its_outcome_and_the_verdict(ending, outcome):
+    verdict = judged(restarted(**ending))
+    assert [(stop.node, stop.outcome) for stop in verdict.stops] == [("n2", outcome)]
+    assert verdict.verdict == VERDICTS.get(outcome, "inconclusive")
+    assert ("forced_stop" in verdict.gaps) == (outcome == "forced")
+    assert Verdict.from_json(verdict.to_json()).stops[0].outcome == outcome
+    assert f"1 {outcome}" in summary(verdict.to_json(), directory="run")
+
+
+@pytest.mark.parametrize("at", [10.9, 12.0])
+@pytest.mark.parametrize(("code", "verdict"), [(0, "held"), (139, "violated")])
+def test_the_supervisors_exit_code_replaces_an_unknown_one(at, code, verdict):
+    assert (
+        result(restarted(code=None, **ONLY_0).add("stop_code", at, node="n2", code=code), NO_CRASH) == verdict
+    )
+
+
+def test_a_signal_that_is_meant_to_crash_the_node_is_no_graceful_stop():
+    verdict = judged(restarted(code=-6, stopping={"signal": "abrt"}))
+    assert (verdict.verdict, verdict.stops) == ("held", ())
+
+
+def test_stops_of_the_final_heal_are_not_judged():
+    journal = restarted().add("stopping", 80.01, node="n1", signal="term", timeout_s=10.0)
+    verdict = judged(journal.add("stopped", 80.02, node="n1", took_s=0.01, code=-11, forced=False))
+    assert (verdict.verdict, len(verdict.stops), verdict.incidents) == ("held", 1, ())
+
+
+def test_a_crash_in_a_stop_counts_in_the_recovery_window_of_its_own_fault_only():
+    journal = restarted(node="n3", start=40.0, journal=restarted(code=-11))
+    after = {node: expect("after", "no_crash", of=f"restart-{node}", within="5s") for node in ("n2", "n3")}
+    assert [result(journal, one) for one in after.values()] == ["violated", "held"]
+
+
+@pytest.mark.parametrize(
+    ("journal", "limit", "verdict"),
+    [
+        (restarted(4.0), "5s", "held"),
+        (restarted(6.0), "5s", "violated"),
+        (forced(), "5s", "violated"),
+        (forced(), "10s", "violated"),
+        (forced(), "30s", "unknown"),
+        (
+            restarted(6.0).add("host_stall", 15.0, **{"from": 11.0}, to=15.0, lost_s=4.0, cause="freeze"),
+            "5s",
+            "unknown",
+        ),
+    ],
+)
+def test_a_scenario_can_require_a_clean_stop_within_a_time(journal, limit, verdict):
+    assert result(journal, expect("always", {"no_crash": {"stop_within": limit}})) == verdict
+
+
+def damaged(defect, nodes, since):
+    def facts(t, node):
+        if node not in nodes or t < since:
+            return chain(t)
+        return {"rollback": chain(t - 8), "fork": chain(t, "x", int(since)), "silent": "refused"}[defect]
+
+    return facts
+
+
+CHECKS = {
+    "rollback": expect("always", {"never_back": "finalized"}),
+    "fork": expect("always", {"no_conflict": "finalized"}),
+    "silent": expect("after", "up", of="restart-n2", within="15s"),
+}
+
+
+@pytest.mark.parametrize("defect", CHECKS)
+@pytest.mark.parametrize(("node", "verdict"), [("n2", "unknown"), ("n3", "violated")])
+def test_a_forced_stop_excuses_only_its_own_node(defect, node, verdict):
+    facts = damaged(defect, [node], since=21.0)
+    assert result(forced(facts=facts), CHECKS[defect]) == verdict
+    assert result(restarted(10.0, facts=facts), CHECKS[defect]) == "violated"
+
+
+def test_a_forced_stop_excuses_nothing_earlier_or_beside_it_or_after_a_wipe():
+    rollback = CHECKS["rollback"]
+    assert result(forced(facts=damaged("rollback", ["n2"], since=9.0)), rollback) == "violated"
+    assert result(forced(facts=damaged("rollback", ["n2", "n3"], since=21.0)), rollback) == "violated"
+    wiped = forced(facts=damaged("rollback", ["n2"], since=40.0)).add(
+        "wiped", 20.05, node="n2", gone=True, why=""
+    )
+    assert result(wiped, rollback) == "violated"
+
+
+@pytest.mark.parametrize(("node", "verdict"), [("n2", "unknown"), ("n3", "violated")])
+def test_a_failed_start_after_a_forced_stop_is_not_blamed(node, verdict):
+    assert result(forced().add("exited", 20.5, node=node, pid=8, code=1, expected=False), NO_CRASH) == verdict
+
+
+def test_a_stop_lasts_until_the_program_has_ended_although_its_wrapper_exits_at_once():
+    journal = restarted(45.0).add("exited", SIGNALLED + 0.01, node="n2", pid=6, code=-15, expected=True)
+    index, _ = index_of(journal.events())
+    assert list(index.states.spans("n2", State.STOPPING)) == [(SIGNALLED, SIGNALLED + 45.0)]
+    assert judged(journal, expect("after", "up", of="restart-n2", within="5s")).verdict == "held"
