@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import sys
 
 import pytest
 
@@ -40,7 +41,7 @@ def test_a_program_under_a_wrapper_finishes_its_stop_although_the_kill_ends_firs
     groups = [
         {
             "group": name,
-            "run": ["sh", "-c", 'python3 -c "$0"; true', FLUSH.format(end)],
+            "run": ["sh", "-c", f'{sys.executable} -c "{FLUSH.format(end)}"; true'],
             "stop": {"clean_codes": [0]},
         }
         for name, end in {"good": "os._exit(0)", "unlisted": "os._exit(3)"}.items()
