@@ -31,24 +31,29 @@ def evaluation_of(window: Window, track: Track) -> Evaluation:
     signal = Signal(frame.sample_s, frame.least_hold_s if is_recovery else None).extend(track.all_results)
     # Outside a recovery, silence is a gap unless the condition is about responding.
     counts_silence = is_recovery or all(_needs_response(leaf) for leaf in conjuncts(track.that))
-    doubt, noise = _doubt_of(window, track) | Spans(track.damaged), _noise(track)
+    doubt, noise = _doubt_of(window, track) | Spans(track.damaged), _noise(window, track)
     missing = window.expectation.missing
     return Evaluation(
         signal, frame, window.due(track), missing, doubt, noise, _notice_s(window, track), counts_silence
     )
 
 
-def _noise(track: Track) -> Spans:
+def _noise(window: Window, track: Track) -> Spans:
     """Return the brief failures that polling a healthy network produces."""
     samples = track.all_results
     if track.steady_failures and failing_fraction(samples) <= 2 * track.steady_failures:
         return ALWAYS
     # Nodes are not polled at the same instant, so one of them can seem to be one block further behind.
-    return Spans(
+    skews = Spans(
         (one.t, one.t)
         for one, *more in runs(samples, lambda sample: sample.answer is Answer.VIOLATED)
         if not more and one.finding.unit in ("heights", "lag") and one.finding.distance == 1
     )
+    # That does not explain a missing block.
+    for member in window.member_tracks if track is window.joint_track else [track]:
+        if skews and any(check.required_rise() for check in predicates(member.that)):
+            skews -= _failed(member.all_results).grow(EPSILON, EPSILON)
+    return skews
 
 
 def failing_fraction(samples: Sequence[SampleResult]) -> float:

@@ -1,6 +1,9 @@
 """The evaluator: brief failures add up, and an excuse covers only its own time."""
 
 import random
+from bisect import bisect_right
+from functools import partial
+from itertools import accumulate
 
 import pytest
 
@@ -73,6 +76,16 @@ def test_a_live_run_waits_to_see_whether_two_brief_failures_recur():
         watch.feed(event)
         waits[event["t"]] = watch.awaits_progress
     assert (waits[30.0], waits[35.0]) == (True, False)
+
+
+@pytest.mark.parametrize("others", [[], ["synced"]])
+@pytest.mark.parametrize(("halts", "verdict"), [(1, "held"), (99, "violated")])
+def test_brief_halts_add_up_although_they_miss_only_one_block(halts, verdict, others):
+    blocks = accumulate([1.0] * 14 + [3.5, 1.0, 1.0, 1.0] * halts + [1.0] * 50)  # one sample shows each halt
+    height_at = partial(bisect_right, list(blocks))
+    journal = Journal(World(N, lambda t, node: chain(height_at(t))), until=50).split(8, HEAL, [N[:2], N[2:]])
+    expectation = expect("after", {"progress": "height"}, *others, of="split", within="20s", hold="2s")
+    assert judge(scenario(expectation), journal.events()).expectations[0].verdict == verdict
 
 
 def test_brief_failures_that_the_steady_state_had_too_do_not_add_up():
