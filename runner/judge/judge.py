@@ -96,6 +96,13 @@ def judge(
     units = {**scenario.network.units, **(index.header.get("units") or {})}
     # The workload checks excuse a node that is still recovering from a fault, for at most this long.
     index.loads.recovery_s = _longest_recovery_s(scenario, units)
+    index.config_only = {
+        (node, name)
+        for group in scenario.network.groups
+        for name, version in group.versions.items()
+        if version.config_only
+        for node in group.members
+    }
     proofs = prove(index)  # for each fault occurrence, the evidence that it took effect and healed
     is_control_trial = bool(index.header.get("undisturbed"))
     if is_control_trial:  # No fault was injected, so 'during' does not apply.

@@ -103,6 +103,9 @@ class Version(Values):
     """Environment variables to add to the group's ``env``."""
     bugs: NamesField | None = None
     """Bugs to enable in this version of the built-in network (``use: devnet``)."""
+    config_only: bool = False
+    """Whether only the configuration differs, as when a fork is scheduled. Otherwise, a node whose fact
+    ``version`` stays the same disproves the upgrade."""
 
 
 class NodeList(Targets):

@@ -16,6 +16,7 @@ from runner.predicates.share import names
 from runner.records.events.nodes import StartedEvent
 from runner.records.verdict import Evidence
 
+CHECK_VERSION = "check the version's program, or set 'config_only: true' if only its configuration differs"
 GRACE_S = 2.0
 """Grace period after which an event counts as missing. Within it, the run may have ended first."""
 
@@ -71,7 +72,7 @@ def version_claim(index: JournalIndex, occurrence: Occurrence, interval: Interva
         evidence=tuple(evidence),
         why=overlap_reason or _unreported_reason(not_upgraded, versions) or unverified_reason,
         why_left=heal_problem,
-        remedy=REMEDY if overlap_reason else "",
+        remedy=REMEDY if overlap_reason else CHECK_VERSION if disproved else "",
     )
 
 
@@ -230,7 +231,7 @@ def _self_reported_versions(
         reports = index.reports.get(node, ())
         earlier_versions = [version for t, version in reports if t < start]
         later_reports = [(t, version) for t, version in reports if upgraded_at < t <= end]
-        if not later_reports:
+        if not later_reports or (node, versions[node]) in index.config_only:
             continue
         t, last_version = later_reports[-1]
         # The node was restarted for the upgrade, but reports the same version as before the fault.

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Container, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property, partial
 from typing import Any, cast, get_args, get_origin, get_type_hints
@@ -107,6 +107,8 @@ class JournalIndex(Timeline):
     """The sample times, excluding missed samples."""
     reports: dict[str, list[tuple[float, str]]] = field(default_factory=dict)
     """Self-reported (time, version) per node, recorded on change and once after each start."""
+    config_only: Container[tuple[str, str]] = ()
+    """The (node, version) pairs in which the node runs its initial program with another configuration."""
     _version_due: dict[str, float] = field(default_factory=dict)
     sampled_processes: dict[str, ProcessSamples] = field(default_factory=dict)
     """The monitor process's samples of each node's processes, in time order."""

@@ -1,5 +1,7 @@
 """Verification of upgrades and churn: started and reported versions, and nodes that leave or join."""
 
+from dataclasses import replace
+
 import pytest
 
 from runner.judge.fault_verification import prove
@@ -7,7 +9,9 @@ from runner.judge.judge import judge
 from runner.judge.state.history import History
 from runner.judge.state.index import JournalIndex
 from runner.judge.window_bounds import frames_of
+from runner.networks.description import Group, Version
 from runner.records.journal import Reader, Writer
+from runner.scenario.model import Network
 from tests.builders.journals import Journal, World, chain, expect, names, scenario
 
 N = names(4)
@@ -117,6 +121,14 @@ def test_upgrade_is_verified_by_any_version_change_if_the_node_uses_its_own_vers
 
     assert trial("1.0.0").effective is True
     assert trial("0.38.2").effective is False
+
+
+@pytest.mark.parametrize("config_only", [False, True])
+def test_only_a_change_of_configuration_may_leave_the_reported_version_unchanged(config_only):
+    journal = started(started(upgraded(world=world_with_versions((0.0, "7.1"))), 10.3, "v2"), 20.4, "v1")
+    group = Group("nodes", tuple(N), versions={"v2": Version(config_only=config_only)})
+    verdict = judge(replace(scenario(), network=Network("local", (group,))), journal.events())
+    assert verdict.faults[0].effective is config_only
 
 
 def test_node_already_on_the_target_version_needs_no_restart():
