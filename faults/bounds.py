@@ -5,11 +5,14 @@ from __future__ import annotations
 import operator
 import re
 from collections.abc import Callable, Mapping
+from dataclasses import replace
+from fractions import Fraction
 from functools import lru_cache
+from math import isfinite
 from typing import Any, NamedTuple
 
 from faults import fact_sets
-from faults.fields import CLOCK_UNITS, NUMBER, Bound, Duration
+from faults.fields import CLOCK_UNITS, NUMBER, Bound, Duration, Relative
 from faults.quantities import BIT_RATES, SIZES
 
 _OPERATORS: Mapping[str, Callable[[Any, Any], bool]] = {
@@ -60,6 +63,46 @@ class Comparison(NamedTuple):
     missing: float = 0.0
 
 
+class NodeFacts(dict[str, Any]):
+    """A node's latest facts. ``baseline`` returns its baseline for a relative bound, or None."""
+
+    def __init__(self, facts: Mapping[str, Any], baseline: Callable[[Bound], float | None]) -> None:
+        super().__init__(facts)
+        self.baseline = baseline
+
+
+def absolute(bound: Bound, before: float | None, units: Mapping[str, float]) -> Bound:
+    """Return the bound that a relative one sets for the baseline ``before``. Raises Incomparable."""
+    relative = bound.value
+    if not isinstance(relative, Relative):
+        return bound
+    if before is None:
+        raise Incomparable(f"had no {bound.fact} as a number before the first fault")
+    try:
+        offset = threshold(Bound(bound.fact, bound.op, relative.offset or 0), units)
+    except KeyError as unit:
+        raise Incomparable(f"the length of {unit} is not known") from None
+    if offset is None:
+        raise Incomparable(f"cannot add '{relative.offset}' to its {bound.fact}")
+    # A value that stays at 0 is 100% of before, so it is below 150% of that, and above 50%.
+    base = Fraction(str(before))
+    scale = abs(base) or Fraction(0 if offset.value else 1, 10**18)
+    change = (Fraction(str(relative.percent)) / 100 - 1) * scale + relative.sign * Fraction(str(offset.value))
+    limit = base + change
+    return replace(bound, value=int(limit) if limit.denominator == 1 else float(limit))
+
+
+def as_number(fact: str, value: Any) -> float | None:
+    """Return the number that bounds compare: a point's height, a set's size or the value itself."""
+    try:
+        _, number, _ = _operands(Bound(fact, ">", 0), value, Number(0))
+    except Incomparable:
+        return None
+    return (
+        None if isinstance(number, bool) or (isinstance(number, float) and not isfinite(number)) else number
+    )
+
+
 def compare(bound: Bound, value: Any, units: Mapping[str, float]) -> Comparison:
     """Check whether a fact's value satisfies a bound. Raises Incomparable if their types differ.
 
@@ -71,6 +114,7 @@ def compare(bound: Bound, value: Any, units: Mapping[str, float]) -> Comparison:
         if truth is None:
             raise _not_a("boolean", bound, value)
         return Comparison(truth != bound.negated, truth)
+    bound = absolute(bound, None, units)
     try:
         number = threshold(bound, units)
     except KeyError as unit:
@@ -87,7 +131,7 @@ def threshold(bound: Bound, units: Mapping[str, float]) -> Number | None:
         return Number(bound.value.seconds(units), "s")
     if isinstance(bound.value, str):
         return _parse_number(bound.value)
-    return None if bound.value is None else Number(bound.value)
+    return Number(bound.value) if isinstance(bound.value, int | float) else None
 
 
 @lru_cache(maxsize=1024)
@@ -169,6 +213,13 @@ def _as_bool(value: Any) -> bool | None:
 def is_point(value: Any) -> bool:
     """Return whether a value is a point, ``[height, hash]``."""
     return isinstance(value, _SEQUENCES) and len(value) == 2 and isinstance(value[0], int)
+
+
+def format_amount(value: float, unit: str = "") -> str:
+    """Format a baseline or a limit, which needs more digits than ``format_fact`` gives."""
+    if unit == "bytes":
+        return f"{value / 2**20:.1f} MiB"
+    return str(value) if isinstance(value, int) else f"{round(value, 12) + 0.0:.10g}"
 
 
 def format_fact(value: Any) -> str:

@@ -114,15 +114,25 @@ Operator = Literal[">", ">=", "<", "<=", "==", "!="]
 
 
 @dataclass(frozen=True)
-class Bound:
-    """A comparison ``fact op value``. With ``op`` None, it tests whether the fact is true.
+class Relative:
+    """A limit that depends on the value before the first fault, such as ``150% of before + 10``."""
 
-    ``value`` is a number, a Duration or a string.
-    """
+    text: str
+    percent: float = 100.0
+    offset: int | float | str | Duration | None = None
+    sign: int = 1
+
+    def __str__(self) -> str:
+        return self.text
+
+
+@dataclass(frozen=True)
+class Bound:
+    """A comparison ``fact op value``. With ``op`` None, it tests whether the fact is true."""
 
     fact: str
     op: Operator | None = None
-    value: int | float | str | Duration | None = None
+    value: int | float | str | Duration | Relative | None = None
     negated: bool = False
 
     def __str__(self) -> str:
@@ -244,7 +254,10 @@ def parse_bound(value: Any) -> Bound:
         return Bound(inner.fact, inner.op, inner.value, not inner.negated)
     if isinstance(value, str):
         if match := re.fullmatch(r"([a-z][a-z0-9_]*) *(>=|<=|==|!=|>|<) *([^\s<>=!].*)", value):
-            return Bound(match[1], match[2], _parse_bound_value(match[3].strip()))  # type: ignore[arg-type]
+            text = match[3].strip()
+            is_text = text == "before" and match[2] in ("==", "!=")
+            limit = (None if is_text else _parse_relative(text)) or _parse_bound_value(text)
+            return Bound(match[1], match[2], limit)  # type: ignore[arg-type]
         if re.fullmatch(r"[a-z][a-z0-9_]*", value):
             return Bound(value)
         if match := re.fullmatch(r"([a-z][a-z0-9_]*) *= *([^\s<>=!].*)", value):
@@ -260,6 +273,20 @@ def parse_bound(value: Any) -> Bound:
         "boolean fact",
         v=format_value(value),
     )
+
+
+def _parse_relative(text: str) -> Relative | None:
+    """Parse ``before``, ``150% of before``, ``2x before`` or ``before * 2``, with an optional ± offset."""
+    match = re.fullmatch(
+        rf"(?:(?P<percent>{NUMBER}) ?% +of +before|(?P<times>{NUMBER}) *[x*] *before"
+        rf"|before(?: *\* *(?P<by>{NUMBER}))?)(?: *(?P<sign>[-+]) *(?P<offset>\d.*))?",
+        text,
+    )
+    if match is None:
+        return None
+    percent = float(match["percent"] or f"{match['times'] or match['by'] or 1}e2")
+    offset = _parse_bound_value(match["offset"]) if match["offset"] else None
+    return Relative(text, percent, offset, -1 if match["sign"] == "-" else 1)
 
 
 def _parse_bound_value(text: str) -> int | float | str | Duration:

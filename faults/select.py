@@ -14,8 +14,8 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from fractions import Fraction
 from typing import Any
 
-from faults.bounds import Incomparable, compare, is_point
-from faults.fields import Amount, Bound, Targets, graph_criterion
+from faults.bounds import Incomparable, NodeFacts, absolute, compare, is_point
+from faults.fields import Amount, Bound, Relative, Targets, graph_criterion
 from faults.graph_targets import rank
 from faults.node_pool import ChoiceError, NodeInfo, Pool, Undecided
 from faults.node_references import resolve_node_reference
@@ -404,8 +404,11 @@ def _filter_by_bound(bound: Bound, nodes: Sequence[NodeInfo], pool: Pool) -> lis
             continue
         if bound.op is None:
             value = _count_as_bool(value)
+        known = facts[node.name]
+        is_relative = isinstance(bound.value, Relative)
+        before = known.baseline(bound) if is_relative and isinstance(known, NodeFacts) else None
         try:
-            if compare(bound, value, pool.units).holds:
+            if compare(absolute(bound, before, pool.units), value, pool.units).holds:
                 matches.append(node)
         except Incomparable as error:
             reason = reason or f"{node.name} {error}"

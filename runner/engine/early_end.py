@@ -15,6 +15,7 @@ from runner.plan.model import Plan
 from runner.predicates.predicate import Answer
 from runner.records.verdict import FaultVerdict, Verdict
 from runner.scenario.model import Scenario
+from runner.scenario.predicates import relative_bounds
 
 EarlyEndMode = Literal["", "violated", "decided"]
 """``violated``: end at a definitive violation. ``decided``: also end once only ``always`` remains."""
@@ -83,6 +84,12 @@ class EarlyEnd:
         windows = [status for status in pending if status.phase == "after"]
         expected = {expectation.name for expectation in self._scenario.expect if expectation.phase == "after"}
         are_all_opened = expected <= {status.name for status in windows}
+        # A leak meets a relative bound at first, so only the whole window can show it.
+        awaited = {
+            expectation.name for expectation in self._scenario.expect if relative_bounds(expectation.that)
+        }
+        if any(status.name in awaited and status.left_s for status in windows):
+            return False
         return are_all_opened and all(status.state in ("held", "closed") for status in windows)
 
 

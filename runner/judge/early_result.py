@@ -8,6 +8,7 @@ from runner.judge.judge import judge
 from runner.judge.state.occurrences import Event
 from runner.records.verdict import FaultVerdict, Verdict
 from runner.scenario.model import Scenario
+from runner.scenario.predicates import relative_bounds
 
 SPARE_S = 1.5
 """Extra hold time in earlier releases, kept for programs that import it."""
@@ -19,13 +20,13 @@ def held_early(scenario: Scenario, events: Iterable[Event]) -> Verdict | None:
     This lets the caller stop waiting as soon as the network has recovered. Return None if the caller must
     keep waiting. That is always so unless it is an ``after`` expectation whose faults are verified. It is
     also so if the expectation tolerates gaps (``missing``), because later samples decide which gaps are
-    tolerated.
+    tolerated, or has a relative bound, which a leak meets at first.
 
     Call this only once the window's start can no longer change. The verdict has a caveat, because the
     condition may fail again in the rest of the window.
     """
     [expectation] = scenario.expect
-    if expectation.phase != "after" or expectation.missing:
+    if expectation.phase != "after" or expectation.missing or relative_bounds(expectation.that):
         return None
     verdict = judge(scenario, events)
     # ``of`` names the fault occurrence that a result is about; "faults" stands for all of them.

@@ -8,9 +8,11 @@ from functools import partial
 from math import inf
 from typing import Any, TypeGuard, cast
 
-from faults.fields import Targets, has_selector
+from faults.bounds import absolute
+from faults.fields import Relative, Targets, has_selector
 from runner.predicates import after_fault, earlier_predicates, layer_split, soundness
 from runner.predicates.bounds import examine_bound, needs_of
+from runner.predicates.builtin_facts import RESOURCE_FACTS
 from runner.predicates.evidence import Evidence, Needs, NodeEvidence, Observed
 from runner.predicates.logic import applicable, conjunction, negation
 from runner.predicates.node_bounds import DEPTHS, examine_fact, examine_value
@@ -26,6 +28,7 @@ from runner.predicates.where import over_selections
 from runner.records.progress_limit import ProgressLimit
 from runner.scenario.layers import declarations
 from runner.scenario.model import All, Is, Named, Not, Scenario, That
+from runner.scenario.predicates import bounds_in
 
 
 def evaluate(that: That, view: View) -> Finding:
@@ -226,13 +229,14 @@ def _deep_reorgs(leaf: Is, finding: Finding, view: View, *, negated: bool) -> se
     """Return the nodes whose reorgs so far refute a bound on a computed depth, whatever follows."""
     if leaf.bound.fact not in DEPTHS:
         return set()
+    bound = absolute(leaf.bound, 0, view.units)
     settled: dict[str, Observed] = {}
     for node in finding.nodes:
         if view.fact(node, leaf.bound.fact) is None:
             least = view.of_layer(node).memory.reorgs.depth(node, view.since, view.now.t, view.sample_s).least
             # A depth can only grow, and only at the bound's own value can that change the outcome.
-            depths = (d for d in (least, leaf.bound.value, inf) if isinstance(d, int | float) and d >= least)
-            outcomes = {examine_value(view, leaf.bound, depth)[0][0] for depth in depths}
+            depths = (d for d in (least, bound.value, inf) if isinstance(d, int | float) and d >= least)
+            outcomes = {examine_value(view, bound, depth)[0][0] for depth in depths}
             if least and len(outcomes) == 1:
                 settled[node] = outcomes.pop()
     matching, total = sum(outcome is Observed.MATCH for outcome in settled.values()), len(finding.nodes)
@@ -480,6 +484,9 @@ def required_facts(scenario: Scenario) -> frozenset[str]:
     """
     facts = {"height", "head", "finalized"}
     for expression in expressions(scenario):
+        facts.update(
+            b.fact for b in bounds_in(expression) if b.fact in RESOURCE_FACTS or isinstance(b.value, Relative)
+        )
         for leaf in leaves(expression):
             if isinstance(leaf, Named):
                 facts.update(value for value in vars(leaf.predicate).values() if isinstance(value, str))

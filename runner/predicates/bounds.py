@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from collections.abc import Mapping
+from dataclasses import replace
+from functools import partial
+from typing import TYPE_CHECKING, Any
 
-from faults.bounds import threshold
-from faults.fields import Bound, Targets
-from runner.predicates import graph_algorithms, relations
+from faults.bounds import format_amount, threshold
+from faults.fields import Bound, Relative, Targets
+from runner.predicates import graph_algorithms, relations, relative_bounds
 from runner.predicates.evidence import Coverage, Evidence, Gap, Needs, NodeEvidence, Observed
 from runner.predicates.graph import (
     GRAPH_UNOBSERVED,
@@ -17,9 +20,16 @@ from runner.predicates.graph import (
     vertices,
     with_udp_notes,
 )
-from runner.predicates.node_bounds import DEPTHS, examine_fact, examine_value
+from runner.predicates.node_bounds import (
+    DEPTHS,
+    baseline_of,
+    examine_fact,
+    examine_relative,
+    examine_value,
+    unit_of,
+)
 from runner.predicates.reported import at_both_ends, graph_needs, within_coverage
-from runner.predicates.share import parse_share
+from runner.predicates.share import names, parse_share
 
 if TYPE_CHECKING:
     from runner.predicates.view import View
@@ -28,6 +38,7 @@ BY = {"reach": "by reachability", "overlay": "by live connections", "sockets": "
 """The description of each graph in messages about components."""
 DEPTH_REMEDY = "query head by $height in 'observe', and poll at least once per block ('every')"
 TYPE_REMEDY = "compare the fact with a value of its own type; 'seatrial probe' shows what the nodes report"
+BASELINE_REMEDY = "exclude nodes that start late with 'but', and check that the others report a number"
 OLD_DEPTH = "depths are lower bounds: the journal is from an earlier version"
 GRAPH_FACTS = ("components", "diameter", "edge_connectivity")
 
@@ -59,7 +70,7 @@ def _on_graph(view: View, bound: Bound, targets: Targets, share: str, graph: str
     evidence = (
         _examine_each_node(view, bound, target_nodes, share, graph)
         if is_per_node
-        else _examine_whole_graph(view, bound, target_nodes, graph)
+        else _examine_whole_graph(view, bound, targets, graph)
     )
     evidence = with_udp_notes(view, graph, evidence)
     # A result becomes unknown if a peer list that a node did not report could change it.
@@ -68,23 +79,32 @@ def _on_graph(view: View, bound: Bound, targets: Targets, share: str, graph: str
 
 def _examine_each_node(view: View, bound: Bound, nodes: tuple[str, ...], share: str, graph: str) -> Evidence:
     """Compare a fact, or the degree in the graph, with the bound at each of the nodes."""
+    is_relative = isinstance(bound.value, Relative)
+    before: Mapping[str, float | None] = {}
     if bound.fact == "degree":
         neighbors = adjacency(view, graph)
         if neighbors is None:
             return GRAPH_UNOBSERVED
-        results = {node: examine_value(view, bound, len(neighbors[node])) for node in nodes}
+        if is_relative:
+            before = relative_bounds.baselines(
+                view, bound, partial(_degrees, graph=graph), (graph, view.roster.names)
+            )
+        results = {
+            node: _examine_number(view, bound, len(neighbors[node]), before.get(node)) for node in nodes
+        }
     else:
+        before = {node: baseline_of(view, node, bound) for node in nodes if is_relative}
         results = {node: examine_fact(view, node, bound) for node in nodes}
         # Facts from log lines can also show a violation between two samples. That does not work for a share
         # such as 'exactly 1', which counts the nodes at one instant.
         if view.memory.logged and not parse_share(share).is_capped:
-            results |= _between_samples(view, bound, nodes)
+            results |= _between_samples(view, bound, nodes, before)
     number = threshold(bound, view.units)
     is_mistyped = any(
         outcome is Observed.GAP and view.fact(node, bound.fact) is not None
         for node, ((outcome, _), _) in results.items()
     )
-    return Evidence(
+    evidence = Evidence(
         summary=str(bound),
         nodes={node: outcome for node, (outcome, _) in results.items()},
         share=share,
@@ -93,10 +113,43 @@ def _examine_each_node(view: View, bound: Bound, nodes: tuple[str, ...], share: 
         distance=max((distance for _, distance in results.values()), default=0.0),
         unit=number.unit if number else "",
     )
+    return (
+        _with_baselines(view, bound, evidence, {n: before.get(n) for n in nodes}) if is_relative else evidence
+    )
+
+
+def _examine_number(view: View, bound: Bound, value: Any, before: float | None) -> tuple[NodeEvidence, float]:
+    return examine_relative(view, bound, before, lambda limit: examine_value(view, limit, value))
+
+
+def _degrees(view: View, graph: str) -> dict[str, int]:
+    return {node: len(peers) for node, peers in (adjacency(view, graph) or {}).items()}
+
+
+def _with_baselines(
+    view: View, bound: Bound, evidence: Evidence, before: Mapping[str, float | None]
+) -> Evidence:
+    """Add the baselines, and name the nodes that are still approaching an upper limit."""
+    known = {node: value for node, value in before.items() if value is not None}
+    unit = unit_of(view, bound.fact)
+    evidence = replace(
+        evidence, unit=unit, remedy=BASELINE_REMEDY if len(known) < len(before) else evidence.remedy
+    )
+    if not known:
+        return evidence
+    extremes = dict.fromkeys(format_amount(pick(known.values()), unit) for pick in (min, max))
+    caveats = [f"{bound.fact} was {' to '.join(extremes)} before the first fault"]
+    if bound.op in (("<", "<=") if not view.negated else (">", ">=")):
+        times = [view.now.t - view.lately_s * part for part in (1, 0.5, 0)]
+        series = view.memory.series(bound.fact)
+        recent = {node: [series[node].at(t) or 0 for t in times] for node in known.keys() & series.keys()}
+        if rising := sorted(n for n, (a, b, c) in recent.items() if known[n] <= a < b < c):
+            caveats.append(f"{bound.fact} was still rising at {names(rising)}, and may pass its limit later")
+    return replace(evidence, caveats=(*evidence.caveats, *caveats))
 
 
 def _between_samples(
-    view: View, bound: Bound, nodes: tuple[str, ...]
+    view: View, bound: Bound, nodes: tuple[str, ...], before: Mapping[str, float | None]
 ) -> dict[str, tuple[NodeEvidence, float]]:
     """Return each node's first failure of the bound in the lines that it logged since the previous sample.
 
@@ -117,7 +170,7 @@ def _between_samples(
             # A bound without an operator, such as ``synced``, applies only to booleans.
             if bound.op is None and not isinstance(value, bool):
                 continue
-            (outcome, text), distance = examine_value(view, bound, value)
+            (outcome, text), distance = _examine_number(view, bound, value, before.get(node))
             if outcome is failing_outcome:
                 results[node] = (outcome, text), distance
                 break
@@ -129,9 +182,9 @@ def _default_graph(view: View, fact: str) -> str:
     return "reach" if fact == "components" and view.phase == "during" else "overlay"
 
 
-def _examine_whole_graph(view: View, bound: Bound, targets: tuple[str, ...], graph: str) -> Evidence:
+def _examine_whole_graph(view: View, bound: Bound, selector: Targets, graph: str) -> Evidence:
     """Check a bound on the graph that the targets form, such as ``diameter <= 3``."""
-    if not targets:
+    if not (targets := vertices(view, selector)):
         return Evidence(nodes={})  # there is nothing to check
     measured = _measure_graph(view, bound.fact, targets, graph)
     if measured is None:
@@ -139,11 +192,23 @@ def _examine_whole_graph(view: View, bound: Bound, targets: tuple[str, ...], gra
     value, detail = measured
     if value is None:  # a disconnected graph has no diameter, which fails any bound
         return Evidence(counterexample=detail)
-    (outcome, text), distance = examine_value(view, bound, value)
+    before = None
+    if isinstance(bound.value, Relative):
+
+        def read(past: View) -> dict[str, int | None]:
+            then = vertices(past, selector)
+            return {"": (_measure_graph(past, bound.fact, then, graph) or (None,))[0] if then else None}
+
+        before = relative_bounds.baselines(view, bound, read, (graph, view.targets(selector))).get("")
+    (outcome, text), distance = _examine_number(view, bound, value, before)
+    if outcome is Observed.PENDING:
+        return Evidence(pending=Gap(f"the graph {text}", "lengthen the window"))
     if outcome is Observed.GAP:
         return Evidence(gaps=(Gap(f"the graph {text}", f"compare {bound.fact} with a number"),))
     if outcome is Observed.MISMATCH:
         detail += f", {bound} wanted"
+    if before is not None:
+        detail += f" (before: {before})"
     if bound.fact == "components":
         detail += f" ({BY.get(graph, 'in the graph ' + graph)})"
     return Evidence(

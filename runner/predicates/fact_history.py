@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from math import inf
 from typing import Any, TypeVar
@@ -15,6 +15,7 @@ from typing import Any, TypeVar
 from faults.fields import Bound
 from runner.predicates.block_interval import Interval, IntervalEstimator
 from runner.predicates.block_ledger import Ledger, point_of
+from runner.predicates.builtin_facts import RESOURCE_FACTS, UNITS
 from runner.predicates.confirmations import Confirmations
 from runner.predicates.evidence import Observed
 from runner.predicates.layers import Layers
@@ -24,7 +25,7 @@ from runner.predicates.process_index import ProcessIndex
 from runner.predicates.quorum_period import FaultQuorum, QuorumPeriod
 from runner.predicates.reorgs import Reorgs
 from runner.predicates.sample_changes import Change, PointGroup, SampleChanges
-from runner.predicates.snapshot import GraphBaseline, Point
+from runner.predicates.snapshot import GraphBaseline, Point, Snapshot
 from runner.predicates.time_series import Column, Series
 from runner.predicates.visibility import Visibility
 from runner.workload.history import WorkloadHistories
@@ -166,6 +167,12 @@ class FactHistory:
         self.faults: list[tuple[float, float]] = []
         """The start and end of each scheduled fault occurrence, in order."""
         self.graph_baselines: list[GraphBaseline] = []
+        self.steady_samples: Sequence[Snapshot] | None = None
+        self.samples_before_fault: Sequence[Snapshot] | None = None
+        """The last samples before the first fault; None until it has begun."""
+        self.has_steps = False
+        """Whether the run is known to have a fault."""
+        self.fact_baselines: dict[Hashable, Mapping[str, float]] = {}
         self.logged: Mapping[str, Sequence[Mapping[str, Any]]] = {}
         """Node → the facts of its log lines between the previous and the latest sample."""
         self.skipped_lines: dict[tuple[str, str], float] = {}
@@ -231,6 +238,26 @@ class FactHistory:
         for node, fact, text in sorted(decreases, key=lambda decrease: grouped.order[decrease[0]]):
             self._record_decrease(t, node, fact, text)
 
+    def is_built_in(self, fact: str) -> bool:
+        """Return whether a fact is one of the unreserved built-in facts, and no query replaces it."""
+        return fact in UNITS and fact not in self.known and fact not in self.layers.declared_facts
+
+    def record_resources(self, t: float, changes: Mapping[str, Sequence[int] | None]) -> None:
+        """Record the ``resources`` of a sample. They are no response, so they stay out of ``known``."""
+        for index, fact in enumerate(RESOURCE_FACTS):
+            if not self.is_built_in(fact) or fact not in (self._tracked_facts or RESOURCE_FACTS):
+                continue
+            column = self._columns.setdefault(fact, Column())
+            for memory in self.by_layer.values():
+                memory._columns[fact] = column
+            for node, values in changes.items():
+                if values is None:
+                    column.gone(t, node)
+                    continue
+                for _, previous in column.record(t, values[index], (node,)):
+                    for memory in self.with_layers():
+                        memory._record_decrease(t, node, fact, f"fell from {previous:g} to {values[index]:g}")
+
     def record_logged(self, t: float, lines: Mapping[str, Sequence[Mapping[str, Any]]]) -> None:
         """Record the facts of each node's log lines, in order and just before the sample at ``t``."""
         self.logged = lines
@@ -278,8 +305,9 @@ class FactHistory:
         self.reorgs.forget(node)
         for pairs in self._pairs.values():
             pairs.until.pop(node, None)
-        for column in self._columns.values():
-            column.forget(node)
+        for fact, column in self._columns.items():
+            if not self.is_built_in(fact):
+                column.forget(node)
         for series_by_node in self.texts.values():
             series_by_node.pop(node, None)
 

@@ -114,6 +114,11 @@ class Layers:
         )
 
     @cached_property
+    def declared_facts(self) -> frozenset[str]:
+        """The facts that any node's queries provide."""
+        return frozenset().union(*(declaration.facts for declaration in self._declared.values()))
+
+    @cached_property
     def facts(self) -> frozenset[str]:
         """The facts that are compared only within a layer."""
         if not self.members:  # the network is not split into layers

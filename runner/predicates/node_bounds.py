@@ -2,12 +2,27 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from functools import partial
 from math import inf
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 
-from faults.bounds import Incomparable, compare, format_fact, threshold
-from faults.fields import Bound
+from faults.bounds import (
+    Incomparable,
+    NodeFacts,
+    absolute,
+    as_number,
+    compare,
+    format_amount,
+    format_fact,
+    threshold,
+)
+from faults.fields import Bound, Relative
+from runner.predicates import relative_bounds
+from runner.predicates.builtin_facts import FINALITY_LAG, RESOURCE_FACTS, UNITS
+from runner.predicates.counters import COUNTER_SUFFIX
 from runner.predicates.evidence import NodeEvidence, Observed
+from runner.predicates.observations import is_measured
 from runner.predicates.reorgs import Depth, deepest
 from runner.predicates.snapshot import NodeView
 from runner.predicates.time_alignment import polled_at
@@ -16,7 +31,7 @@ if TYPE_CHECKING:
     from runner.predicates.view import View
 
 DEPTHS = ("fork_depth", "reorg_depth")
-COMPUTED_FACTS = ("degree", "lag", "finality_age", *DEPTHS, "restarts")
+COMPUTED_FACTS = ("degree", "lag", "finality_age", FINALITY_LAG, *DEPTHS, "restarts")
 """The facts that Seatrial computes. A reported value takes precedence, except for ``degree``."""
 
 
@@ -27,6 +42,66 @@ def examine_fact(view: View, node: str, bound: Bound) -> tuple[NodeEvidence, flo
     unobserved. The outcome is a gap unless it is the same for the whole range.
     """
     view = view.of_layer(node)
+    if not isinstance(bound.value, Relative):
+        return _examine_fact(view, node, bound)
+    count = _count(view, node, bound.fact)
+    return examine_relative(
+        view,
+        bound,
+        baseline_of(view, node, bound),
+        lambda limit: (
+            _examine_fact(view, node, limit) if count is None else examine_value(view, limit, count)
+        ),
+    )
+
+
+def examine_relative(
+    view: View, bound: Bound, before: float | None, examine: Callable[[Bound], tuple[NodeEvidence, float]]
+) -> tuple[NodeEvidence, float]:
+    """Call ``examine`` with the bound that applies for the baseline ``before``, and quote that baseline."""
+    if not isinstance(bound.value, Relative):
+        return examine(bound)
+    if before is None:
+        return relative_bounds.without_baseline(view, bound.fact), 0.0
+    try:
+        limit = absolute(bound, before, view.units)
+    except Incomparable as error:
+        return (Observed.GAP, str(error)), 0.0
+    (outcome, text), distance = examine(limit)
+    if outcome in (Observed.MATCH, Observed.MISMATCH):
+        shown = partial(format_amount, unit=unit_of(view, bound.fact))
+        text = text.removesuffix(_wanted(limit))
+        text += (
+            f", {bound.op} {shown(cast(float, limit.value))} wanted ({bound.value}; before: {shown(before)})"
+        )
+    return (outcome, text), distance
+
+
+def baseline_of(view: View, node: str, bound: Bound) -> float | None:
+    """Return a node's value before the first fault, for a relative bound; None if it has none (yet)."""
+    fact = bound.fact
+    if fact in (*DEPTHS, "restarts") and fact not in view.memory.known:  # these start from 0
+        return None if relative_bounds.is_early(view) else 0
+
+    def read(past: View) -> dict[str, Any]:
+        nodes = [n for n, state in past.now.nodes.items() if state.answers or is_measured(past, fact)]
+        return {n: _count(past, n, fact) or value_of(past, n, fact) for n in nodes}
+
+    return relative_bounds.baselines(view.of_layer(node), bound, read).get(node)
+
+
+def _count(view: View, node: str, fact: str) -> float | None:
+    """Return the value of a ``…_total`` counter, continued across the restarts that have reset it."""
+    totals = view.memory.totals(fact).get(node) if fact.endswith(COUNTER_SUFFIX) else None
+    return totals.at(view.now.t) if totals else None
+
+
+def unit_of(view: View, fact: str) -> str:
+    """Return the unit of a built-in fact, or an empty string."""
+    return UNITS[fact] if view.memory.is_built_in(fact) else ""
+
+
+def _examine_fact(view: View, node: str, bound: Bound) -> tuple[NodeEvidence, float]:
     is_computed = bound.fact in COMPUTED_FACTS and view.fact(node, bound.fact) is None
     depth = _depth(view, node, bound.fact) if is_computed and bound.fact in DEPTHS else None
     value = depth.least if depth else compared_value(view, node, bound)
@@ -91,6 +166,7 @@ def value_of(view: View, node: str, fact: str) -> Any:
     - ``restarts``: how often the node has restarted since the timeline began.
     - ``reorg_depth`` and ``fork_depth``: the least depth that the observed blocks prove.
     - ``finality_age``: the seconds since the node's finalized block last changed.
+    - ``finality_lag``: how far the node's finalized block is behind its head.
     - ``lag``: how far the node's height is behind that of the highest node.
     """
     reported = view.fact(node, fact)
@@ -103,11 +179,14 @@ def value_of(view: View, node: str, fact: str) -> Any:
     if fact in DEPTHS:
         return depth.least if (depth := _depth(view, node, fact)) else None
     if fact == "finality_age":
+        until = t if view.phase == "before" else inf  # a baseline is read in hindsight
         # Prefer a fact in the units of ``head``, such as ``finalized_slot``.
         for finalized_fact in (memory.layers.of(node).in_head_units("finalized"), "finalized"):
             if memory.number(finalized_fact, node, t) is not None:
                 polled = polled_at(memory, node, finalized_fact, t)  # the block may have changed since
-                return max(0.0, polled - memory.series(finalized_fact)[node].unchanged_since())
+                return max(0.0, polled - memory.series(finalized_fact)[node].unchanged_since(until))
+    if fact == FINALITY_LAG and memory.is_built_in(fact):
+        return _finality_lag(view, node)
     if fact == "lag":
         height = view.fact(node, "height")
         current_top_height, _ = view.top_height
@@ -118,14 +197,33 @@ def value_of(view: View, node: str, fact: str) -> Any:
     return None
 
 
+def _finality_lag(view: View, node: str) -> float | None:
+    """Return the distance from the finalized block to the head, as of the earlier of their polls."""
+    memory, declared = view.memory, view.memory.layers.of(node)
+    facts = ("head" if view.fact(node, "head") is not None else "height", declared.in_head_units("finalized"))
+    if len({declared.units[fact] for fact in facts if fact in declared.units}) > 1:
+        return None
+    polls = [polled_at(memory, node, fact, view.now.t) for fact in facts]
+    heights = []
+    for fact, polled in zip(facts, polls, strict=True):
+        if (height := as_number(fact, view.fact(node, fact))) is None:
+            return None
+        earlier = memory.number(fact, node, min(polls) + view.sample_s / 2) if polled > min(polls) else None
+        heights.append(height if earlier is None else earlier)
+    return max(0, heights[0] - heights[1])
+
+
 def comparable(view: View, node: str) -> dict[str, Any]:
     """Return all of a node's known facts. A reported value takes precedence over a computed one.
 
     ``degree`` is not computed here, because it needs a graph.
     """
     reported = {fact: view.fact(node, fact) for fact in (*view.node(node).facts, "height")}
-    computed = {fact: value_of(view, node, fact) for fact in COMPUTED_FACTS if fact != "degree"}
-    return {fact: value for fact, value in (*computed.items(), *reported.items()) if value is not None}
+    computed = {
+        fact: value_of(view, node, fact) for fact in (*COMPUTED_FACTS, *RESOURCE_FACTS) if fact != "degree"
+    }
+    facts = {fact: value for fact, value in (*computed.items(), *reported.items()) if value is not None}
+    return NodeFacts(facts, partial(baseline_of, view, node))
 
 
 def examine_value(view: View, bound: Bound, value: Any) -> tuple[NodeEvidence, float]:
@@ -140,6 +238,11 @@ def examine_value(view: View, bound: Bound, value: Any) -> tuple[NodeEvidence, f
         result = compare(bound, value, view.units)
     except Incomparable as error:
         return (Observed.GAP, str(error)), 0.0
-    text = f"{bound.fact} is {format_fact(result.value)}"
-    text += "" if bound.op is None else f", {bound.op} {bound.value} wanted"
+    is_size = unit_of(view, bound.fact) == "bytes"
+    text = f"{bound.fact} is {format_amount(value, 'bytes') if is_size else format_fact(result.value)}"
+    text += _wanted(bound)
     return (Observed.MATCH if result.holds else Observed.MISMATCH, text), result.missing
+
+
+def _wanted(bound: Bound) -> str:
+    return "" if bound.op is None else f", {bound.op} {bound.value} wanted"

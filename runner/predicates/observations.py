@@ -6,6 +6,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from math import inf
 from typing import TYPE_CHECKING
 
+from runner.predicates.builtin_facts import FINALITY_LAG, RESOURCE_FACTS
 from runner.predicates.evidence import NodeEvidence, Observed
 from runner.predicates.snapshot import NodeView
 from runner.predicates.spans import Span, Spans
@@ -18,14 +19,36 @@ DERIVED_FROM = {"lag": "height", "finality_age": "finalized", "fork_depth": "hea
 """Fact that Seatrial computes → the reported fact that it is computed from."""
 
 
+def derived_from(view: Instant, fact: str) -> str:
+    """Return the fact from which Seatrial can compute a fact, or else that fact itself."""
+    return (
+        "finalized"
+        if fact == FINALITY_LAG and view.memory.is_built_in(fact)
+        else DERIVED_FROM.get(fact, fact)
+    )
+
+
+def is_measured(view: Instant, fact: str) -> bool:
+    """Return whether a fact is read from a node's processes, so that it needs no response."""
+    return fact in RESOURCE_FACTS and view.memory.is_built_in(fact)
+
+
 def source_of(view: Instant, fact: str) -> str:
     """Return the node-reported fact from which a computed fact is derived."""
-    return fact if fact in view.memory.known else DERIVED_FROM.get(fact, fact)
+    return fact if fact in view.memory.known else derived_from(view, fact)
 
 
 def unobserved(view: Instant, facts: Sequence[str]) -> Mapping[str, NodeEvidence]:
     """Return the nodes whose latest values of ``facts`` are no evidence about this instant, and why."""
-    return outdated(view, facts) | {node.name: no_response(node) for node in view.now.unresponsive}
+    silent: Iterable[NodeView] = view.now.unresponsive
+    if silent and facts and all(is_measured(view, fact) for fact in facts):
+        values = view.memory.series(facts[0])
+        silent = (
+            n
+            for n in silent
+            if n.answers is None or n.name not in values or not values[n.name].at(view.now.t)
+        )
+    return outdated(view, facts) | {node.name: no_response(node) for node in silent}
 
 
 def no_response(node: NodeView) -> NodeEvidence:

@@ -174,11 +174,13 @@ class View(Instant):
         Otherwise it is the node's overall error. Without an error, point out a fact that no node has ever
         reported.
         """
+        if observations.is_measured(self, fact):
+            return Observed.GAP, f"has no {fact}: none of its processes could be measured"
         node = self.node(name)
         reason = node.why
         # Find the fact that is actually queried: "height" for the computed fact "lag", and also for a phrase
         # such as "height as a number or a point".
-        source_fact = observations.DERIVED_FROM.get(fact, fact).split(" ")[0]
+        source_fact = observations.derived_from(self, fact).split(" ")[0]
         error_by_fact = self.memory.fact_errors.get(name) if node.answers else None
         if error_by_fact is not None:
             sources = [fact, source_fact]
@@ -211,4 +213,6 @@ class View(Instant):
         value = facts.get(name)
         if value is None and name == "height" and is_point(facts.get("head")):
             return facts["head"][0]  # a point is [height, hash]
+        if value is None and observations.is_measured(self, name):
+            return self.memory.number(name, node, self.now.t)
         return value

@@ -16,7 +16,7 @@ from faults.fields import NAME, DurationField, NamesField, Values, format_value
 from runner.predicates.share import PercentField
 from runner.scenario.model import INVALID_CONDITION, Abort, Expectation, NameField, ThatField
 from runner.scenario.parse_context import Context, collect
-from runner.scenario.predicates import read_condition
+from runner.scenario.predicates import read_condition, relative_bounds
 from runner.scenario.problems import Loc, misspelt
 from runner.scenario.pydantic_errors import keys_of, validate_model
 
@@ -104,6 +104,9 @@ def read_expectation(raw: Any, loc: Loc, context: Context, line: int) -> ParsedE
         return ParsedExpectation(loc, phase, raw, None)
     collect(fields, raw, loc, context)
     _check_fields_for_phase(phase, raw, loc, context)
+    for bound in relative_bounds(expression) if expression and phase == "before" else ():
+        text = f"'{bound}' cannot define the steady state, in which its baseline is measured"
+        context.report.add((*loc, "that"), f"{text}: move it to 'during', 'after' or 'always'")
     # The value of the phase's key: a step's name, or "faults".
     step_reference = "" if phase == "always" else str(getattr(fields, phase) or "")
     _mention_steps(phase, step_reference, fields, loc, context)

@@ -29,6 +29,7 @@ from runner.networks.regions import region_sets
 from runner.networks.tls import TlsFields
 from runner.networks.topology import Topology
 from runner.predicates.bounds import GRAPH_FACTS
+from runner.predicates.builtin_facts import RESOURCE_FACTS
 from runner.predicates.node_bounds import COMPUTED_FACTS
 from runner.scenario.attach_fields import FindFields
 from runner.scenario.chaostoolkit_settings import ControlFields, ControlProviderFields, ToolkitFields
@@ -250,7 +251,7 @@ def _plugin_source(registry: Registry[Any], name: str) -> dict[str, str]:
 
 def _topic_of_field(word: str) -> str | None:
     """Find the topic that explains a fact or field, preferring expectations, steps and targets."""
-    if word in (*GRAPH_FACTS, *COMPUTED_FACTS, "height", "head", "finalized"):
+    if word in (*GRAPH_FACTS, *COMPUTED_FACTS, *RESOURCE_FACTS, "height", "head", "finalized"):
         return "facts"
     preferred = {name: _PARTS[name] for name in ("expect", "step", "targets")}
     classes = {

@@ -36,8 +36,16 @@ VALUES: Mapping[str, tuple[str, tuple[str, ...]]] = {
         "another unit, write a plain number. Text is compared without regard to case, and ordered like "
         "versions: ``v1.10`` follows ``v1.9``. A point is compared by its height, or tested for equality "
         "with a hash. Numbers, booleans and text are never compared with each other: ``seatrial check`` "
-        "refuses such a comparison if it knows the fact's type, and otherwise the result is unknown.",
-        ("height >= 100", "clock_error < 50ms", "memory < 512MiB", "components == 2", "synced"),
+        "refuses such a comparison if it knows the fact's type, and otherwise the result is unknown.\n\n"
+        "A limit can be relative to the same node's value before the first fault: ``before``, ``150% of "
+        "before`` or ``2x before``, optionally plus or minus a number. This baseline is the median of the "
+        "last ``hold``, a level that a fluctuating fact reached twice, or a counter's last value. A node "
+        "without one, such as a late joiner, is unknown. Any rise from 0 exceeds every percentage, so "
+        "give small values an allowance. A ``before`` expectation cannot use a relative limit.",
+        (
+            *("height >= 100", "clock_error < 50ms", "memory < 512MiB", "components == 2", "synced"),
+            *("open_files <= 150% of before", "finality_lag <= before + 2"),
+        ),
     ),
     "offset": (
         ("A clock offset with a sign and a unit. A range gives each target a random value."),
@@ -78,9 +86,13 @@ VALUES: Mapping[str, tuple[str, tuple[str, ...]]] = {
         "through ``observe``: numbers, booleans, strings and points. A point is a block's height and hash. "
         "Presets provide points, and so can your own query: ``head: [height, hash]``.\n\nThese facts need "
         "no ``observe``: a node's ``degree`` (connected peers) and ``restarts`` (since the steady state), "
-        "and the graph's ``components``, ``diameter`` and ``edge_connectivity``.\n\nThese facts are "
+        "and the graph's ``components``, ``diameter`` and ``edge_connectivity``. Nor do ``memory`` "
+        "(bytes, without mapped files and the page cache), ``open_files`` (descriptors, including sockets) "
+        "and ``threads``, which are sums over a node's processes. A fact of the same name in ``observe`` "
+        "replaces one of these three, or ``finality_lag``, at all nodes.\n\nThese facts are "
         "derived from ``height``, ``head`` and ``finalized``, unless the node reports them: ``lag`` "
         "(blocks behind the highest node), ``finality_age`` (time since ``finalized`` advanced), "
+        "``finality_lag`` (from ``finalized`` to the head, in the head's unit), "
         "``reorg_depth`` (the most blocks that the node replaced at once in the window) and "
         "``fork_depth`` (the larger of ``reorg_depth`` and the shorter branch of a current fork). Both "
         "depths need ``head`` as a point.\n\nSeatrial observes three graphs: ``sockets`` has all open TCP "

@@ -7,8 +7,9 @@ from collections.abc import Iterable, Mapping
 from typing import Any, Literal, NamedTuple
 
 from faults.bounds import Incomparable, compare, threshold
-from faults.fields import NUMBER, Bound
+from faults.fields import NUMBER, Bound, Relative
 from runner.observers.facts import AGE, points_of
+from runner.predicates import builtin_facts
 from runner.scenario.model import Observe
 
 
@@ -66,6 +67,11 @@ def type_error(bound: Bound, types: Mapping[str, FactType], units: Mapping[str, 
     fact, op, value = bound.fact, bound.op, bound.value
     if op is None:
         return ""
+    if isinstance(value, Relative):
+        return _relative_error(bound, value, types, units)
+    is_numeric = op not in ("==", "!=") or fact in COUNT_FACTS or types.get(fact, FactType()).kind == "number"
+    if is_numeric and isinstance(value, str) and re.search(r"\b(before|baseline)\b|% +of\b", value):
+        return f"'{value}' is not a valid relative limit: write '150% of before' or 'before + 10'"
     try:
         number = threshold(bound, units)
     except KeyError:  # an unknown protocol unit has its own error
@@ -83,6 +89,7 @@ def type_error(bound: Bound, types: Mapping[str, FactType], units: Mapping[str, 
             return (
                 f"'{value}' is not a number: write a size (512MiB, 1.5GB), a duration (200ms, 2m), "
                 f"or a plain number in the unit in which the nodes report '{fact}'"
+                + (f"; for a relative limit, write '{value} of before'" if str(value).endswith("%") else "")
             )
     if number and number.unit and unit not in ("", number.unit):
         return f"'{fact}' is in the unit '{unit}', and '{value}' is not: write a plain number in that unit"
@@ -93,3 +100,32 @@ def type_error(bound: Bound, types: Mapping[str, FactType], units: Mapping[str, 
         except Incomparable:
             return f"'{fact}' is a {kind}, and '{value}' is not: compare it with {counterpart}"
     return ""
+
+
+def _relative_error(
+    bound: Bound, relative: Relative, types: Mapping[str, FactType], units: Mapping[str, float]
+) -> str:
+    fact = bound.fact
+    if fact == "version" or types.get(fact, FactType()).kind == "boolean":
+        return (
+            f"'{fact}' is not a number, so it has no baseline: to keep its value, use {{unchanged: {fact}}}"
+        )
+    if relative.offset is None:
+        return ""
+    offset = Bound(fact, "<=", relative.offset)
+    if isinstance(relative.offset, str) and threshold(offset, units) is None:
+        return (
+            f"'{relative.offset}' is not a number: write 'before + 10', 'before + 64MiB' or '110% of before'"
+        )
+    return type_error(offset, types, units)
+
+
+def builtin_types(facts: frozenset[str] | None) -> dict[str, FactType]:
+    """Return the types of the unreserved built-in facts, except those that the observed ``facts`` replace."""
+    if facts is None:
+        return {fact: FactType() for fact in builtin_facts.UNITS}
+    return {
+        fact: FactType("number", unit)
+        for fact, unit in builtin_facts.UNITS.items()
+        if fact not in facts and (fact != builtin_facts.FINALITY_LAG or "lag" in facts)
+    }

@@ -12,10 +12,10 @@ from collections.abc import Container, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from faults.fields import CLOCK_UNITS, NAME, Bound, Duration, Moment
+from faults.fields import CLOCK_UNITS, NAME, Bound, Duration, Moment, Relative
 from runner.observers.peer_lists import OBSERVED_GRAPHS
 from runner.scenario.expectations import split_occurrence
-from runner.scenario.fact_types import COUNT_FACTS, TIME_FACTS, type_error
+from runner.scenario.fact_types import COUNT_FACTS, TIME_FACTS, builtin_types, type_error
 from runner.scenario.groups import ParsedGroup
 from runner.scenario.parse_context import Context, Mention
 from runner.scenario.problems import Loc, nearest_or_all, spelling_hint
@@ -324,18 +324,19 @@ def _check_fact(mention: Mention, names: Names, context: Context) -> None:
     The mention is either a comparison (``Bound``) or only the name of a fact.
     """
     bound = mention.value if isinstance(mention.value, Bound) else Bound(mention.value)
-    fact, value = bound.fact, bound.value
+    fact, value = bound.fact, bound.value.offset if isinstance(bound.value, Relative) else bound.value
+    types = {**builtin_types(context.facts), **context.fact_types}
     if isinstance(value, Duration):
         _check_duration(Mention("duration", value, mention.loc), names, context)
-    if context.facts is not None and fact not in context.facts:
+    if context.facts is not None and fact not in context.facts and fact not in types:
         if fact in names.units and not isinstance(mention.value, Bound):
             return  # the name refers to a protocol time unit
-        known_facts = sorted(context.facts)
+        known_facts = sorted({*context.facts, *builtin_types(context.facts)})
         hint = spelling_hint(fact, known_facts) or f" (available: {', '.join(known_facts)})"
         context.report.add(mention.loc, f"no observer provides the fact '{fact}'{hint}")
         return
     # The scenario stored with a run must stay readable. Its mistyped bounds are unknown.
-    if not context.plugins.is_resolved and (error := type_error(bound, context.fact_types, names.units)):
+    if not context.plugins.is_resolved and (error := type_error(bound, types, names.units)):
         context.report.add(mention.loc, error)
 
 

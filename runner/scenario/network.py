@@ -16,6 +16,7 @@ from faults.fields import Duration, DurationField, Values
 from runner.networks.description import UdpPeering
 from runner.networks.drivers import DRIVERS, driver_keys, group_of
 from runner.predicates.bounds import GRAPH_FACTS
+from runner.predicates.builtin_facts import FINALITY_LAG
 from runner.predicates.node_bounds import COMPUTED_FACTS
 from runner.scenario import discovery, driver_settings
 from runner.scenario.deploy import read_deploy
@@ -327,7 +328,7 @@ def _read_observers(
 
 def _available_facts(reported: frozenset[str]) -> frozenset[str]:
     """Return all available facts, given the facts that the nodes report."""
-    derived = frozenset({*COMPUTED_FACTS, "height"}) if reported & BASE_FACTS else frozenset()
+    derived = {*COMPUTED_FACTS, "height"} - {FINALITY_LAG} if reported & BASE_FACTS else set()
     return reported | KERNEL_FACTS | derived
 
 

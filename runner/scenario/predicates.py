@@ -8,11 +8,12 @@ from __future__ import annotations
 
 import difflib
 import re
+from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any, cast
 
 from pydantic_core import PydanticCustomError
 
-from faults.fields import format_value, parse_bound
+from faults.fields import Bound, Relative, format_value, parse_bound
 from runner.predicates.bounds import GRAPH_FACTS
 from runner.predicates.evidence import Gap
 from runner.predicates.predicate import Predicate, catalogue
@@ -48,6 +49,22 @@ def read_condition(raw: Any, loc: Loc, context: Context) -> That | None:
         f"{{name: …}}",
     )
     return None
+
+
+def bounds_in(that: That) -> Iterator[Bound]:
+    """Yield the comparisons in an expression, including those of ``where``."""
+    if isinstance(that, All | Not):
+        for part in that.parts if isinstance(that, All) else (that.inner,):
+            yield from bounds_in(part)
+        return
+    subject = that if isinstance(that, Is) else that.predicate
+    values = (*vars(subject).values(), getattr(vars(subject).get("peers"), "where", None))
+    yield from (value for value in values if isinstance(value, Bound))
+
+
+def relative_bounds(that: That) -> list[Bound]:
+    """Return the comparisons with a value from before the first fault."""
+    return [bound for bound in bounds_in(that) if isinstance(bound.value, Relative)]
 
 
 def _read_string(raw: str, loc: Loc, context: Context) -> That | None:

@@ -55,6 +55,8 @@ class World:
     """The process state that the monitor observes; None: the state that the model specifies."""
     born: Callable[[float, str], float] | None = None
     """The observed start time of a node's oldest process; None: the time of the last reported start."""
+    resources: Callable[[float, str], list[int] | None] | None = None
+    """A node's memory, open files and threads."""
 
     def mesh(self, t: float) -> list[tuple[str, str]]:
         return [(a, b) for i, a in enumerate(self.nodes) for b in self.nodes[i + 1 :]]
@@ -198,6 +200,7 @@ class Journal:
         out = []
         before: dict[str, Any] = {}
         graph: Any = None
+        resources: dict[str, Any] = {}
         for n in range(int(self.until / EVERY) + 1):
             t = round(1.0 + n * EVERY, 3)
             if t > self.until:
@@ -227,6 +230,10 @@ class Journal:
                 node: (self.world.process_state or self._wanted)(t, node) for node in self.world.nodes
             }
             event["born"] = {node: (self.world.born or self._born)(t, node) for node in self.world.nodes}
+            if self.world.resources:
+                now = {node: self.world.resources(t, node) for node in self.world.nodes}
+                event["resources"] = {node: one for node, one in now.items() if resources.get(node, 0) != one}
+                resources = now
             edges = (self.world.edges or self.world.mesh)(t)
             now = {"overlay": [list(e) for e in edges], "sockets": [list(e) for e in self.world.mesh(t)]}
             if now != graph:

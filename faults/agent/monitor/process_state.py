@@ -66,7 +66,9 @@ class ProcessSummary(NamedTuple):
 _NO_PROCESSES = ProcessSummary(NONE, None)
 
 
-def summarize_processes(nodes: Iterable[WatchedNode], own_inode: int) -> dict[str, ProcessSummary]:
+def summarize_processes(
+    nodes: Iterable[WatchedNode], own_inode: int, candidates: dict[str, list[int]] | None = None
+) -> dict[str, ProcessSummary]:
     """Return, for each node, whether its processes are running and when the oldest one started.
 
     A node's processes are found in one of three ways:
@@ -75,7 +77,10 @@ def summarize_processes(nodes: Iterable[WatchedNode], own_inode: int) -> dict[st
     - If it is in a ``shared`` network namespace, they are the PIDs that the agent has listed.
     - Otherwise they are all processes in its network namespace. That works only if no other node uses the
       namespace, and it is not the monitor process's own (``own_inode``). If not, the node is left out.
+
+    ``candidates`` receives the PIDs that were found for each node, including those that are excluded.
     """
+    candidates = {} if candidates is None else candidates
     nodes = list(nodes)
     inodes = {node.name: node.identity[1] for node in nodes}  # of their network namespaces
     node_count_by_inode = collections.Counter(inodes.values())
@@ -86,30 +91,32 @@ def summarize_processes(nodes: Iterable[WatchedNode], own_inode: int) -> dict[st
         for node in nodes
         if not node.group and inodes[node.name] not in shared_inodes
     }
-    _scan_processes(summaries)
-    by_cgroup_or_pids = {
-        node.name: _summarize_cgroup(node) if node.group else _summarize_listed(node)
-        for node in nodes
-        if node.group or node.shared
-    }
-    by_namespace = {
-        name: summaries[namespace]
-        for name, namespace in inodes.items()
-        if namespace in summaries and name not in by_cgroup_or_pids
-    }
-    return by_namespace | by_cgroup_or_pids
+    by_namespace = _scan_processes(summaries)
+    by_node = {}
+    for node in nodes:
+        name, inode = node.name, inodes[node.name]
+        if node.group:
+            candidates[name] = [pid for pid in pids_in(node.group) if pid != node.sandbox]
+            by_node[name] = _summarize_cgroup(candidates[name])
+        elif node.shared:
+            by_node[name] = _summarize_listed(node)
+            candidates[name] = list(_listed_processes[name])
+        elif inode in summaries:
+            by_node[name], candidates[name] = summaries[inode], by_namespace[inode]
+    return by_node
 
 
-def _scan_processes(summaries: dict[int, ProcessSummary]) -> None:
+def _scan_processes(summaries: dict[int, ProcessSummary]) -> dict[int, list[int]]:
     """Add every process in /proc to the summary of its network namespace, updating ``summaries`` in place.
 
-    ``summaries`` is keyed by the namespace's inode. Processes in other namespaces are ignored.
+    ``summaries`` is keyed by the namespace's inode. Return the PIDs in each of those namespaces.
 
     This runs for every sample, so it must be cheap. Once a process is known to belong to a node, its
     namespace is cached for a short time, and its stat file is kept open (``_cached_stats``).
     """
     all_pids = [name for name in os.listdir("/proc") if name.isdecimal()] if summaries else []
     now = time.monotonic()
+    found: dict[int, list[int]] = collections.defaultdict(list)
     for name in all_pids:
         try:
             # Fast path: read the stat file that is still open.
@@ -119,12 +126,14 @@ def _scan_processes(summaries: dict[int, ProcessSummary]) -> None:
                     with contextlib.suppress(ProcessLookupError):  # the PID was reused
                         stat = os.pread(cached.file, _MAX_STAT_BYTES, 0)
                         summaries[cached.inode], _ = _add_stat(summaries[cached.inode], stat)
+                        found[cached.inode].append(int(name))
                         continue
                 _close_cached(name)
             # Slow path: look up the namespace, and open the stat file.
             inode = os.stat(f"/proc/{name}/ns/net").st_ino
             if inode not in summaries:
                 continue
+            found[inode].append(int(name))
             summaries[inode] = _add_process(summaries[inode], name)
             # Only a process that is known to belong to the node may take the fast path next time.
             if name in _non_auxiliary:
@@ -133,6 +142,7 @@ def _scan_processes(summaries: dict[int, ProcessSummary]) -> None:
         except OSError:  # typically, the process has exited
             continue
     _prune_caches(all_pids)
+    return found
 
 
 def _prune_caches(all_pids: list[str]) -> None:
@@ -183,13 +193,11 @@ def _summarize_listed(node: WatchedNode) -> ProcessSummary:
     return summary
 
 
-def _summarize_cgroup(node: WatchedNode) -> ProcessSummary:
-    """Summarize the processes in a node's cgroup, except a pod's sandbox."""
+def _summarize_cgroup(pids: Iterable[int]) -> ProcessSummary:
     summary = _NO_PROCESSES
-    for pid in pids_in(node.group):
-        if pid != node.sandbox:
-            with contextlib.suppress(OSError):
-                summary = _add_process(summary, str(pid))
+    for pid in pids:
+        with contextlib.suppress(OSError):
+            summary = _add_process(summary, str(pid))
     return summary
 
 

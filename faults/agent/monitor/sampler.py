@@ -21,6 +21,7 @@ from faults.agent.monitor.probes.reachability_scan import ReachabilityScanner
 from faults.agent.monitor.process_state import ProcessSummary, summarize_processes
 from faults.agent.monitor.queries.model import Entry, Exchange, Query, QueryResult
 from faults.agent.monitor.queries.router import QueryRouter
+from faults.agent.monitor.resources import ResourceMeter, Resources
 
 SCANNED_NODES = 16
 """The largest network for which every sample includes a reachability scan."""
@@ -128,6 +129,8 @@ class RoundObserver:
         self._reach: dict[str, Any] | None = None  # the last reported reachability matrix
         self._processes: dict[str, ProcessSummary] = {}  # last reported
         self._current_processes: dict[str, ProcessSummary] = {}  # in this round
+        self._meter = ResourceMeter()
+        self._resources: dict[str, Resources | None] = {}  # changes that are not yet reported
         self._is_scanning = False
         self._scanned_at = 0.0
         self.is_quiet = False
@@ -152,7 +155,7 @@ class RoundObserver:
         self._targets = [_Target(entry) for entry in wanted.questions] if wanted else ()
         self._shape = self._reach = self._table = self._alive_endpoints = None
         self._read_at = monotonic()
-        self._processes = {}
+        self._processes, self._meter, self._resources = {}, ResourceMeter(), {}
         self._round += 1  # makes the callbacks of the running round ineffective
         if wanted is not None:
             first_round_at = max(wanted.at, monotonic())
@@ -206,9 +209,7 @@ class RoundObserver:
         round_id = self._round
         self._round_started_at = now = monotonic()
         self._set_round_timers(round_id, due_at, config.every, now)
-        self._current_processes = (
-            summarize_processes(self._nodes, self._nodes.own_namespace_inode) if config.processes else {}
-        )
+        self._current_processes = self._read_processes() if config.processes else {}
         self._table = None
         self._pending_parts = 1  # sending the queries is one part
         self._round_due_at = due_at
@@ -227,6 +228,13 @@ class RoundObserver:
             )
         else:
             self._send_queries(round_id)
+
+    def _read_processes(self) -> dict[str, ProcessSummary]:
+        pids: dict[str, list[int]] = {}
+        summaries = summarize_processes(self._nodes, self._nodes.own_namespace_inode, pids)
+        replaced = [name for name, summary in summaries.items() if self._processes.get(name) != summary]
+        self._resources |= self._meter.changes(pids, replaced)
+        return summaries
 
     def _set_round_timers(self, round_id: int, due_at: float, interval_s: float, now: float) -> None:
         """Schedule the round that follows the one due at ``due_at``, and the current round's deadline."""
@@ -372,6 +380,8 @@ class RoundObserver:
         latest_scan = self._scanner.latest
         sample["swept"] = None if latest_scan is None else latest_scan.at
         sample.update(self._changed_processes())
+        if self._resources:
+            sample["resources"], self._resources = self._resources, {}
         if self._is_unread():  # the connections could not be read, so report the age of the last read
             sample["unread_s"] = now - self._read_at
         return sample

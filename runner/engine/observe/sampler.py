@@ -50,6 +50,7 @@ class Sampler:
         self._reach: Mapping[str, Any] | None = None
         self._processes: dict[str, str] = {}
         self._start_times: dict[str, float | None] = {}
+        self._resources: dict[str, Sequence[int] | None] = {}
         self._restarts: dict[str, float] = {}
         self._replaced_nodes: set[str] = set()
         """The nodes whose processes were replaced since the previous sample."""
@@ -97,6 +98,9 @@ class Sampler:
         if processes:
             event["processes"] = dict(processes)
             event["born"] = dict(self._start_times if is_key_frame else start_times)
+        self._resources.update(changed_resources := sample.get("resources") or {})
+        if resources := self._resources if is_key_frame else changed_resources:
+            event["resources"] = dict(resources)
         return event
 
     def add_log_line(

@@ -42,6 +42,7 @@ from runner.scenario.windows import HOLD_S
 GAP = 2.5
 """The number of sampling intervals beyond which a gap between samples counts as unobserved."""
 MIN_GAP_S = 1.5
+BASELINE_SAMPLES = 24
 CHAIN_FACTS = ("height", "head", "finalized")
 AHEAD = frozenset(
     ["model", "probe", "link", "place", "workload", "load", "found", "read", "sought", "load_control"]
@@ -88,6 +89,7 @@ class History(Timeline):
         self._hidden: set[str] = set()
         """The nodes that could not be observed at the last sample."""
         self._last_sampled: Snapshot | None = None
+        self._recent: deque[Snapshot] = deque(maxlen=BASELINE_SAMPLES)
         self._sample_times: deque[float] = deque(maxlen=24)
         self._baselines: list[tuple[GraphBaselines, tuple[str, ...]]] = []
         self._reach: graph_algorithms.Reach | None = None
@@ -150,11 +152,30 @@ class History(Timeline):
         }
 
     def _add_steady_state(self, t: float) -> None:
+        self.memory.steady_samples, self.memory.samples_before_fault = self._samples_before(t), None
+        self.memory.has_steps = bool(self._index.occurrences)
+        self.memory.fact_baselines.clear()
         for baselines, nodes in self._baselines:
             baselines.add_steady_state(t, self.hold_s(), nodes)
 
+    def _samples_before(self, t: float) -> list[Snapshot]:
+        """Return the samples of two holds before ``t``, but none from before the steady state's hold."""
+        oldest = max(t - 2 * self.hold_s(), (self.begun or 0.0) - self.hold_s())
+        earlier = [sample for sample in self._recent if sample.t < t]
+        return [sample for sample in earlier if sample.t >= oldest] or earlier[-1:]
+
+    def _keep_for_baselines(self, sample: Snapshot) -> None:
+        memory = self.memory
+        if self.begun is not None and memory.samples_before_fault is None:
+            first = next((start for start, _ in memory.faults if start >= self.begun - MIN_GAP_S), inf)
+            if first <= sample.t:
+                memory.samples_before_fault = self._samples_before(first)
+                memory.fact_baselines.clear()
+        self._recent.append(sample)
+
     def _step(self, event: StepEvent) -> None:
         super()._step(event)
+        self.memory.has_steps = True
         self._update_fault_periods()
         occurrence = self.occurrences[event["trial"]]  # the journal calls an occurrence a trial
         targets_by_name = {**self.roster.hits, **targets_of(occurrence)}
@@ -260,6 +281,9 @@ class History(Timeline):
             self.snapshot = replace(self.snapshot, reported=reported)
         for baselines, members in self._baselines:
             baselines.add_sample(self.snapshot, members)
+        if "resources" in event:
+            self.memory.record_resources(t, event["resources"])
+        self._keep_for_baselines(self.snapshot)
         snapshots.append(self.snapshot)
         return tuple(snapshots)
 

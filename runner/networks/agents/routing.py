@@ -18,7 +18,7 @@ HostOf = Callable[[str], str]
 Reply = Mapping[str, Any]
 LATE_S = 2.0
 """The lag beyond which a sample counts as buffered, given that all hosts sample simultaneously."""
-CHANGES = ("bodies", "stamps", "processes", "born")
+CHANGES = ("bodies", "stamps", "processes", "born", "resources")
 """Per-node sample fields that are sent only when they change."""
 BY_QUERY_KEY = ("heights", "amend")
 """Requests that address queries by their keys."""

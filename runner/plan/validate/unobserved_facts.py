@@ -17,6 +17,7 @@ from runner.observers.expression_checks import problems
 from runner.observers.facts import json_paths
 from runner.plan.model import Plan
 from runner.predicates.bounds import GRAPH_FACTS
+from runner.predicates.builtin_facts import RESOURCE_FACTS, UNITS
 from runner.predicates.layers import Layers
 from runner.scenario.fact_types import COUNT_FACTS
 from runner.scenario.layers import declarations
@@ -30,12 +31,13 @@ REPORTING_NODES_ONLY = frozenset({"no_conflict", "never_back"})
 DERIVED_FACTS = {
     "lag": frozenset({"height", "head"}),
     "finality_age": frozenset({"finalized"}),
+    "finality_lag": frozenset({"finalized"}),
     "reorg_depth": frozenset({"head"}),
     "fork_depth": frozenset({"head"}),
     "height": frozenset({"head"}),
 }
 """Facts that are derived from other facts if no node reports them directly."""
-BUILTIN_FACTS = frozenset({*GRAPH_FACTS, "degree", "restarts"})
+BUILTIN_FACTS = frozenset({*GRAPH_FACTS, "degree", "restarts", *RESOURCE_FACTS})
 
 
 @dataclass(frozen=True)
@@ -48,14 +50,13 @@ class _GroupFacts:
     helper: bool = False
     is_client: bool = False
     """Whether the nodes belong to participants, so that a partner may report a fact for them."""
+    replaced: frozenset[str] = frozenset()
+    """The built-in facts that a query of any group replaces."""
 
     def reports(self, fact: str) -> bool:
         """Return whether the fact is observed, built in, or derived from an observed fact."""
-        return (
-            fact in self.facts
-            or fact in BUILTIN_FACTS
-            or bool(DERIVED_FACTS.get(fact, frozenset()) & self.facts)
-        )
+        is_built_in = fact in BUILTIN_FACTS or bool(DERIVED_FACTS.get(fact, frozenset()) & self.facts)
+        return fact in self.facts or (is_built_in and fact not in self.replaced)
 
 
 def unobserved_fact_warnings(plan: Plan) -> Iterator[str]:
@@ -132,6 +133,7 @@ def _mixed_facts(network: Network) -> Iterator[str]:
 def _group_facts(network: Network) -> list[_GroupFacts]:
     """Return the facts that each group's queries collect."""
     by_group = [(group, queries_of(network, group)) for group in network.groups]
+    replaced = facts_of(query for _, queries in by_group for query in queries).intersection(UNITS)
     return [
         _GroupFacts(
             group=group.name,
@@ -139,6 +141,7 @@ def _group_facts(network: Network) -> list[_GroupFacts]:
             points=points_in(queries),
             helper=group.helper,
             is_client=any(group.participants),
+            replaced=replaced,
         )
         for group, queries in by_group
     ]

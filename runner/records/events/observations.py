@@ -43,6 +43,7 @@ class SampleEvent(FromHost):
     swept: NotRequired[float]
     processes: NotRequired[Mapping[str, str]]
     born: NotRequired[Mapping[str, float | None]]
+    resources: NotRequired[Mapping[str, Sequence[int] | None]]
 
 
 class MissedEvent(Stamped):

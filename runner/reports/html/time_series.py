@@ -19,9 +19,11 @@ from runner.judge.state.index import JournalIndex
 from runner.judge.state.occurrences import Event
 from runner.observers.peer_lists import is_peer_fact
 from runner.predicates import graph_algorithms
+from runner.predicates.builtin_facts import FINALITY_LAG, RESOURCE_FACTS, UNITS
 from runner.predicates.node_bounds import COMPUTED_FACTS, value_of
 from runner.predicates.snapshot import NodeView, Snapshot
 from runner.predicates.targets import Roster
+from runner.predicates.view import View
 from runner.reports.html.forks import ForkTracker
 from runner.reports.html.tracks import Track, Value
 from runner.scenario.layers import declarations
@@ -30,6 +32,7 @@ from runner.scenario.model import Scenario
 MAX_BUCKETS = 2400
 """Maximum number of time buckets in a report; longer runs are downsampled."""
 MAX_FACTS = 8
+MIB = 2**20
 STATES = ("up", "starting", "paused", "down", "silent", "not observed", "crashed")
 """Node states from best to worst. A bucket shows the worst state of its samples."""
 _CHAIN = frozenset(["height", "head", "clock_error", "degree"])
@@ -61,6 +64,7 @@ class Recording:
         self._fact_tracks = {
             fact: Track(fact, fact, "number") for fact in self.facts if not is_peer_fact(fact)
         }
+        self._builtin = {fact: Track(fact, fact, "number", "MiB" * (fact == "memory")) for fact in UNITS}
         self._hashes = {
             fact: Track(f"hash:{fact}", f"Hash of {fact} at height {height}", "text")
             for fact, height in self.conflicts.items()
@@ -86,6 +90,29 @@ class Recording:
             at, {"overlay": snapshot.overlay, "sockets": snapshot.sockets}, history.roster.helpers
         )
         self._record_partitions(at, snapshot)
+
+    def add_resources(
+        self, bucket: int, changes: Mapping[str, Sequence[int] | None], history: History
+    ) -> None:
+        """Add the ``resources`` of a sample to a time bucket."""
+        for index, fact in enumerate(RESOURCE_FACTS):
+            if history.memory.is_built_in(fact):
+                scale = MIB if fact == "memory" else 1
+                values = {
+                    name: round(one[index] / scale, 1) if one else None for name, one in changes.items()
+                }
+                self._builtin[fact].record_all(bucket, values)
+
+    def _record_finality_lag(self, bucket: int, view: View) -> None:
+        lags: dict[str, Value] = {}
+        by_facts: dict[object, Value] = {}  # most nodes share their facts, and so their lag
+        is_uniform = view.memory.layers.is_plain and not view.memory.visibility.polls
+        for name, node in view.now.nodes.items():
+            key = id(node.facts) if is_uniform else name
+            if key not in by_facts:
+                by_facts[key] = value_of(view, name, FINALITY_LAG)
+            lags[name] = by_facts[key] if node.answers else None
+        self._builtin[FINALITY_LAG].record_all(bucket, lags)
 
     def _record_forks(self, bucket: int, snapshot: Snapshot, history: History) -> None:
         """Record which fork each node follows.
@@ -145,9 +172,10 @@ class Recording:
     def _record_derived(self, bucket: int, snapshot: Snapshot, history: History) -> None:
         """Record the computed facts, and each node's hash at the height of a conflict."""
         steady_t = history.zero or 0.0
+        view = view_of(history, snapshot, phase="always", since=steady_t, begun=steady_t, units={})
+        if "finalized" in history.memory.known and history.memory.is_built_in(FINALITY_LAG):
+            self._record_finality_lag(bucket, view)
         for fact in self.computed:
-            # Evaluate the fact as an ``always`` expectation would, whose window opens at the steady state.
-            view = view_of(history, snapshot, phase="always", since=steady_t, begun=steady_t, units={})
             track = self._fact_tracks[fact]
             for name, node in snapshot.nodes.items():
                 value = _track_value(value_of(view, name, fact), track) if node.answers else None
@@ -206,7 +234,8 @@ class Recording:
     def tracks(self) -> list[Track]:
         """Return the per-node time series that have data, starting with the node states."""
         reported = [track for track in self._fact_tracks.values() if track.has_data][:MAX_FACTS]
-        optional_tracks = (self.chain, self.height, *reported, *self._hashes.values(), self.clock, self.cut)
+        facts = (*reported, *self._hashes.values(), *self._builtin.values())
+        optional_tracks = (self.chain, self.height, *facts, self.clock, self.cut)
         return [self.state, *(track for track in optional_tracks if track.has_data)]
 
 
@@ -228,7 +257,9 @@ def record(
     names = tuple(node.name for node in index.nodes)
     # The facts in ``_CHAIN`` have dedicated charts, and need no generic track.
     facts = tuple(fact for fact in dict.fromkeys([*violated, *sorted(requested)]) if fact not in _CHAIN)
-    computed = tuple(fact for fact in facts if fact in violated and fact in COMPUTED_FACTS)
+    computed = tuple(
+        fact for fact in facts if fact in violated and fact in COMPUTED_FACTS and fact not in UNITS
+    )
     history = History(index, requested, groups=declarations(scenario.network))
     recording = Recording(names, facts, computed, conflicts or {})
     _replay(journal, index, history, recording)
@@ -257,6 +288,8 @@ def _replay(journal: Iterable[Event], index: JournalIndex, history: History, rec
             # A bucket has the time of its last sample.
             recording.times[-1] = round(snapshot.t - index.start, 2)
             recording.add_snapshot(len(recording.times) - 1, snapshot, history)
+        if event["event"] == "sample" and "resources" in event:
+            recording.add_resources(len(recording.times) - 1, event["resources"], history)
 
 
 def _membership(roster: Roster) -> dict[str, Any]:

@@ -29,6 +29,7 @@ from runner.reports.html.request_histories import LABELS, Anomalies, count_track
 from runner.reports.html.timeline import Scale, failure_time
 from runner.reports.html.tracks import Track
 from runner.reports.run_chart import window
+from runner.scenario.layers import declarations
 from runner.scenario.model import Is, Named, Not, Scenario
 from runner.workload.history import WorkloadHistory
 
@@ -203,7 +204,10 @@ class Explainer:
         """Return a bound's value as a number for the chart, or None if it is not a finite number."""
         number = threshold(bound, self.scenario.network.units)
         is_hash = isinstance(bound.value, str) and bound.op in ("==", "!=") and bound.fact in self.blocks
-        return number.value if number and abs(number.value) < inf and not is_hash else None
+        if not number or abs(number.value) == inf or is_hash:
+            return None
+        is_observed = any(bound.fact in group.facts for group in declarations(self.scenario.network).values())
+        return number.value / 2**20 if bound.fact == "memory" and not is_observed else number.value  # in MiB
 
     @property
     def _run_times(self) -> list[float]:
