@@ -28,7 +28,8 @@ ON_SLOTS = {"missed_slots", "proposed", "layers_agree"}
 """This world has no slots or layers. ``tests/runner/judge/test_proposals.py`` generates runs for these."""
 ELSEWHERE = {"linearizable", "available"}
 """These need longer runs: see ``test_registers.py`` and ``test_availability.py``."""
-CHECKS = sorted({*catalogue(), *COMPUTED_FACTS, *GRAPH_FACTS} - ON_SLOTS - ELSEWHERE)
+MATRIX_ONLY = {"finality_lag"}
+CHECKS = sorted({*catalogue(), *COMPUTED_FACTS, *GRAPH_FACTS} - ON_SLOTS - ELSEWHERE - MATRIX_ONLY)
 
 
 def unchanged(evidence, *args, **options):

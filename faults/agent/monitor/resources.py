@@ -23,7 +23,9 @@ MEMORY_STEP = 0.01
 SETTLED_S = 2.0
 _LISTING_LOAD = 0.01
 """The fraction of a core that listing one process's descriptors may take."""
-_STATUS = re.compile(rb"RssAnon:\s+(\d+).*?RssShmem:\s+(\d+).*?VmSwap:\s+(\d+).*?Threads:\s+(\d+)", re.DOTALL)
+_STATUS = re.compile(
+    rb"RssAnon:\s+(\d+).*\n.*\nRssShmem:\s+(\d+)(?:.*\n)+?VmSwap:\s+(\d+)(?:.*\n)+?Threads:\s+(\d+)"
+)
 _TICKS_PER_S = os.sysconf("SC_CLK_TCK")
 _COUNTS_IN_STAT = os.stat("/proc/self/fd").st_size > 0
 """Since Linux 6.2, the size of ``/proc/PID/fd`` is the number of its entries."""
@@ -76,8 +78,7 @@ class ResourceMeter:
         memory_kib = open_files = threads = 0
         for pid in self._members(pids):
             try:
-                status = _read_file(f"/proc/{pid}/status")
-                if not (match := _STATUS.match(status, status.find(b"RssAnon:"))):  # a zombie
+                if not (match := _STATUS.search(_read_file(f"/proc/{pid}/status"))):  # a zombie
                     continue
                 open_files += self._open_files(pid)
             except PermissionError:
@@ -107,7 +108,7 @@ class ResourceMeter:
                 continue
             try:
                 name, _, stat = _read_file(f"/proc/{pid}/stat").rpartition(b")")
-                is_helper = AUXILIARY in _read_file(f"/proc/{pid}/environ")
+                is_helper = AUXILIARY in _read_file(f"/proc/{pid}/environ", 1 << 16)
             except PermissionError:
                 return []
             except OSError:
@@ -125,9 +126,9 @@ class ResourceMeter:
         return [pid for pid, is_member in belongs.items() if is_member]
 
 
-def _read_file(path: str) -> bytes:
+def _read_file(path: str, size: int = 8192) -> bytes:
     fd = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
     try:
-        return os.read(fd, 1 << 16)
+        return os.read(fd, size)
     finally:
         os.close(fd)

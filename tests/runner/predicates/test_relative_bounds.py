@@ -6,9 +6,8 @@ from faults.fields import Relative, Targets, parse_bound
 from faults.node_pool import Pool
 from faults.select import select
 from runner.judge.early_result import held_early
-from runner.judge.judge import judge
+from runner.judge.judge import index_of, judge
 from runner.judge.live import LiveJudge
-from runner.judge.state.index import index_of
 from runner.reports.html import time_series
 from runner.scenario import ScenarioError, load
 from tests.builders.journals import Journal, World, chain, expect, names, scenario, that

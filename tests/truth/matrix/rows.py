@@ -129,6 +129,14 @@ ROWS = (
     Row(
         "fresh_final", "chain", "keep_up", "stuck", form="witness", except_in=_NO_FAULT_YET | _FALSE_AT_FIRST
     ),
+    _bound(
+        "finality_lag <= before + 3",
+        "chain",
+        "stay_put",
+        "late_finality",
+        needs_baseline=True,
+        except_in={"before": REFUSED},
+    ),
     _bound("height >= 30", "chain", "stay_put", "rollback"),
     Row("never_back", "chain", "stay_high", "rollback", _FINAL, **_SAFETY),
     Row("no_conflict", "chain", "stay_safe", "fork", _FINAL, **_SAFETY),

@@ -139,7 +139,8 @@ class World:
         return self.top(t - FOLLOWER_LAG_S * (node == "n3"))
 
     def final(self, node: str, t: float) -> int:
-        return self.below(self.height(node, t) - FINALITY_LAG + 1)
+        lag = 10 if self.has(node, t, "late_finality") else FINALITY_LAG
+        return self.below(self.height(node, t) - lag + 1)
 
     def block(self, node: str, height: int, t: float) -> str:
         """Return the hash of a node's block."""
