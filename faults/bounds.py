@@ -114,7 +114,8 @@ def compare(bound: Bound, value: Any, units: Mapping[str, float]) -> Comparison:
         if truth is None:
             raise _not_a("boolean", bound, value)
         return Comparison(truth != bound.negated, truth)
-    bound = absolute(bound, None, units)
+    if isinstance(bound.value, Relative):
+        raise Incomparable(f"has no baseline of {bound.fact}")
     try:
         number = threshold(bound, units)
     except KeyError as unit:

@@ -15,9 +15,9 @@ from typing import NamedTuple
 from faults.agent.monitor.cgroup_pids import RUNTIME_INIT_PREFIX
 from faults.agent.monitor.process_state import AUXILIARY
 
-INTERVAL_PER_NODE_S = 0.009
-MAX_INTERVAL_S = 0.9
-"""With samples 0.5 s apart, a host with more than 55 nodes is read at every second sample."""
+INTERVAL_PER_NODE_S = 0.014
+MAX_INTERVAL_S = 1.4
+"""With samples 0.5 s apart, up to 35 nodes are read at every sample, and over 70 at every third."""
 MEMORY_STEP = 0.01
 """A smaller relative change of memory is not reported, so that a steady node adds nothing to the journal."""
 SETTLED_S = 2.0

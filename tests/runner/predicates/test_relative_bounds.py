@@ -1,5 +1,7 @@
 """Bounds relative to the value before the first fault, and the built-in facts that they are meant for."""
 
+from random import Random
+
 import pytest
 
 from faults.fields import Relative, Targets, parse_bound
@@ -9,7 +11,7 @@ from runner.judge.early_result import held_early
 from runner.judge.judge import index_of, judge
 from runner.judge.live import LiveJudge
 from runner.reports.html import time_series
-from runner.scenario import ScenarioError, load
+from runner.scenario import load
 from tests.builders.journals import Journal, World, chain, expect, names, scenario, that
 
 NODES = names(3)
@@ -42,7 +44,7 @@ def loaded(condition, phase="always", network=NETWORK, **more):
     expectation = {"always": condition} if phase == "always" else {phase: "faults", "that": condition}
     timeline = [{"at": "3s", "for": "2s", "isolate": "n1", "name": "split"}]
     document = {"seatrial": 1, "network": network, "timeline": timeline, "expect": [expectation], **more}
-    return load(document).scenario
+    return load(document)
 
 
 @pytest.mark.parametrize("phase", ["after", "always"])
@@ -55,7 +57,7 @@ def loaded(condition, phase="always", network=NETWORK, **more):
         ("x < 1.1x before", step(10, 11), "violated"),
         ("x <= before * 2 + 1", step(10, 21), "held"),
         ("x >= before - 2", step(10, 7), "violated"),
-        ({"not": "x > 150% of before"}, step(10, 16), "violated"),
+        ({"not": "x > 150% of before"}, lambda t, node: 16 if t > START else 10, "violated"),
         ("x <= 150% of before", lambda t, node: 10 if node == "n1" else 1000, "held"),
         ("x < 150% of before", step(0, 0), "held"),
         ("x <= 150% of before", step(0, 1), "violated"),
@@ -160,7 +162,7 @@ def test_a_leak_is_watched_for_the_whole_window():
 @pytest.mark.parametrize(("own", "verdict"), [(5, "held"), (None, "unknown")])
 def test_an_observed_fact_replaces_the_built_in_one(fact, own, verdict):
     observe = {"http": "/", "ports": {"api": 80}, "facts": {fact: "a", "height": "b", "finalized": "c"}}
-    checked = loaded(f"{fact} == 5", network={**NETWORK, "observe": observe})
+    checked = loaded(f"{fact} == 5", network={**NETWORK, "observe": observe}).scenario
     events = split(lambda t, node: own, fact=fact).events()
     events[0]["nodes"] = [{**node, "group": "nodes"} for node in events[0]["nodes"]]
     assert judge(checked, events).expectations[0].verdict == verdict
@@ -171,7 +173,7 @@ def test_triggers_and_targets_compare_with_the_steady_state_until_the_first_faul
     for event in journal(resources=lambda t, node: [MIB, step(10, 20)(t, node), 1]).events():
         live.feed(event)
     assert live.evaluate(that("open_files <= before")).answer.value == "violated"
-    pool = Pool(live.history.roster.nodes, facts=live.facts())
+    pool = Pool(live.history.roster.nodes, Random(1), facts=live.facts())
     assert list(select(Targets(where="open_files > 150% of before"), pool)) == ["n2"]
 
 
@@ -196,10 +198,9 @@ def test_the_report_plots_the_built_in_facts():
     ],
 )
 def test_check_refuses_a_bound_that_can_never_be_compared(condition, phase):
-    with pytest.raises(ScenarioError):
-        loaded(condition, phase)
+    assert len(loaded(condition, phase).problems) == 1
 
 
 def test_released_names_and_texts_keep_their_meaning():
-    assert loaded("memory", define={"memory": "threads < 9"})
+    assert loaded("memory", define={"memory": "threads < 9"}).scenario
     assert not any(isinstance(parse_bound(text).value, Relative) for text in ("a == before", "a < 'before'"))
