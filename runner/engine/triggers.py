@@ -359,6 +359,9 @@ class Triggers:
             if occurrence.step != step.name or not occurrence.pending:
                 continue
             batch_done_s, batch_nodes = _last_batch(occurrence)
+            zero = self._clock.zero or 0.0  # the time spent stopping is no part of ``within``
+            stopped = self._watch.stops_end(zero + now, zero + occurrence.start_s, zero + batch_done_s)
+            batch_done_s = max(batch_done_s, stopped - zero)
             if now < batch_done_s + SETTLE_S:
                 continue
             finding = self._watch.evaluate(restrict_to(condition, batch_nodes), since=batch_done_s)

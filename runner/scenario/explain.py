@@ -20,7 +20,7 @@ from faults.plugins import source_of
 from faults.registry import Registry
 from runner.networks.config import Agent, DiscoveredNode, MetadataSource, SecretFields
 from runner.networks.deploy.config import Deploy
-from runner.networks.description import NodeList, UdpPeering, Version
+from runner.networks.description import NodeList, StopSettings, UdpPeering, Version
 from runner.networks.docker.config import ContainerFind
 from runner.networks.inventory.config import ConsulService, TerraformState
 from runner.networks.inventory.host import Host
@@ -97,6 +97,7 @@ _ALL: Mapping[str, type[BaseModel]] = {
     "scenario": ScenarioFields,
     "send": SendFields,
     "setup": Setup,
+    "stop": StopSettings,
     "topology": Topology,
     "step": StepFields,
     "targets": Targets,

@@ -21,6 +21,7 @@ _TERMS = {
     "restart": ("reboot",),
     "serves": ("availability",),
     "starve": ("oom", "stress", "disk full", "cgroup"),
+    "stop": ("graceful stop", "graceful shutdown", "stop timeout", "grace period"),
     "timeline": ("nemesis", "fault schedule"),
 }
 SYNONYMS = {term: topic for topic, terms in _TERMS.items() for term in terms}

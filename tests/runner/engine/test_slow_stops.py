@@ -42,3 +42,15 @@ def test_a_step_that_waits_for_a_recovery_also_waits_for_the_stop(monkeypatch, t
         stop_slowly(run)
         assert run.end()[0] == "plan"
         assert run.when("trigger")[0] >= run.when("stopped")[0] + 3
+
+
+def test_a_roll_waits_for_its_condition_from_the_end_of_the_stop(monkeypatch, tmp_path):
+    roll = {
+        **RESTART,
+        "restart": {"of": ["n1", "n2"], "signal": "term"},
+        "roll": {"next": "up", "within": "5s"},
+    }
+    with simulated_run(monkeypatch, tmp_path, timeline=[roll], expect=[RECOVERS]) as run:
+        stop_slowly(run)
+        assert run.end()[0] == "plan"
+        assert run.when("step")[-1] > run.when("stopped")[0]
