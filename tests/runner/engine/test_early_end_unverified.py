@@ -28,7 +28,7 @@ def check(monkeypatch):
         verdict = SimpleNamespace(expectations=windows, faults=faults)
         monkeypatch.setattr(early_end, "judge", lambda *_, **__: verdict)
         monkeypatch.setattr(early_end, "closes_at", lambda *_: 2.0)
-        watch = SimpleNamespace(pending=lambda now: windows)
+        watch = SimpleNamespace(stops_end=lambda now: 0.0, pending=lambda now: windows)
         end = early_end.EarlyEnd("decided", scenario(expect("after", "up", of="faults")), watch)
         return end.check(None, at, at, [])
 
