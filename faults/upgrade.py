@@ -18,7 +18,8 @@ class Upgrade(Fault, Targets, kind="upgrade", stays=True):
     Add ``roll`` for a rolling upgrade: ``roll: {next: synced, within: 30s}`` waits for each node to sync.
     With ``for``, each node is rolled back after that time. Without it, the upgrade is permanent, the step
     ends once all targets are upgraded, and further upgrades may follow. A node that is killed or restarted
-    returns with the version scheduled for that time.
+    returns with the version scheduled for that time. The end of the run changes no node's version, so a
+    one-way migration is safe. Only nodes that Seatrial starts or deploys can be upgraded.
 
     For a chain that stops at an upgrade height, add ``upon``. Each node is then upgraded by itself, as under
     Cosmovisor: ``{when: {log: 'NEEDED at height: 24'}, within: 2m, upgrade: {to: v2, upon: halt}}``.
@@ -33,7 +34,8 @@ class Upgrade(Fault, Targets, kind="upgrade", stays=True):
     From its halt until its new version starts, a target's exits (with any code) and forbidden log lines do
     not count. An exit before ``when`` is met, or of the new version, is still a crash. No node owes progress
     or service while halted targets leave no quorum. Recovery counts from the last target's start. A target
-    that has not halted ``within`` the step's limit ends the run, which then cannot hold.
+    that has not halted ``within`` the step's limit ends the run, which then cannot hold. A control trial
+    performs this upgrade too.
 
     Prefer a ``log`` condition that names the height. A node can exit before a sample shows its last blocks,
     so a bound needs ``exit`` and a margin of two samples: ``height >= 22`` for an exit at 24.

@@ -152,12 +152,11 @@ class Timeline:
         """
         self._schedule.clear()
         self._arm_timer()
-        # An empty state returns every node to its initial version. A replaceable node keeps its current one,
-        # because only the runner can replace its container, and the runner may be gone.
+        # Versions stay: the old one may refuse migrated data, and only the runner can replace a container.
         current_versions = {
             node.name: node.version
             for node in self._nodes.all.values()
-            if node.spec.replaceable and node.version
+            if node.version and (node.spec.replaceable or node.version != node.spec.version)
         }
         healthy_state = {"versions": current_versions} if current_versions else {}
         self._begin(

@@ -69,7 +69,11 @@ class EarlyEnd:
         uncertain_s = UNREPORTED_S if live_violations else 0.0
         # The full judge may disagree with the live statuses, because it shifts windows for late restarts.
         verdict = judge(self._scenario, events, unreported_s=uncertain_s, stages=False)
-        if any(expectation.verdict == "violated" for expectation in verdict.expectations):
+        # The recovery window of an unfinished rolling step will open again, after its last batch.
+        occurrences = plan.occurrences if faults_end_s is None else ()
+        unfinished = {name for one in occurrences if one.pending for name in (one.name, "faults")}
+        violated = (result for result in verdict.expectations if result.verdict == "violated")
+        if any(result.phase != "after" or result.of not in unfinished for result in violated):
             return "violated"
         # A live violation of an ``always`` expectation may still be confirmed later, so keep running.
         may_fail = any(status.phase == "always" for status in live_violations)

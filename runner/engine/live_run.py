@@ -154,8 +154,8 @@ class LiveRun:
         self.readiness = Readiness(
             self.driver, self.clock, self.write, self.fail, Path(self._scenario.folder)
         )
-        genesis = Genesis(self.driver, self.clock, self.watch.facts)
-        self.triggers = Triggers(self.clock, self.watch, self.write, genesis)
+        self._genesis = Genesis(self.driver, self.clock, self.watch.facts)
+        self.triggers = Triggers(self.clock, self.watch, self.write, self._genesis)
         log = directory.logs / "activities.log"
         self.loads = WorkloadController(self, self._scenario, directory.path.name, plan.seed)
         self._steady_state = SteadyStateWait(self)
@@ -655,11 +655,16 @@ class LiveRun:
         """Heal the network and journal the last logs and container events; describe anything unhealed."""
         try:
             end_reason, _ = self._end_reason
-            emit(self.write, HealEvent, why=end_reason)
+            event: HealEvent = {"why": end_reason}
+            if "epoch" in self._scenario.network.units and self.clock.zero is not None:
+                event["genesis"] = self._genesis.at()
+            emit(self.write, HealEvent, **event)
             unhealed = heal(self) if self.is_up else []  # the function from ``healing``, not this method
         finally:
             self._observed_until = self.clock.now()
         confirm_coverage(self, self.logs, self._observed_until)
+        if self.is_up and not (self.is_abandoned or self.agent_lost):
+            self.logs.journal_fatal_lines(self.watch.possibly_halted(self.agent_events.runs))
         self.journal_containers(final=True)
         return unhealed
 

@@ -351,7 +351,7 @@ class Triggers:
     def _continue_rolling_fault(
         self, plan: Plan, step: Step, condition: That, now: float
     ) -> tuple[Plan, str]:
-        """Start the next batch of a rolling fault once its ``next`` condition holds on the previous batch.
+        """Start the next batch of a rolling fault once its ``next`` condition holds.
 
         Return the resulting plan, and the reason if the wait timed out (otherwise an empty string).
         """
@@ -365,6 +365,9 @@ class Triggers:
             if now < batch_done_s + SETTLE_S:
                 continue
             finding = self._watch.evaluate(restrict_to(condition, batch_nodes), since=batch_done_s)
+            # The batch is checked by name in any case: default targets leave out the nodes that are starting.
+            if finding.answer is Answer.HELD and step.roll and step.roll.scope == "network":
+                finding = self._watch.evaluate(condition, since=batch_done_s)
             if finding.answer is Answer.HELD:
                 return planning.activate_batch(plan, occurrence.name, now + LEAD_S), ""
             within = step.roll.within if step.roll else None

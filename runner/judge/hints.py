@@ -1,15 +1,16 @@
-"""Hints for failures that may be a side effect of fault injection rather than a network defect."""
+"""Hints that explain a failure, and caveats about what a run was too short to show."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from math import inf
 
 from runner.judge.expressions import predicates
 from runner.judge.state.index import JournalIndex
 from runner.judge.window import Window
 from runner.predicates.share import names
-from runner.records.verdict import NodeVerdict
+from runner.records.verdict import ExpectationVerdict, NodeVerdict
 
 
 def wall_clock_hint(window: Window, index: JournalIndex, nodes: Mapping[str, NodeVerdict]) -> str:
@@ -18,11 +19,8 @@ def wall_clock_hint(window: Window, index: JournalIndex, nodes: Mapping[str, Nod
     For example, a node sets a wall-clock timer while its clock is 60 s ahead. Once the clock is restored,
     that timer fires 60 s late, and the node seems to stall. ``nodes`` has the nodes' verdicts in ``window``.
     """
-    # A stall can only fail an expectation that requires a fact, such as the height, to rise.
-    needs_rise = any(predicate.required_rise() for predicate in predicates(window.expectation.that))
-    if window.phase not in ("during", "after") or not needs_rise:
+    if window.phase not in ("during", "after") or not _needs_rise(window):
         return ""
-    # Map each node that did not pass to a clock fault that targeted it before the window closed.
     skewed = {
         node: occurrence.name
         for occurrence in index.occurrences.values()
@@ -52,3 +50,48 @@ def slow_start_advice(window: Window, nodes: Mapping[str, NodeVerdict]) -> str:
         return ""
     needed = f"{max(needed_s.values()):.0f} s"
     return f"set 'ready.within' above the {needed} that {names(list(needed_s))} needed to become ready"
+
+
+def fatal_line_hint(window: Window, index: JournalIndex, nodes: Mapping[str, NodeVerdict]) -> str:
+    """Return the fatal log line of a running node, to append to the reason for a failure; else ""."""
+    if not index.fatal_lines:
+        return ""
+    starts = (event for event in index.lifecycle_events if event["event"] == "started")
+    later_processes = {event["node"] for event in starts if window.frame.closes < event["t"] <= index.closed}
+    lines = {line["node"]: line["text"] for line in index.fatal_lines if line["node"] not in later_processes}
+    failing = [node for node in lines if node in nodes and nodes[node].verdict != "held"]
+    # Halted nodes can stall the others.
+    quoted = failing or (list(lines) if _needs_rise(window) else [])
+    return f"; {quoted[0]} still runs, but logged: {lines[quoted[0]]}" if quoted else ""
+
+
+def _needs_rise(window: Window) -> bool:
+    return any(predicate.required_rise() for predicate in predicates(window.expectation.that))
+
+
+def with_epoch_caveat(
+    results: Sequence[ExpectationVerdict], index: JournalIndex, epoch_s: float | None
+) -> tuple[ExpectationVerdict, ...]:
+    """Note on one held expectation, preferably an ``always``, that no epoch began after a node's restart."""
+    held = [result for result in results if result.verdict == "held" and result.phase != "before"]
+    genesis = next((heal["genesis"] for heal in index.heals if "genesis" in heal), inf)
+    if not held or not epoch_s or genesis == inf:
+        return tuple(results)
+    end = index.healing
+    last_boundary = end - (epoch_s if genesis is None else (end - genesis) % epoch_s)
+    restarted = [
+        node.name
+        for node in index.nodes
+        if any(
+            last_boundary < start.began < end <= start.interrupted for start in index.states.starts(node.name)
+        )
+    ]
+    if not restarted:
+        return tuple(results)
+    caveat = (
+        f"no epoch {'is known to have begun' if genesis is None else 'began'} after the restart of "
+        f"{names(restarted)}, so a failure at an epoch boundary would not show; "
+        "add 'hold: 1 epoch' to an 'after'"
+    )
+    chosen = next((result for result in held if result.phase == "always"), held[-1])
+    return tuple(replace(one, caveats=(*one.caveats, caveat)) if one is chosen else one for one in results)

@@ -20,7 +20,7 @@ from runner.judge.expressions import (
 )
 from runner.judge.fault_verification import Proof, prove
 from runner.judge.frame import Frame
-from runner.judge.hints import slow_start_advice, wall_clock_hint
+from runner.judge.hints import fatal_line_hint, slow_start_advice, wall_clock_hint, with_epoch_caveat
 from runner.judge.host_stalls import HostStalls
 from runner.judge.incidents import incidents, stop_verdicts
 from runner.judge.outcome import conclude, gaps, remedies
@@ -123,6 +123,7 @@ def judge(
     expectations = tuple(
         _verdict(case, *result, index, proofs, units) for case, result in zip(cases, results, strict=True)
     )
+    expectations = with_epoch_caveat(expectations, index, units.get("epoch"))
 
     injected_proofs = [] if is_control_trial else list(proofs.values())
     faults = tuple(proof.verdict(index.start) for proof in injected_proofs)
@@ -472,7 +473,8 @@ def _verdict(
     expectation, frame = window.expectation, window.frame
     nodes = recovery.node_verdicts(window, result)
     if result.answer is not Answer.HELD:
-        result = result._replace(reason=result.reason + wall_clock_hint(window, index, nodes))
+        hints = wall_clock_hint(window, index, nodes) + fatal_line_hint(window, index, nodes)
+        result = result._replace(reason=result.reason + hints)
     if result.answer is not Answer.HELD and (advice := slow_start_advice(window, nodes)):
         if result.answer is Answer.UNKNOWN:
             result = result._replace(remedy=f"{advice}; otherwise {result.remedy}")

@@ -165,6 +165,14 @@ class LiveJudge:
         view = self._timeline_view(snapshot)
         return {name: comparable(view, name) for name, node in snapshot.nodes.items() if node.answers}
 
+    def possibly_halted(self, is_alive: Mapping[str, bool]) -> list[str]:
+        """Return the live nodes, the furthest behind first; none if every expectation is met."""
+        snapshot = self.history.snapshot
+        if snapshot is None or all(status.answer is Answer.HELD for status in self.pending(snapshot.t)):
+            return []
+        alive = (node for node in snapshot.nodes if is_alive.get(node, True))
+        return sorted(alive, key=lambda node: self.history.memory.number("height", node, snapshot.t) or 0.0)
+
     def graph(self, name: str) -> Adjacency:
         """Return the latest graph of the running nodes. Raises ChoiceError if any part is unknown."""
         snapshot = self.history.snapshot

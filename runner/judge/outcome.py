@@ -216,8 +216,8 @@ def _always_duration_note(index: JournalIndex, expectations: Sequence[Expectatio
 def _unmentioned_crash(index: JournalIndex, reasons: Sequence[str]) -> list[str]:
     """Return one more reason that quotes the run's first crash message, or [] if none is needed.
 
-    The crash may explain why the run did not hold. It is not needed if the run held (``reasons`` is empty),
-    or if a reason already quotes the message. Crashes after the end of observation are ignored.
+    None is needed if the run held (``reasons`` is empty), or if a reason already quotes the message. Without
+    a crash, a running node's fatal line may explain why the steady state or a trigger was never met.
     """
     for crash in index.processes.crashes:
         if crash.text and crash.t <= index.closed:
@@ -225,7 +225,9 @@ def _unmentioned_crash(index: JournalIndex, reasons: Sequence[str]) -> list[str]
             if is_quoted or not reasons:
                 return []
             return [f"{crash.node} crashed ({crash.how}){crash.quote}"]
-    return []
+    is_quoted = any(line["text"] in reason for line in index.fatal_lines for reason in reasons)
+    lines = index.fatal_lines[:1] if undecided(index) and not is_quoted else ()
+    return [f"{line['node']} still runs, but logged: {line['text']}" for line in lines]
 
 
 def unproved_reason(fault: FaultVerdict) -> str:

@@ -23,7 +23,11 @@ def without_faults(scenario: Scenario) -> Scenario:
     """Return the scenario with no-op faults and without activities or ``during`` expectations."""
     # ``beside`` marks an activity, which runs outside the agents.
     fault_steps = (step for step in scenario.timeline if not step.fault.beside)
-    steps = tuple(step.model_copy(update={"fault": _without_effect(step.fault)}) for step in fault_steps)
+    # A chain that halts by plan needs its upgrade to continue.
+    steps = tuple(
+        step if step.awaits_halts else step.model_copy(update={"fault": _without_effect(step.fault)})
+        for step in fault_steps
+    )
     expect = tuple(expectation for expectation in scenario.expect if expectation.phase != "during")
     return replace(scenario, timeline=steps, expect=expect, undisturbed=True)
 

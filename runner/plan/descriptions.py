@@ -228,7 +228,8 @@ def describe_modifiers(step: Step) -> list[str]:
     if step.heal:
         parts.append(f"heal over {step.heal.over}, {step.heal.order}")
     if step.roll:
-        every = f"every {step.roll.every}" if step.roll.every else "each once its condition holds"
+        scope = " on the whole network" if step.roll.scope == "network" else ""
+        every = f"every {step.roll.every}" if step.roll.every else f"each once its condition holds{scope}"
         parts.append(
             f"rolling, {step.roll.batch} at a time, {every}"
             + (f", at most {step.roll.within}" if step.roll.within else "")

@@ -120,7 +120,8 @@ def schedule_spans(timing: Timing, units: Sequence[Unit]) -> SpanSchedule:
         return schedule
     # A persistent fault (``stays``) is never healed; its occurrence ends when the last span starts.
     last_start_s = max((span.start_s for span in schedule.spans), default=timing.start_s)
-    return SpanSchedule(schedule.spans, end_s=last_start_s, heals_s=last_start_s, pending=schedule.pending)
+    spans = tuple(replace(span, end_s=None) for span in schedule.spans)  # not even if it is cancelled
+    return SpanSchedule(spans, end_s=last_start_s, heals_s=last_start_s, pending=schedule.pending)
 
 
 def schedule_halted(timing: Timing, nodes: Sequence[str], starts: Mapping[str, float]) -> SpanSchedule:

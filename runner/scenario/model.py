@@ -181,7 +181,11 @@ class Roll(Modifier):
     every: DurationField | None = None
     """Interval between the starts of consecutive batches."""
     next: ThatField | None = None
-    """Condition that must hold before the next batch starts."""
+    """Condition that must hold before the next batch starts. It checks the nodes of the previous batch,
+    unless it has its own ``of``.
+    """
+    scope: Literal["batch", "network"] = "batch"
+    """With ``network``, ``next`` must also hold on all other nodes that should be running."""
     within: DurationField | None = None
     """Maximum time to wait for ``next``."""
     batch: Annotated[int, Field(ge=1)] = 1

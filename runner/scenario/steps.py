@@ -292,6 +292,8 @@ def _check_modifiers(
             )
         elif fields.roll.next is None and fields.roll.within is not None:
             report_key("roll", "'within' in 'roll' is the timeout for 'next': add 'next' or remove 'within'")
+        elif fields.roll.next is None and "scope" in fields.roll.model_fields_set:
+            report_key("roll", "'scope' in 'roll' selects the nodes for 'next': add 'next' or remove 'scope'")
     if fields.lasting == "rest":
         for key in ("heal", "repeat"):
             if key in raw:

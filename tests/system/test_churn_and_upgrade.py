@@ -91,6 +91,21 @@ def test_successive_permanent_upgrades_apply_each_version_in_order(trial, scenar
     assert versions(live, "s2")[:2] == [("first", "v1"), ("upgrade", "v2")]
 
 
+def test_nodes_that_exit_by_plan_are_upgraded_and_keep_the_new_version(trial, scenario):
+    old = '[sh, -c, "until test -e $run/halt; do sleep 0.1; done; echo panic: NEEDED; exit 2"]'
+    text = (
+        "timeline: [{when: {log: NEEDED}, within: 30s, upgrade: {to: v2, upon: exit}, name: up}]\n"
+        "expect: [{after: up, within: 2s, hold: 500ms, that: up}, {always: [no_crash, {not: {log: panic}}]}]\n"
+    )
+    network = f"{{names: s, count: 2, run: {old}, version: v1, versions: {{v2: {{run: [sleep, 1000]}}}}}}"
+    live = trial(scenario(text, network=network), "--json")
+    live.wait_event("steady")
+    (live.directory / "halt").touch()
+    ended = live.end()
+    assert ended.code == 0, str(ended)
+    assert versions(live, "s1") == versions(live, "s2") == [("first", "v1"), ("upgrade", "v2")]
+
+
 def test_upgrade_to_a_version_that_fails_to_start_is_unverified(run, scenario):
     text = (
         "timeline:\n  - {at: 500ms, for: 2s, upgrade: {of: s1, to: v2}, name: up}\n"

@@ -19,7 +19,8 @@ def test_bundled_scenario_holds_unmodified(run, name):
     ended = run(SCENARIOS / f"{name}.yaml", *to_the_end)
     assert ended.code == 0, str(ended)
     assert ended.verdict["verdict"] == "held"
-    assert all(f["effective"] is True and f["healed"] is True for f in ended.verdict["faults"])
+    healed = None if name == "upgrade" else True  # a permanent upgrade stays
+    assert all(f["effective"] is True and f["healed"] is healed for f in ended.verdict["faults"])
     if not to_the_end:
         assert [spot["defect"] for spot in ended.verdict["blind_spots"]] == ["lost_write"]
 

@@ -338,7 +338,10 @@ class Monitor:
 
     def _do_crash_line(self, request: Request) -> None:
         """Reply with the last fatal line of the log ``file`` after the byte offset ``from``, or with ""."""
-        request.ok({"text": crash_line(str(request.fields["file"]), int(request.fields.get("from", 0)))})
+        path = str(request.fields["file"])
+        request.ok(
+            {"text": crash_line(path, int(request.fields.get("from", self._tail.skipped.get(path, 0))))}
+        )
 
     def _do_logged(self, request: Request) -> None:
         """Search each node's log for a text, starting at the given offsets."""

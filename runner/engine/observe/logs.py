@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+import time
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import suppress
 from typing import Any
 
 from runner.engine.observe.log_archive import LogArchive
@@ -10,13 +12,14 @@ from runner.networks.agents.link import LinkError
 from runner.networks.base import Driver
 from runner.predicates.arrivals import ID_PATTERN_PREFIX
 from runner.records.events.base import since
-from runner.records.events.observations import LogGapEvent, LogReadEvent, UnreadEvent
+from runner.records.events.observations import FatalLineEvent, LogGapEvent, LogReadEvent, UnreadEvent
 from runner.records.events.writing import Write, emit, relay
 
 DRAIN_STEP_S = 0.5
 """The agents read for this long per request, so that the runner can react to signals in between."""
 EXCERPT_BYTES, ALL_EXCERPTS_BYTES = 1 << 19, 1 << 22
 MAX_CRASH_LOOKUPS = 20
+FATAL_LOOKUPS_S = 2.0
 _REPLY_WITHIN_S = 5.0
 _HANDOVER_S = 3.0
 """A host that was silent for longer than this before its node moved has left lines unread."""
@@ -151,6 +154,19 @@ class LogFollower:
             self._crash_lookups = MAX_CRASH_LOOKUPS  # a slow agent must not hold up the run again
             return event
         return {**event, "text": text} if text else event
+
+    def journal_fatal_lines(self, nodes: Iterable[str]) -> None:
+        """Journal the last fatal line of each of these nodes' processes, for as many as time allows."""
+        link, deadline = self._driver.link, time.monotonic() + FATAL_LOOKUPS_S
+        with suppress(LinkError):
+            for node in nodes:
+                if link.reachable and time.monotonic() < deadline and (log := self._driver.log_of(node)):
+                    start = {"from": self._start_sizes[node]} if node in self._start_sizes else {}
+                    fields: dict[str, Any] = {"node": node, "file": str(log), **start}
+                    if text := link.request("crash_line", eye=True, within_s=_REPLY_WITHIN_S, **fields)[
+                        "text"
+                    ]:
+                        emit(self._write, FatalLineEvent, node=node, text=text)
 
     def handle_event(self, event: Mapping[str, Any]) -> None:
         """Journal an agent's ``line``, ``log_gap`` or ``log_read`` event, or a log gap due to lost events."""

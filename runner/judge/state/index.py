@@ -26,7 +26,7 @@ from runner.predicates.stops import Stop
 from runner.predicates.visibility import resolution_s
 from runner.records.events import evidence, run, workloads
 from runner.records.events import nodes as node_events
-from runner.records.events.observations import SampleEvent
+from runner.records.events.observations import FatalLineEvent, SampleEvent
 from runner.records.events.union import EVENTS, kinds, typed
 from runner.workload.history import WorkloadHistories
 
@@ -116,6 +116,7 @@ class JournalIndex(Timeline):
     """Per host, the times at which its processes were sampled."""
     _extra_samples: dict[str, list[ProcessSample]] = field(default_factory=dict)
     containers: list[node_events.ContainerEvent | node_events.ContainerGapEvent] = field(default_factory=list)
+    fatal_lines: list[FatalLineEvent] = field(default_factory=list)
     commands: list[FailedCommand] = field(default_factory=list)
 
     @cached_property

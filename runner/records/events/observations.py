@@ -85,6 +85,14 @@ class LogEvent(Stamped, MaybeSince):
     last_s: NotRequired[float]
 
 
+class FatalLineEvent(Stamped):
+    """At the end of the run, a node still ran, although its process had logged the fatal line ``text``."""
+
+    event: NotRequired[Literal["fatal_line"]]
+    node: str
+    text: str
+
+
 class LogReadEvent(Stamped):
     """How far the logs have been searched."""
 

@@ -186,6 +186,8 @@ class HealEvent(Stamped):
 
     event: NotRequired[Literal["heal"]]
     why: str
+    genesis: NotRequired[float | None]
+    """When epoch 0 began, if the network declares epochs; None if that is unknown."""
 
 
 class HealedEvent(Stamped):

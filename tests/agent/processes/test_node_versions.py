@@ -195,13 +195,14 @@ def test_upgrade_to_a_missing_program_is_reported_as_a_problem(agent: Agent) -> 
     assert agent.event("started", node="a", why="upgrade")["version"] == "v1"
 
 
-def test_lease_expiry_restores_the_original_version(agent: Agent, tmp_path: Path) -> None:
+def test_lease_expiry_keeps_the_new_version(agent: Agent, tmp_path: Path) -> None:
     started(agent, tmp_path, two(tmp_path))
     agent.ask("renew", lease=3)
     agent.change(1, versions(a="v2"))
-    agent.event("started", node="a", version="v2")
+    upgraded = agent.event("started", node="a", version="v2")
     agent.event("lease")
-    assert agent.event("started", node="a")["version"] == "v1"
+    agent.ask("renew", lease=30)
+    assert [member["pid"] for member in agent.members("a")] == [upgraded["pid"]]
 
 
 def test_node_forked_by_the_spawner_gets_the_configuration_of_its_version(

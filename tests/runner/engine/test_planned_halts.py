@@ -3,6 +3,8 @@
 import pytest
 
 from runner.judge.judge import judge
+from runner.plan.changes import model_at
+from runner.plan.edits import cancel_steps
 from runner.scenario import load
 from tests.builders.simulated_engine import simulated_run
 
@@ -90,3 +92,19 @@ def test_a_bound_that_was_met_makes_the_next_exit_planned(monkeypatch, tmp_path)
 def test_keys_that_do_not_fit_a_planned_halt_are_rejected(keys):
     loaded = load({"seatrial": 1, "network": NETWORK, "timeline": [step("halt", **keys)]}, file="halt")
     assert ["'upon'" in problem.message for problem in loaded.problems] == [True]
+
+
+def test_upgrades_stay_when_their_step_is_cancelled_and_on_a_kept_network(monkeypatch, tmp_path):
+    roll = {
+        "name": "up",
+        "at": "1s",
+        "upgrade": {"to": "v2"},
+        "roll": {"next": "height >= 900", "within": "4s"},
+    }
+    with simulated_run(monkeypatch, tmp_path, network=NETWORK, timeline=[roll]) as run:
+        scheduler, upgraded = run.live.scheduler, {"versions": {"n1": "v2"}}
+        assert model_at(cancel_steps(scheduler.plan, ["up"], 2.0), 3.0).describe() == upgraded
+        run.end()
+        run.clock.at(run.clock.t + 1, lambda: run.hosts.emit("gone"))
+        run.live.keep_network()
+        assert run.hosts.state == model_at(scheduler.plan, 100.0).describe() == upgraded

@@ -65,6 +65,15 @@ def test_rolling_fault_checks_the_condition_for_advancing_only_on_its_most_recen
         assert run.end() == ("plan", "")
 
 
+def test_rolling_fault_with_network_scope_also_waits_for_other_nodes(monkeypatch, tmp_path):
+    roll = {**ROLL, "roll": {"next": "height >= 1", "within": "30s", "scope": "network"}}
+    with simulated_run(monkeypatch, tmp_path, timeline=[roll]) as run:
+        run.clock.at(1.0, lambda: setattr(run.hosts, "silent", frozenset({"n4"})))
+        run.clock.at(15.0, lambda: setattr(run.hosts, "silent", frozenset()))
+        assert run.end() == ("plan", "")
+        assert [m["t"] > 15 for m in run.events("model") if m["state"]] == [False, True, True, True]
+
+
 def test_rolling_fault_timeout_aborts_the_run_and_names_the_node(monkeypatch, tmp_path):
     roll = {**ROLL, "roll": {"next": "height >= 900", "within": "4s"}}
     with simulated_run(monkeypatch, tmp_path, timeline=[roll]) as run:

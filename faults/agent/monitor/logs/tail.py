@@ -43,6 +43,8 @@ class Tail:
         self._slice_ends = 0.0
         """The time at which searching must next yield to the event loop."""
         self._excerpts: dict[str, LogExcerpt] = {}
+        self.skipped: dict[str, int] = {}
+        """Path → the size of a log that was followed from its end."""
 
     def follow(
         self, files: Mapping[str, str], patterns: Mapping[str, Any], *, existing: str = "", keep: int = 0
@@ -59,6 +61,8 @@ class Tail:
         # Update the set in place, because every ``NodeLog`` refers to it.
         self._paths.clear()
         self._paths.update(paths.values())
+        if existing == "end":
+            self.skipped = {path: container_logs.size(path) for path in paths.values()}
         for node in paths:
             if keep > 0:
                 self._excerpts.setdefault(node, LogExcerpt(keep))

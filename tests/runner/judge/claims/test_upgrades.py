@@ -307,3 +307,25 @@ def test_forbidden_lines_of_a_planned_halt_count_only_from_the_new_version():
     assert judge(quiet, journal.events()).expectations[0].verdict == "held"
     journal.add("log", 10.8, node="n1", pattern="FAILURE", text="CONSENSUS FAILURE")
     assert judge(quiet, journal.events()).expectations[0].verdict == "violated"
+
+
+@pytest.mark.parametrize(("restarted_at", "is_quoted"), [(10.6, True), (29.0, False)])
+def test_a_stall_quotes_the_fatal_line_of_a_process_that_ran_in_its_window(restarted_at, is_quoted):
+    world = World(list(N), lambda t, node: chain(min(t, 10)))
+    journal = started(started(upgraded(10.0, world, stays=True), 10.3, "v2"), restarted_at, "v1", "n2")
+    journal.add("fatal_line", 30.05, node="n2", text="wrong AppHash")
+    after = expect("after", {"progress": "height"}, of="up", within="5s")
+    [result] = judge(scenario(after, steps=("up",)), journal.events()).expectations
+    assert (result.verdict, "wrong AppHash" in result.reason) == ("violated", is_quoted)
+
+
+@pytest.mark.parametrize(
+    ("genesis", "epoch_s", "caveats"),
+    [(0.0, 40, 1), (0.0, 25, 0), (-35.0, 40, 1), (None, 25, 1), (None, 15, 0)],
+)
+def test_a_caveat_says_that_no_epoch_began_after_an_upgrade(genesis, epoch_s, caveats):
+    events = started(upgraded(end=10.0, stays=True), 10.3, "v2").events()
+    events[0]["units"] = {"epoch": epoch_s}
+    next(event for event in events if event["event"] == "heal")["genesis"] = genesis
+    [result] = judge(scenario(expect("always", "up")), events).expectations
+    assert (result.verdict, len(result.caveats)) == ("held", caveats)
