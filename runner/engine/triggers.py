@@ -20,7 +20,7 @@ from runner.judge.expressions import restrict_to
 from runner.judge.live import LiveJudge
 from runner.plan import planner as planning
 from runner.plan.model import Plan, PlanError, PlannedOccurrence
-from runner.predicates.predicate import Answer
+from runner.predicates.finding import Answer, Finding
 from runner.records.events.evidence import PostponedEvent
 from runner.records.events.run import ProgressEvent, TriggerEvent
 from runner.records.events.writing import Write, emit
@@ -364,10 +364,13 @@ class Triggers:
             batch_done_s = max(batch_done_s, stopped - zero)
             if now < batch_done_s + SETTLE_S:
                 continue
-            finding = self._watch.evaluate(restrict_to(condition, batch_nodes), since=batch_done_s)
-            # The batch is checked by name in any case: default targets leave out the nodes that are starting.
-            if finding.answer is Answer.HELD and step.roll and step.roll.scope == "network":
-                finding = self._watch.evaluate(condition, since=batch_done_s)
+            is_network = step.roll is not None and step.roll.scope == "network"
+            scoped = condition if is_network else restrict_to(condition, batch_nodes)
+            # A condition leaves out the nodes that are starting, and these are the ones to wait for.
+            if starting := [node for node in self._watch.starting() if is_network or node in batch_nodes]:
+                finding = Finding(Answer.UNKNOWN, f"{', '.join(starting)} did not respond yet")
+            else:
+                finding = self._watch.evaluate(scoped, since=batch_done_s)
             if finding.answer is Answer.HELD:
                 return planning.activate_batch(plan, occurrence.name, now + LEAD_S), ""
             within = step.roll.within if step.roll else None

@@ -157,6 +157,13 @@ class LiveJudge:
         self._awaited_recoveries.append(recovery)
         return recovery
 
+    def starting(self) -> list[str]:
+        """Return the nodes that have not responded since a fault or restart ended."""
+        snapshot = self.history.snapshot
+        return (
+            [name for name, node in snapshot.nodes.items() if node.status == "starting"] if snapshot else []
+        )
+
     def facts(self) -> Mapping[str, Mapping[str, Any]]:
         """Return each responding node's latest facts, in the form that ``where`` bounds compare."""
         snapshot = self.history.snapshot

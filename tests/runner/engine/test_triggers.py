@@ -74,6 +74,17 @@ def test_rolling_fault_with_network_scope_also_waits_for_other_nodes(monkeypatch
         assert [m["t"] > 15 for m in run.events("model") if m["state"]] == [False, True, True, True]
 
 
+@pytest.mark.parametrize("scope", ["batch", "network"])
+def test_rolling_fault_waits_for_the_slowest_node_of_a_batch(monkeypatch, tmp_path, scope):
+    roll = {"next": "height >= 1", "within": "30s", "batch": 2, "scope": scope}
+    step = {"at": "1s", "for": "1s", "pause": {"of": "nodes"}, "roll": roll}
+    with simulated_run(monkeypatch, tmp_path, timeline=[step], limits={"lose_quorum": True}) as run:
+        run.clock.at(1.5, lambda: setattr(run.hosts, "silent", frozenset({"n2"})))
+        run.clock.at(6.0, lambda: setattr(run.hosts, "silent", frozenset()))
+        run.end()
+        assert [m["t"] > 6 for m in run.events("model") if m["state"]] == [False, True]
+
+
 def test_rolling_fault_timeout_aborts_the_run_and_names_the_node(monkeypatch, tmp_path):
     roll = {**ROLL, "roll": {"next": "height >= 900", "within": "4s"}}
     with simulated_run(monkeypatch, tmp_path, timeline=[roll]) as run:
