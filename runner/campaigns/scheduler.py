@@ -54,12 +54,11 @@ def early_end(gate: Gate, series: Series, trial: GateTrial) -> EarlyEndMode:
     The result is "decided" (once only ``always`` expectations remain, or at a violation), "violated" (at its
     first definitive violation) or "" (never).
 
-    Two gate rules can need the whole trial. ``never`` lists predicates that no trial may violate, and
-    ``slower`` compares recovery times with the baseline.
+    The rules ``never``, ``covers`` and ``slower`` can need the whole trial.
     """
     # ``ignores`` has the predicates of the ``never`` rule that this scenario does not check.
     checks_never_rule = bool(set(gate.rules.never) - set(series.ignores))
-    if gate.brief and not checks_never_rule:
+    if gate.brief and not checks_never_rule and not gate.rules.covers:
         return "decided"
     is_control_trial = trial.undisturbed
     gate_tolerates_violation = gate.rules.allowed_failures(series.times) and not is_control_trial

@@ -68,7 +68,7 @@ def read_result(trial: GateTrial, folder: Path, *, never: Sequence[str] = (), me
         ended=end_reason,
         began=reached_steady_state,
         blind_spots=verdict.blind_spots if verdict.blind_spot_analysis == "complete" else None,
-        covered=covered(verdict.would_have_caught),
+        covered=covered(verdict.would_have_caught, verdict.blind_spots),
         incidents=verdict.incidents,
         containers=unexcused(verdict.containers),
     )

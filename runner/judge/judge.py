@@ -38,6 +38,7 @@ from runner.judge.window import Window
 from runner.judge.window_bounds import as_checked, frames_of
 from runner.judge.window_result import resolve
 from runner.judge.workload_stats import workload_stats
+from runner.predicates.block_interval import Interval
 from runner.predicates.logic import SEVERITY
 from runner.predicates.predicate import Answer
 from runner.predicates.snapshot import Snapshot
@@ -64,6 +65,16 @@ class Case:
         return [self.window, *self.stages.values(), *filter(None, [self.ramps])]
 
 
+@dataclass(frozen=True)
+class Part:
+    """The names of the results to compute, and optionally the excerpt of the journal to compute them from."""
+
+    names: Collection[str]
+    excerpt: Sequence[Event] = ()
+    intervals: Mapping[str, Interval] = field(default_factory=dict)
+    """The block intervals in the whole journal, which an excerpt cannot show."""
+
+
 @contextmanager
 def gc_disabled() -> Iterator[None]:
     """Disable the cyclic garbage collector temporarily.
@@ -81,13 +92,19 @@ def gc_disabled() -> Iterator[None]:
 
 @gc_disabled()
 def judge(
-    scenario: Scenario, events: Iterable[Event], *, unreported_s: float = 0.0, stages: bool = True
+    scenario: Scenario,
+    events: Iterable[Event],
+    *,
+    unreported_s: float = 0.0,
+    stages: bool = True,
+    only: Part | None = None,
 ) -> Verdict:
     """Return the verdict on the run in ``events`` against the expectations of ``scenario``.
 
     The events are read more than once, so an iterator is buffered in memory. For a run in progress,
     ``unreported_s`` is the time at the journal's end in which a host stall may not have been reported yet.
-    ``stages=False`` saves the work of timing the recovery stages, which decide nothing.
+    ``stages=False`` saves the work of timing the recovery stages, which decide nothing. ``only`` limits the
+    verdict to some results.
 
     Raise JournalError if an event lacks a required field or the journal does not begin with ``run``.
     """
@@ -113,7 +130,7 @@ def judge(
 
     excuses = RunExcuses(index, proofs, HostStalls.of(index, unreported_s))
     history, cases, stop_conditions, peer_comparisons = _evaluate_windows(
-        scenario, journal, index, proofs, units, excuses, event_count=event_count, stages=stages
+        scenario, journal, index, proofs, units, excuses, event_count=event_count, stages=stages, only=only
     )
     results = [_resolve_case(case) for case in cases]
     # Brief failures add up only if the steady state did not have them. That takes another replay.
@@ -158,6 +175,15 @@ def judge(
     )
 
 
+def windows_of(scenario: Scenario, index: JournalIndex) -> dict[str, Window]:
+    """Return the windows of a run's expectations, without any samples, by the names of their results."""
+    units, proofs = {**scenario.network.units, **(index.header.get("units") or {})}, prove(index)
+    rolling = {step.name for step in scenario.timeline if step.roll is not None}
+    excuses = RunExcuses(index, proofs, HostStalls.of(index, 0.0))
+    cases = (_cases(expectation, index, proofs, units, rolling, excuses) for expectation in scenario.expect)
+    return {case.name: case.window for own_cases in cases for case in own_cases}
+
+
 def _longest_recovery_s(scenario: Scenario, units: Mapping[str, float]) -> float:
     recovery_windows = (
         within_and_hold(expectation, units) for expectation in scenario.expect if expectation.phase == "after"
@@ -175,6 +201,7 @@ def _evaluate_windows(
     *,
     event_count: int,
     stages: bool,
+    only: Part | None,
 ) -> tuple[History, list[Case], list[WatchedCondition], PeerComparisons]:
     """Evaluate all expectations, stop conditions and peer comparisons by replaying the journal.
 
@@ -192,10 +219,15 @@ def _evaluate_windows(
             case
             for expectation in scenario.expect
             for case in _cases(expectation, index, proofs, units, rolling_steps, excuses)
+            if only is None or case.name in only.names
         ]
         cases = cases if stages else [replace(case, stages={}) for case in cases]
         stop_conditions = list(conditions(scenario, index))
         peer_comparisons = PeerComparisons(history)
+        if only and only.excerpt:
+            history.memory.late_intervals = only.intervals
+            _replay(only.excerpt, history, peer_comparisons, cases, (), units)
+            break
         _replay(islice(journal, event_count), history, peer_comparisons, cases, stop_conditions, units)
         # The block intervals that became known only after the steady state.
         late_intervals = history.learned_late(facts_needing_interval(scenario))

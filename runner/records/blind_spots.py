@@ -7,9 +7,20 @@ from dataclasses import dataclass
 from typing import Literal, get_args
 
 Defect = Literal[
-    "crash", "silence", "halt", "stuck_node", "fork", "rollback", "lost_connections", "lost_write"
+    "crash",
+    "silence",
+    "halt",
+    "refused_writes",
+    "stuck_node",
+    "fork",
+    "conflict",
+    "rollback",
+    "lost_connections",
+    "lost_write",
 ]
 DEFECTS: tuple[Defect, ...] = get_args(Defect)
+INCLUDED: dict[str, Defect] = {"halt": "refused_writes", "fork": "conflict"}
+"""The second defect that a name stands for in a gate's ``covers``."""
 AnalysisStatus = Literal["", "complete", "skipped", "failed"]
 """Empty if the run did not hold, is a trial of a search, or is from a version without the analysis."""
 ALWAYS = "always"
@@ -18,7 +29,7 @@ ALWAYS = "always"
 
 @dataclass(frozen=True)
 class BlindSpot:
-    """A defect with which the run would still have held, if it began in ``period``.
+    """A defect that would not have violated the run, if it occurred in ``period``.
 
     ``period`` is ``during STEP``, ``after STEP`` or ``always``.
     """
@@ -34,10 +45,12 @@ class BlindSpot:
 
 @dataclass(frozen=True)
 class CaughtDefect:
-    """A defect with which the run would not have held, at any node, if it began in ``period``."""
+    """A defect that would have violated the run, at any node, if it lasted for ``min_s`` in ``period``."""
 
     defect: Defect
     period: str
+    min_s: float = 0.0
+    """The shortest duration that is caught wherever it begins in the period; 0 if one event is enough."""
 
 
 @dataclass(frozen=True)
@@ -55,6 +68,16 @@ class Incident:
     """The panic or other fatal line in a crashed node's log."""
 
 
-def covered(caught: Iterable[CaughtDefect]) -> tuple[str, ...]:
-    """Return the defects that would have been caught in every period."""
-    return tuple(caught_defect.defect for caught_defect in caught if caught_defect.period == ALWAYS)
+def covered(caught: Iterable[CaughtDefect], spots: Iterable[BlindSpot]) -> tuple[str, ...]:
+    """Return the names that a run satisfies in a gate's ``covers``: those with a claim and no blind spot.
+
+    A name for two defects needs only the second if no node shows the first.
+    """
+    claimed = {claim.defect for claim in caught}
+    blind = {
+        spot.defect
+        for spot in spots
+        if spot.cause == "unchecked" or spot.nodes or INCLUDED.get(spot.defect) not in claimed
+    }
+    meanings = {name: {name, INCLUDED.get(name, name)} for name in DEFECTS}
+    return tuple(name for name, defects in meanings.items() if defects & claimed and not defects & blind)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
+from math import ceil
 from typing import Any, NamedTuple
 
 from runner.predicates.share import names
@@ -17,8 +18,10 @@ NOUNS = {
     "crash": "a node crash",
     "silence": "a silent node",
     "halt": "a halt",
+    "refused_writes": "refused writes",
     "stuck_node": "a stuck node",
     "fork": "a fork",
+    "conflict": "conflicting finality",
     "rollback": "a rollback",
     "lost_connections": "lost connections",
     "lost_write": "a lost write",
@@ -58,16 +61,42 @@ def incident_lines(verdict: Entry) -> list[str]:
     return [*texts[:MAX_INCIDENTS], f"{rest} (verdict.json)"]
 
 
-def sections(verdict: Entry) -> list[Section]:
-    """Return the statements about what a held run would have caught, and what it did not check."""
+def sections(verdict: Entry, *, max_remedies: int | None = None) -> list[Section]:
+    """Return the statements about what a held run would have caught, and what it did not check.
+
+    The blind spots beyond ``max_remedies`` are only named.
+    """
     if reason := _NOT_ANALYSED.get(verdict.get("blind_spot_analysis", "")):
         return [Section("blind spots", [reason], ", ")]
-    caught = [phrase for phrase, _ in _phrases(verdict.get("would_have_caught", ()))]
+    spots = verdict.get("blind_spots", ())
+    missed = not_checked(spots)
+    if max_remedies is not None and len(missed) > max_remedies + 1:
+        missed = missed[:max_remedies]
+        rest = [phrase for phrase, _ in _phrases(spots) if not any(phrase in text for text in missed)]
+        nouns = [noun for noun in NOUNS.values() if any(phrase.startswith(noun) for phrase in rest)]
+        missed.append(f"{', '.join(nouns)} (see report.html)")
     result = [
-        Section("would have caught", caught, "; " if any("," in phrase for phrase in caught) else ", "),
-        Section("not checked", not_checked(verdict.get("blind_spots", ())), "; "),
+        Section("would have caught", _claims(verdict.get("would_have_caught", ())), "; "),
+        Section("not checked", missed, "; "),
     ]
     return [section for section in result if section.items]
+
+
+def _claims(entries: Sequence[Entry]) -> list[str]:
+    """Describe the caught defects, as in ``a halt or a fork of 5 s or more after split``.
+
+    A defect gets the longest of its limits. Defects with the same limit and periods share an item.
+    """
+    nouns_by_limits: dict[str, list[str]] = {}
+    for defect in dict.fromkeys(entry["defect"] for entry in entries):
+        own = [entry for entry in entries if entry["defect"] == defect]
+        min_s = ceil(max(entry.get("min_s", 0) for entry in own))
+        limits = f"{f'of {min_s} s or more' if min_s else ''} {_format_periods([e['period'] for e in own])}"
+        nouns_by_limits.setdefault(limits.strip(), []).append(NOUNS.get(defect, defect))
+    return [
+        clean(f"{' or '.join(filter(None, [', '.join(nouns[:-1]), nouns[-1]]))} {limits}".strip())
+        for limits, nouns in sorted(nouns_by_limits.items(), key=lambda item: bool(item[0]))
+    ]
 
 
 def not_checked(spots: Iterable[Entry]) -> list[str]:
@@ -82,7 +111,7 @@ def not_checked(spots: Iterable[Entry]) -> list[str]:
 
 
 def _phrases(entries: Iterable[Entry]) -> list[tuple[str, str]]:
-    """Return (phrase, remedy) for each defect in a verdict's blind spots or ``would_have_caught`` entries.
+    """Return (phrase, remedy) for each defect in a verdict's blind spots.
 
     A phrase names the defect, its nodes and its periods, such as ``a halt at n1 after crash``.
     """

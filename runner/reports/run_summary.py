@@ -102,7 +102,8 @@ def _header(verdict: Verdict, width: int, paint: Paint) -> tuple[list[str], list
 
 def _blind_spots(verdict: Verdict, width: int) -> list[str]:
     """Format what the run would have caught and what it did not check, as indented, wrapped lines."""
-    texts = (f"{label}: {separator.join(items)}" for label, items, separator in sections(verdict))
+    parts = sections(verdict, max_remedies=3)
+    texts = (f"{label}: {separator.join(items)}" for label, items, separator in parts)
     return [f"  {part}" for text in texts for part in _wrap_indented(text, width - 2)]
 
 

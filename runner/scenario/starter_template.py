@@ -31,7 +31,7 @@ expect:
   - {after: split, within: 15s, hold: 3s, that: [healthy, {progress: height}]}
   - {after: crash, within: 15s, hold: 3s, that: [healthy, {progress: height}]}
   - {always: [no_crash, {no_conflict: finalized}, {never_back: finalized}]}
-# A held run lists its blind spots. The only one here is a lost write: add a 'workload' to check for it.
+# A held run lists its blind spots, such as a lost write: add a 'workload' to check for it.
 
 # Safety limits: the maximum duration, and the most nodes faulted at once (blast radius).
 # A partition counts the nodes outside its largest side: a 5/4 split hits 4 of 9 nodes.

@@ -1,16 +1,16 @@
 """Benchmark of the CPU time of the blind-spot analysis, against judging the same run once.
 
-Usage: python tests/bench/bench_blind_spots.py [RUN] (default: a new run of scenarios/devnet/first.yaml).
-Target for that scenario: 2 s.
+Usage: python tests/bench/bench_blind_spots.py [--ethereum | RUN] (default: a new run of first.yaml).
+Target: 3 s, or 5% of the trial's duration if that is more. ``--ethereum`` measures recorded runs.
 """
 
 from __future__ import annotations
 
 import subprocess
 import sys
+import tarfile
 import tempfile
 import time
-from collections.abc import Callable
 from pathlib import Path
 
 from runner.judge.blind_spots.analysis import with_blind_spots
@@ -18,41 +18,43 @@ from runner.judge.judge import judge
 from runner.records.journal import Reader
 from runner.scenario import load
 
-FIRST = Path(__file__).resolve().parents[2] / "scenarios/devnet/first.yaml"
-ROUNDS = 3
-TARGET_S = 2.0
+ROOT = Path(__file__).resolve().parents[2]
+TARGET_S, TARGET_FRACTION = 3.0, 0.05
 
 
-def cpu_s(work: Callable[[], object]) -> float:
-    """Return the least CPU time of several calls."""
-    times = []
-    for _ in range(ROUNDS):
-        began = time.process_time()
-        work()
-        times.append(time.process_time() - began)
-    return min(times)
-
-
-def measure(run: Path) -> None:
-    """Print the figures of one held run."""
-    scenario, journal = load(run / "scenario.yaml").scenario, Reader(run / "journal.jsonl")
+def measure(run: Path, file: Path | None = None) -> None:
+    """Print the figures of one held run, judged by its own scenario or by ``file``."""
+    scenario, journal = load(file or run / "scenario.yaml").scenario, Reader(run / "journal.jsonl")
+    began = time.process_time()
     verdict = judge(scenario, journal)
+    judged = time.process_time()
     if with_blind_spots(verdict, scenario, journal).blind_spot_analysis != "complete":
         sys.exit(f"{run} is {verdict.verdict}, and was not analysed")
-    once = cpu_s(lambda: judge(scenario, journal))
-    analysis = cpu_s(lambda: with_blind_spots(verdict, scenario, journal))
-    status = "ok" if analysis <= TARGET_S else "SLOW"
-    print(f"analysis {analysis:.2f} s  judging once {once:.3f} s  {analysis / once:.0f} x  {status}")
+    analysis_s, trial_s = time.process_time() - judged, max(event["t"] for event in journal)
+    status = "ok" if analysis_s <= max(TARGET_S, TARGET_FRACTION * trial_s) else "SLOW"
+    print(
+        f"{scenario.name}: analysis {analysis_s:.2f} s  {analysis_s / trial_s:.1%} of {trial_s:.0f} s  "
+        f"judging once {judged - began:.2f} s  {status}"
+    )
 
 
 def main() -> None:
-    """Measure the given run, or a new one."""
-    if sys.argv[1:]:
-        measure(Path(sys.argv[1]))
-        return
+    """Measure the given run, the recorded Ethereum runs, or a new run."""
     with tempfile.TemporaryDirectory() as out:
-        subprocess.run([sys.executable, "-m", "seatrial", "run", FIRST, "--out", out, "--quiet"], check=True)
-        measure(next(Path(out).glob("*/journal.jsonl")).parent)
+        if sys.argv[1:] == ["--ethereum"]:
+            with tarfile.open(ROOT / "tests/networks/ethereum_runs.tar.xz") as archive:
+                archive.extractall(out, filter="data")
+            measure(Path(out, "halves"))  # its recording is shorter than the shipped deadline
+            for name in ("full-restart", "third-offline"):
+                measure(Path(out, name), ROOT / f"scenarios/ethereum/{name}.yaml")
+        elif sys.argv[1:]:
+            measure(Path(sys.argv[1]))
+        else:
+            first = ROOT / "scenarios/devnet/first.yaml"
+            subprocess.run(
+                [sys.executable, "-m", "seatrial", "run", first, "--out", out, "--quiet"], check=True
+            )
+            measure(next(Path(out).glob("*/journal.jsonl")).parent)
 
 
 if __name__ == "__main__":

@@ -40,6 +40,11 @@ TWO_SAMPLES_S = 2.0
 """The presets read the finalized block once a second."""
 
 
+@pytest.fixture(autouse=True)
+def without_blind_spots(monkeypatch):
+    monkeypatch.setattr("runner.judge.blind_spots.analysis.BUDGET", 0)
+
+
 @pytest.mark.parametrize("name", FIRST_FAULTS)
 def test_planned_first_fault_targets_the_expected_nodes(name):
     loaded = load(EXAMPLE / f"{name}.yaml")

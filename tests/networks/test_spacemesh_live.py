@@ -41,6 +41,11 @@ def test_planned_fault_has_the_expected_sides_start_and_duration(name):
     assert not set(HELPERS) & {node for side in sides for node in side}
 
 
+@pytest.fixture(autouse=True)
+def without_blind_spots(monkeypatch):
+    monkeypatch.setattr("runner.judge.blind_spots.analysis.BUDGET", 0)
+
+
 @pytest.fixture
 def failed_nodes(tmp_path):
     """A real run, in which the survivors stall at layer 14 and then apply five layers 0.5 s apart."""

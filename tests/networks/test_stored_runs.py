@@ -12,6 +12,11 @@ from runner.cli.main import main
 RUNS = Path(__file__).parent / "runs.tar.xz"
 
 
+@pytest.fixture(autouse=True)
+def without_blind_spots(monkeypatch):
+    monkeypatch.setattr("runner.judge.blind_spots.analysis.BUDGET", 0)
+
+
 @pytest.fixture(scope="module")
 def runs(tmp_path_factory):
     folder = tmp_path_factory.mktemp("networks")

@@ -55,12 +55,10 @@ def test_stored_run_keeps_its_released_verdict(stored, release, name, capsys, mo
     assert answers(now) == answers(before) | expected.expectations
 
 
-def test_stored_run_of_the_introductory_scenario_has_blind_spots_for_crashes_halts_and_lost_writes(
-    stored, capsys
-):
+def test_stored_run_of_the_introductory_scenario_has_blind_spots_for_the_checks_that_it_lacks(stored, capsys):
     assert called("judge", str(stored / "7b6cc70a/runs/devnet-first"), "--json") == 0
     spots = json.loads(capsys.readouterr().out)["blind_spots"]
-    assert {spot["defect"] for spot in spots} == {"crash", "halt", "lost_write"}
+    assert {spot["defect"] for spot in spots} == {"crash", "silence", "halt", "lost_write"}
 
 
 def called(*words):

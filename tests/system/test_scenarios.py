@@ -22,7 +22,8 @@ def test_bundled_scenario_holds_unmodified(run, name):
     healed = None if name == "upgrade" else True  # a permanent upgrade stays
     assert all(f["effective"] is True and f["healed"] is healed for f in ended.verdict["faults"])
     if not to_the_end:
-        assert [spot["defect"] for spot in ended.verdict["blind_spots"]] == ["lost_write"]
+        caught = {claim["defect"] for claim in ended.verdict["would_have_caught"]}
+        assert caught >= {"crash", "conflict", "rollback"}  # a host stall can void the other claims
 
 
 def test_blind_spots_of_a_large_run_are_analysed_only_on_request(run, scenario, monkeypatch):

@@ -261,7 +261,8 @@ def _verify_coverage(
         recomputed = with_blind_spots(judge(scenario, journal), scenario, journal, requested=True)
     except (ManifestError, JournalError, ValueError, TypeError, RecursionError):
         return  # The comparison of the trial's verdict has reported this.
-    if missed := [defect for defect in claimed if defect not in covered(recomputed.would_have_caught)]:
+    names = covered(recomputed.would_have_caught, recomputed.blind_spots)
+    if missed := [defect for defect in claimed if defect not in names]:
         text = f"recomputed from the journal, the trial does not cover: {', '.join(missed)}"
         yield Finding(f"{run}/verdict.json", "untrue", text)
 

@@ -9,8 +9,9 @@ from typing import Any
 from runner.campaigns.gate.rules import Rule
 from runner.campaigns.gate.tally import Tally, short_list
 from runner.campaigns.model import Result
-from runner.records.blind_spots import ALWAYS
-from runner.reports.blind_spots import not_checked
+from runner.judge.blind_spots.remedies import for_unobserved
+from runner.records.blind_spots import ALWAYS, INCLUDED
+from runner.reports.blind_spots import NOUNS, not_checked
 from runner.reports.formatting import count
 
 
@@ -20,19 +21,19 @@ def _held_with_faults(results: Iterable[Result]) -> list[Result]:
 
 
 def covers(defect: str, tallies: Sequence[Tally], results: Sequence[Result]) -> Rule:
-    """Evaluate the gate rule ``covers``: the trials must have been able to catch a defect anywhere.
+    """Evaluate the gate rule ``covers``: every held trial must have been able to catch a defect.
 
-    The rule fails if a held trial has a blind spot for the defect, at any node or time. It has a gap in its
-    evidence if a held trial is not known to cover the defect, or if a series has no held trial. ``tallies``
-    has one entry per series.
+    The rule has a gap in its evidence if a held trial was not analysed, or if a series has no held trial.
     """
     rule = Rule(f"covers {defect}")
     held_results = _held_with_faults(results)
-    spots = [spot for spot in blind_spots(held_results) if spot["defect"] == defect]
-    for name in dict.fromkeys(spot["scenario"] for spot in spots):
-        series_spots = [spot for spot in spots if spot["scenario"] == name]
-        rule.failures += [f"{name} would miss {text}" for text in not_checked(series_spots)]
-    if unanalysed := [str(result.trial) for result in held_results if defect not in result.covered]:
+    lacking = [result for result in held_results if defect not in result.covered]
+    spots = [spot for spot in blind_spots(lacking) if spot["defect"] in (defect, INCLUDED.get(defect))]
+    for name in dict.fromkeys(result.trial.series for result in lacking if result.blind_spots is not None):
+        missed = not_checked([spot for spot in spots if spot["scenario"] == name])
+        unseen = f"{name} cannot show {NOUNS[defect]} ({for_unobserved(defect)})"
+        rule.failures += [f"{name} would miss {text}" for text in missed] or [unseen]
+    if unanalysed := [str(result.trial) for result in lacking if result.blind_spots is None]:
         rule.gaps.append(f"the blind spots of {short_list(unanalysed)} were not analysed")
     series_with_held_trial = {result.trial.series for result in held_results}
     rule.gaps += [

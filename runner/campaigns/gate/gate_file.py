@@ -113,10 +113,11 @@ class RuleFields(Values):
     trial was cut short or could not check the predicate. For ``no_crash``, an unexpected exit in an
     inconclusive trial has the same effect."""
     covers: NamesField = ()
-    """Defects, such as ``crash``, ``halt`` or ``fork``, that every held trial must have been able to detect,
-    at any node and in any period. Control trials are exempt. Large trials are analysed too, which can take
-    minutes each, and ``seatrial verify`` repeats the analysis. The rule is not evaluated if a scenario has no
-    held trial, or if a held trial was not analysed."""
+    """Defects, such as ``crash``, ``halt`` or ``fork``, for which no held trial may have a blind spot.
+    ``halt`` includes ``refused_writes``, and ``fork`` includes ``conflict``, where the trial can show them.
+    Control trials are exempt. Large trials are analysed too, which can take minutes each, and
+    ``seatrial verify`` repeats the analysis. The rule is not evaluated if a scenario has no held trial, or if
+    a held trial was not analysed."""
     inconclusive: Annotated[
         Fraction | int,
         BeforeValidator(_parse_inconclusive),

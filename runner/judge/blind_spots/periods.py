@@ -1,35 +1,40 @@
-"""The times and nodes at which defects are planted. Times are on the run clock."""
+"""What a run shows: its periods, and each node's facts, roles and duties. Times are on the run clock."""
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Iterator
+from collections import defaultdict
+from collections.abc import Collection, Hashable, Iterator
 from dataclasses import dataclass
+from itertools import pairwise
+from math import inf
+from typing import Any, NamedTuple
 
+from faults.bounds import is_point
 from faults.fields import Targets
-from runner.judge.expressions import leaves, random_facts, required_facts
-from runner.judge.judge import view_of
+from runner.judge.blind_spots.excerpts import Excerpts
+from runner.judge.expressions import leaves, predicates, random_facts, required_facts
+from runner.judge.judge import index_of, view_of
+from runner.judge.planting import samples
 from runner.judge.planting.defects import Events
 from runner.judge.state.history import History
 from runner.judge.state.index import JournalIndex
-from runner.judge.state.step_targets import targets_of
-from runner.predicates.layers import Layers
+from runner.judge.window import Window
 from runner.predicates.node_states import State
 from runner.predicates.progress import MIN_STALL_S, Progress
-from runner.predicates.targets import Roster
-from runner.records.blind_spots import ALWAYS
+from runner.predicates.spans import Span, Spans
+from runner.records.blind_spots import ALWAYS, Defect
 from runner.scenario.layers import declarations
-from runner.scenario.model import Named, Scenario
-from runner.scenario.windows import HOLD_S
+from runner.scenario.model import Named, Scenario, That
 
-EDGE_S = 0.5
-"""The distance of a crash or rollback from the edges of its period."""
-HOLDS_TO_SHOW = 2
-"""The hold periods, besides the stall time, that a lasting defect has to show before its period ends."""
-
-LEAVE_RUNNING = frozenset(
-    ["partition", "isolate", "eclipse", "cut", "reset", "link", "clock", "dns", "starve"]
-)
-"""Faults that exempt no node from a check. The targets of all of them are treated alike."""
+MOMENTARY: frozenset[Defect] = frozenset(["crash", "conflict", "rollback", "lost_write"])
+"""The defects whose mildest form is a single event."""
+OF_CHAIN: frozenset[Defect] = frozenset(["halt", "stuck_node", "fork"])
+"""The lasting defects that show only once a block is due."""
+CLOCK_FACTS = frozenset(["layer", "slot", "epoch", "round"])
+"""Counters that follow the clock, and keep rising when a chain halts."""
+EXCERPTS_FROM = 200
+"""The number of samples beyond which excerpts of the journal are replayed."""
+_NO_PROCESS = (State.ABSENT, State.STOPPED, State.STOPPING)
 
 
 @dataclass(frozen=True)
@@ -39,174 +44,203 @@ class Period:
     name: str
     start: float
     end: float
-    open_step: str = ""
-    """The step, if the period lasts to the end of the run because the step does."""
+    targets: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
-class Onset:
-    """A time at which a defect is planted."""
+class Site:
+    """Where a defect can occur: at one node, or at all nodes of a layer."""
 
-    at: float
-    period: Period
+    nodes: tuple[str, ...]
+    facts: frozenset[str]
+    """The facts that the defect changes."""
+    is_observed: bool
+    owed: Spans
+    """The times at which the symptom would be a defect."""
+    load: str | None = None
+
+
+class Role(NamedTuple):
+    """A node's layer, whether the fault and the condition select it, and facts such as ``leader``."""
+
+    traits: Hashable
+    is_steady: bool
+    """Whether each ``where`` selects the node throughout the period, or never."""
 
 
 def periods_of(index: JournalIndex) -> list[Period]:
-    """Return a run's periods in the order of their starts. A run without faults has one.
-
-    Each fault occurrence gives a period during it, and one from its end until the next fault starts.
-    """
-    observed_from = index.begun or 0.0
+    """Return a run's periods in the order of their starts. A run without faults has one."""
     run_end = min(index.closed, max(index.samples, default=0.0))
-    is_control_run = index.header.get("undisturbed")
-    occurrences = [] if is_control_run else list(index.occurrences.values())
+    occurrences = [] if index.header.get("undisturbed") else list(index.occurrences.values())
     periods = []
-    for occurrence in occurrences:
-        end = run_end if occurrence.end is None else min(occurrence.end, run_end)
-        if end > occurrence.start:
-            # Remember a step that lasts to the end of the run, since no ``after`` window can follow it.
-            open_step = occurrence.step if end == run_end else ""
-            periods.append(Period(f"during {occurrence.step}", occurrence.start, end, open_step))
-        if end < run_end:
-            later_starts = [
-                other.start for other in occurrences if other is not occurrence and other.start > end
+    for one in occurrences:
+        end = run_end if one.end is None else min(one.end, run_end)
+        later_starts = [other.start for other in occurrences if other is not one and other.start >= end]
+        periods.append(Period(f"during {one.step}", one.start, end, one.targets))
+        periods.append(Period(f"after {one.step}", end, min([run_end, *later_starts]), one.targets))
+    periods = sorted((period for period in periods if period.end > period.start), key=lambda p: p.start)
+    return periods or [Period(ALWAYS, index.begun or 0.0, run_end)]
+
+
+class Run:
+    """A held run, as far as it decides where defects are planted."""
+
+    def __init__(self, scenario: Scenario, events: Events) -> None:
+        self.scenario, (self.index, _) = scenario, index_of(events)
+        self.periods, self.sample_s = periods_of(self.index), self.index.every()
+        self.span = self.periods[0].start, max(period.end for period in self.periods)
+        # Sampling goes on during the final read-back, when a defect would be too late for any window.
+        self.events = [e for e in events if e["event"] != "sample" or e["t"] <= self.index.observed_until]
+        self._history = History(self.index, required_facts(scenario), groups=declarations(scenario.network))
+        self._history.memory.random_facts = random_facts(scenario)
+        for event in self.events:
+            self._history.feed(event)
+        self.nodes = self._history.roster.members
+        self.values: dict[str, dict[str, Any]] = {node: {} for node in self.nodes}
+        """Node → fact → its last known value."""
+        self._labels: dict[tuple[str, str], list[tuple[float, Hashable]]] = defaultdict(list)
+        """(node, fact) → the changes of a fact that can name a role, such as ``leader``."""
+        self._read_facts(required_facts(scenario))
+        self.facts = {fact for values in self.values.values() for fact in values}
+        checks = predicates(*(expectation.that for expectation in scenario.expect))
+        self._progress = [check for check in checks if isinstance(check, Progress)]
+        self.stall_s = self._stall_s()
+        estimators = {
+            memory.prefix + fact: estimator
+            for memory in self._history.memory.with_layers()
+            for fact, estimator in memory.interval_estimators.items()
+        }
+        self.intervals = {key: interval for key, one in estimators.items() if (interval := one.interval())}
+        # What is normal for a rate, or for an irregular chain, takes all samples to learn.
+        rising = {check.fact for check in self._progress if check.random is not False}
+        needs_all = (
+            any(check.rate for check in self._progress)
+            or self._history.irregular_in_hindsight(rising)
+            or any(
+                e.longest_gap_s(self.sample_s) for key, e in estimators.items() if key.endswith((*rising,))
+            )
+        )
+        self.excerpts = Excerpts() if len(self.index.samples) > EXCERPTS_FROM and not needs_all else None
+
+    def _read_facts(self, required: Collection[str]) -> None:
+        for t, node in samples.replay(self.events, self.nodes):
+            for fact, value in (node.entry.get("facts") or {}).items():
+                if value is not None:
+                    self.values[node.name][fact] = value
+                if fact in required and isinstance(value, bool | str):
+                    # Many nodes name the leader, so compare the value with the node's own name and ID.
+                    is_own = value in (node.name, node.facts.get("id"))
+                    self._labels[node.name, fact].append((t, "" if is_own else value))
+
+    def _stall_s(self) -> float:
+        """Return the time without a block from which this chain counts as halted."""
+        history, hold_s = self._history, max(MIN_STALL_S, self._history.hold_s())
+        if history.snapshot is None:
+            return hold_s
+        view = view_of(history, history.snapshot, phase="always", since=0.0, begun=0.0, units=history.units)
+        checks = [check for check in self._progress if check.fact == "height" or "height" not in self.facts]
+        stalls_s = []
+        for layer in history.memory.by_layer or [""]:
+            for check in checks or [Progress(fact="height")]:
+                # A generous declared interval must not hide the periods in which a halt would be plain.
+                learned = check.model_copy(update={"interval": None}).timing(view.within(layer))
+                stalls_s.append((learned if learned.interval_s else check.timing(view.within(layer))).stall_s)
+        return max(hold_s, *stalls_s)
+
+    def sites(self, defect: Defect) -> list[Site]:
+        """Return the places at which a defect can occur. A client has no defect in its partner's job."""
+        layers = self._history.memory.layers
+        if defect == "lost_write":
+            return list(self._reader_sites())
+        if defect == "refused_writes":
+            senders = [
+                node for node in self.nodes if any(node in w.streams for w in self.index.loads.values())
             ]
-            periods.append(Period(f"after {occurrence.step}", end, min([run_end, *later_starts])))
-    if not periods:
-        return [Period(ALWAYS, observed_from, run_end)]
-    return sorted(periods, key=lambda period: period.start)
+            return [self._site(defect, senders)] if senders else []
+        exempt = layers.exempt("" if defect == "lost_connections" else "height")
+        nodes = [node for node in self.nodes if defect in ("crash", "silence") or node not in exempt]
+        if defect == "halt":
+            by_layer = ([n for n in nodes if n in members] for members in layers.members.values())
+            return [self._site(defect, members) for members in list(by_layer) or [nodes] if members]
+        sites = [self._site(defect, [node]) for node in nodes]
+        return [site for site in sites if site.is_observed or defect != "conflict"]
+
+    def _reader_sites(self) -> Iterator[Site]:
+        loads = {name: workload.readers for name, workload in self.index.loads.items() if workload.readers}
+        layers, whole = self._history.memory.layers, Spans([self.span])
+        for load, readers in loads.items() or [(None, ())]:
+            partners = {partner for node in readers for partner in layers.partners(node)}.difference(readers)
+            for node in self.nodes:
+                if node not in partners and self.span[1] not in self.spans(node, *_NO_PROCESS):
+                    yield Site((node,), frozenset(), node in readers, whole, load)
+
+    def _site(self, defect: Defect, nodes: list[str]) -> Site:
+        states: tuple[State, ...] = _NO_PROCESS
+        if defect not in MOMENTARY and defect != "silence":
+            states += (
+                (State.NO_QUORUM,) if defect == "lost_connections" else (State.NO_QUORUM, State.NO_PARTNER)
+            )
+        owed = Spans(span for node in nodes for span in Spans([self.span]) - self.spans(node, *states))
+        facts = frozenset(fact for node in nodes for fact in self._changed_facts(defect, node))
+        is_observed = bool(facts) or defect in ("crash", "refused_writes")
+        if defect == "lost_connections":
+            has_edges = any(any((event.get("graph") or {}).values()) for event in self.events)
+            is_observed = has_edges or any(fact.startswith(("peers", "graph:")) for fact in self.facts)
+        return Site(tuple(nodes), facts, is_observed, owed)
+
+    def _changed_facts(self, defect: Defect, node: str) -> set[str]:
+        """Return the fewest facts of a node that a defect must change."""
+        values = self.values[node]
+        blocks = {
+            fact for fact, value in values.items() if isinstance(value, list | tuple) and is_point(value)
+        }
+        counters = {check.fact for check in self._progress} - CLOCK_FACTS
+        chain = blocks | (values.keys() & {"height"}) or values.keys() & counters
+        if chain and "finalized" in values:
+            chain.add("finalized")
+        final = {fact for fact in chain if fact.startswith("finalized")}
+        by_defect = {
+            "silence": set(values),
+            "halt": chain,
+            "stuck_node": chain,
+            "fork": blocks & {"head"} or blocks - final,
+            "conflict": blocks & final,
+            "rollback": final or chain,  # with finality, a lower head is only a reorg
+            "lost_connections": {"peers"},
+        }
+        return by_defect.get(defect, set())
+
+    def spans(self, node: str, *states: State) -> Spans:
+        """Return the times at which a node is in any of these states."""
+        return Spans(span for state in states for span in self.index.states.spans(node, state))
+
+    def role(self, window: Window, that: That, period: Period, nodes: Collection[str]) -> Role:
+        """Return what can make a condition treat nodes differently from others, or in another period."""
+        frame, at = window.frame, (period.start + period.end) / 2
+        roster = self._history.roster_at(at, frame.fault_began_at, frame.occurrence)
+        selections: list[Collection[str]] = [period.targets, *self._history.memory.layers.members.values()]
+        traits: list[Hashable] = []
+        is_steady = True
+        for leaf in leaves(that):
+            subject = leaf.predicate if isinstance(leaf, Named) else leaf
+            if not isinstance(leaf, Named):
+                traits.append(self._labels_in(period, nodes, leaf.bound.fact))
+            if getattr(subject, "share", "all") != "all":  # it depends on how many others are down
+                traits += [period.name, *(node.stake for node in roster.nodes if node.name in nodes)]
+            for targets in (subject, *vars(subject).values()):
+                if isinstance(targets, Targets):
+                    selections.append(roster.select(targets, lambda _node, _bound: True))
+                    if targets.where is not None:
+                        traits.append(labels := self._labels_in(period, nodes, targets.where.fact))
+                        is_steady &= len(labels) == 1
+        traits += [frozenset(node in selection for node in nodes) for selection in selections]
+        return Role(tuple(traits) if is_steady else (tuple(nodes), period), is_steady)
+
+    def _labels_in(self, period: Period, nodes: Collection[str], fact: str) -> frozenset[Hashable]:
+        changes = (pair for node in nodes for pair in pairwise([*self._labels[node, fact], (inf, None)]))
+        return frozenset(value for (t, value), (end, _) in changes if t < period.end and end > period.start)
 
 
-def onsets_of(
-    index: JournalIndex, periods: list[Period], *, is_permanent: bool, stall_s: float
-) -> list[Onset]:
-    """Return the times at which to plant a defect: the earliest and the latest in each period, sorted.
-
-    A momentary defect, such as a crash, keeps a small distance from the period's edges. A permanent defect,
-    such as a halt, needs time to show before the period ends. That takes the stall time ``stall_s`` plus a
-    few times ``hold_s``, the time for which a recovery must last.
-    """
-    hold_s = float(index.learnt.get("hold_s") or HOLD_S)  # a run may lengthen it for slow blocks
-    time_to_show_s = stall_s + HOLDS_TO_SHOW * hold_s
-    onsets = []
-    for period in periods:
-        if is_permanent:
-            earliest, latest = period.start, period.end - time_to_show_s
-        else:
-            margin_s = min(EDGE_S, (period.end - period.start) / 2)
-            earliest, latest = period.start + margin_s, period.end - margin_s
-        onsets.append(Onset(earliest, period))
-        if latest > earliest:
-            onsets.append(Onset(latest, period))
-    return sorted(onsets, key=lambda onset: onset.at)
-
-
-def stall_time_s(scenario: Scenario, index: JournalIndex, events: Events) -> float:
-    """Return for how many seconds a chain may go without a block before this run counts it as halted.
-
-    That time depends on the block intervals seen in the run, so the journal's ``events`` are replayed first.
-    Each ``progress`` check has its own time for each layer of the network, and the longest is returned.
-    """
-    history = History(index, required_facts(scenario), groups=declarations(scenario.network))
-    history.memory.random_facts = random_facts(scenario)
-    for event in events:
-        history.feed(event)
-    if history.snapshot is None:
-        return MIN_STALL_S
-    view = view_of(history, history.snapshot, phase="always", since=0.0, begun=0.0, units=history.units)
-    checks = progress_checks(scenario) or [Progress(fact="height")]
-    return max(
-        check.timing(view.within(layer)).stall_s
-        for check in checks
-        for layer in history.memory.by_layer or [""]
-    )
-
-
-def progress_checks(scenario: Scenario) -> list[Progress]:
-    """Return the ``progress`` predicates of a scenario's expectations."""
-    named = (
-        leaf
-        for expectation in scenario.expect
-        for leaf in leaves(expectation.that)
-        if isinstance(leaf, Named)
-    )
-    return [leaf.predicate for leaf in named if isinstance(leaf.predicate, Progress)]
-
-
-def node_classes(scenario: Scenario, index: JournalIndex) -> list[tuple[str, ...]]:
-    """Group the nodes that the scenario treats alike, so that a defect need be planted at only one of each.
-
-    Steps, expectations, layers and workloads each select sets of nodes. Two nodes are in the same class if
-    every such set contains both or neither. For example, if n1 is killed and all checks apply to all nodes,
-    the classes are n1 and the rest.
-    """
-    targets_by_name: dict[str, tuple[str, ...]] = {}  # a name that expectations can select → its nodes
-    for occurrence in index.occurrences.values():
-        targets_by_name |= targets_of(occurrence)
-    roster = Roster(index.nodes, targets_by_name)
-    selections = [*_fault_selections(index), *_selections(scenario, roster), set(lasting_nodes(index))]
-    selections += _earlier_selections(scenario, index, targets_by_name)
-    layers = Layers(index.nodes, declarations(scenario.network))
-    selections += [set(members) for members in layers.members.values()]
-    selections.append(set(layers.exempt("height")))  # clients whose partner reports the height instead
-    for load in index.loads.values():
-        request_receivers = set(load.streams)
-        selections += [set(load.readers), request_receivers]
-    classes: dict[Hashable, list[str]] = {}
-    for node in roster.members:
-        memberships = tuple(node in selection for selection in selections)
-        classes.setdefault(memberships, []).append(node)
-    return [tuple(nodes) for nodes in classes.values()]
-
-
-def _fault_selections(index: JournalIndex) -> list[set[str]]:
-    """Return the sets of nodes that the faults make the checks treat differently: the targets of each step.
-
-    Some faults, such as partitions, leave their targets running and exempt none from a check. The targets of
-    all these faults are merged into one set, under an empty key.
-    """
-    targets_by_step: dict[str, set[str]] = {}
-    for occurrence in index.occurrences.values():
-        selection_key = "" if occurrence.kind in LEAVE_RUNNING else occurrence.step
-        targets_by_step.setdefault(selection_key, set()).update(occurrence.targets)
-    return list(targets_by_step.values())
-
-
-def _earlier_selections(
-    scenario: Scenario, index: JournalIndex, last_targets: dict[str, tuple[str, ...]]
-) -> Iterator[set[str]]:
-    """Yield the node sets that the expectations select for the earlier occurrences of repeated steps.
-
-    An expectation can select nodes by a step's name, and a repeated step may have other targets each time.
-    For example, ``crash`` may mean n1 at first and n3 later. ``last_targets`` maps each such name only to its
-    last targets (n3), so the selections are repeated with the earlier ones (n1).
-    """
-    for occurrence in index.occurrences.values():
-        own_targets = targets_of(occurrence)
-        if any(last_targets[name] != nodes for name, nodes in own_targets.items()):
-            yield from _selections(scenario, Roster(index.nodes, last_targets | own_targets))
-
-
-def _selections(scenario: Scenario, roster: Roster) -> Iterator[set[str]]:
-    """Yield the node sets that the expectations select. A ``where`` may select any single node."""
-    for expectation in scenario.expect:
-        # ``before`` expectations end before any defect is planted, so they are skipped.
-        for leaf in leaves(expectation.that) if expectation.phase != "before" else ():
-            targets = leaf.predicate if isinstance(leaf, Named) else leaf
-            if isinstance(targets, Targets) and targets.where is not None:
-                yield from ({node} for node in roster.members)
-            elif isinstance(targets, Targets):
-                yield set(roster.select(targets))
-
-
-def lasting_nodes(index: JournalIndex) -> list[str]:
-    """Return the nodes that have been started and should be running at the end of the run."""
-    run_end = min(index.healing, max(index.samples, default=0.0))
-    return [node.name for node in index.nodes if has_process(index, node.name, run_end)]
-
-
-def has_process(index: JournalIndex, node: str, t: float) -> bool:
-    """Return whether a node is a member whose process should be running at ``t``."""
-    return not any(
-        t in index.states.spans(node, state) for state in (State.ABSENT, State.STOPPED, State.STOPPING)
-    )
+def length_s(span: Span) -> float:
+    """Return the length of a time span."""
+    return span[1] - span[0]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping, Sequence
 from hashlib import sha256
+from math import inf
 from typing import Any
 
 from faults.bounds import is_point
@@ -193,15 +194,30 @@ def stop(
     return Planted(planted_events, began, changed_facts)
 
 
+def pause(
+    events: Events, nodes: Collection[str], at: float, until: float, facts: Collection[str]
+) -> Planted | NotPlanted:
+    """Edit a journal so that the nodes' ``facts`` do not rise in ``[at, until)``, and then catch up."""
+    tips = _tips([event for event in events if event["t"] < until], nodes, at, facts)
+    ceiling = Ceiling({fact: tip for fact, tip in tips.items() if fact in facts})
+    changed = samples.rewrite(
+        events, nodes, lambda t, node: ceiling.apply(t, node) if t >= at else ({}, node.entry), until
+    )
+    return samples.planted(events, changed)
+
+
 class Rollback:
     """Takes each progress fact of one node back to an earlier value, at the fact's next poll."""
 
-    def __init__(self, at: float, counters: Collection[str], *, is_permanent: bool) -> None:
+    def __init__(
+        self, at: float, counters: Collection[str], only: Collection[str], *, is_permanent: bool
+    ) -> None:
         """Prepare a rollback at the time ``at``, which lasts for one poll unless ``is_permanent``.
 
-        ``counters`` names the numeric facts, besides ``height``, that rise with the chain.
+        ``counters`` names the numeric facts, besides ``height``, that rise with the chain. ``only`` limits
+        the rollback to some facts, unless it is empty.
         """
-        self.ceiling = Ceiling({})
+        self.ceiling, self._only = Ceiling({}), only
         self.began: float | None = None
         """The time of the first sample that was rolled back."""
         self.is_observed = False
@@ -231,7 +247,7 @@ class Rollback:
                 if fact in self._rolled_back_facts:
                     if not self._is_permanent:  # the node catches up by this poll
                         self.ceiling.limits.pop(fact, None)
-                elif fact in previous_facts:
+                elif fact in previous_facts and (fact in self._only or not self._only):
                     self._roll_back_fact(t, fact, value)
             if not reported or reported[-1] != value:
                 reported.append(value)
@@ -266,10 +282,16 @@ def _rollback_value(reported: list[Any], current: Any) -> Any | None:
 
 
 def roll_back(
-    events: Events, node: str, at: float, counters: Collection[str], *, is_permanent: bool
+    events: Events,
+    node: str,
+    at: float,
+    counters: Collection[str],
+    *,
+    is_permanent: bool,
+    only: Collection[str] = (),
 ) -> Planted | NotPlanted:
     """Take a node back to an earlier block. It stays there, or catches up by its next poll."""
-    rollback = Rollback(at, counters, is_permanent=is_permanent)
+    rollback = Rollback(at, counters, only, is_permanent=is_permanent)
     planted_events = samples.rewrite(events, [node], rollback.apply)
     if rollback.began is None:
         return NO_EFFECT if rollback.is_observed else UNOBSERVED
@@ -280,27 +302,33 @@ def roll_back(
     return Planted(planted_events, rollback.began, frozenset(rollback.ceiling.changed))
 
 
-def fork(events: Events, node: str, at: float) -> Planted | NotPlanted:
-    """Edit a journal so that a node appears to build its own branch from the time ``at`` on.
+def fork(
+    events: Events,
+    node: str,
+    at: float,
+    until: float = inf,
+    facts: Collection[str] | None = None,
+    *,
+    one_block: bool = False,
+) -> Planted | NotPlanted:
+    """Edit a journal so that the new blocks that a node reports in ``[at, until)`` have other hashes.
 
-    For example, if the node's ``head`` is at height 7 at that time, each ``head`` block that it reports above
-    7 gets another hash, in the samples and in the final audit. A block, or *point*, is [height, hash]. A
-    *tip* is the highest block of a fact.
+    ``facts`` limits the fork to some facts, and ``one_block`` to the first new block of each.
     """
     tips = _tips(events, [node], at, counters=())
-    tip_heights = {fact: tip[0] for fact, tip in tips.items() if is_point(tip)}
+    tip_heights = {f: tip[0] for f, tip in tips.items() if is_point(tip) and (facts is None or f in facts)}
+    only_heights: dict[str, float] = {}
     forked_facts: set[str] = set()
 
     def fork_blocks(fact: str, old: Blocks, _key: str = "") -> Blocks:
-        """Return the blocks with other hashes above the fact's tip; the same list if none changes.
-
-        ``_key`` says where the blocks were reported, which does not matter for a fork.
-        """
+        """Return the blocks with other hashes above the fact's tip; the same list if none changes."""
         if fact not in tip_heights:
             return old
         new = [
             [height, _other_hash(node, digest)]
-            if height > tip_heights[fact] and digest != EMPTY
+            if height > tip_heights[fact]
+            and digest != EMPTY
+            and (not one_block or only_heights.setdefault(fact, height) == height)
             else [height, digest]
             for height, digest in old
         ]
@@ -323,8 +351,8 @@ def fork(events: Events, node: str, at: float) -> Planted | NotPlanted:
                 forked_tips[fact] = forked_tip
         return forked_tips, _with_blocks(state.entry, fork_blocks)
 
-    with_forked_samples = samples.rewrite(events, [node], edit)
-    planted_events = _with_audit(with_forked_samples, [node], at, fork_blocks)
+    with_forked_samples = samples.rewrite(events, [node], edit, until)
+    planted_events = _with_audit(with_forked_samples, [node] if until == inf else [], at, fork_blocks)
     began = samples.first_change(events, planted_events)
     if began is None:
         return NO_EFFECT if tip_heights else UNOBSERVED

@@ -44,7 +44,7 @@ def disconnect(events: Events, node: str, start: float, end: float) -> list[Even
         # Learn the nodes' peer IDs from every sample, so that peer lists can be resolved to node names.
         if peer_id := (state.entry.get("facts") or {}).get(ID_FACT):
             directory.add_id(state.name, peer_id)
-        if not start <= t < end:
+        if t < start:
             return {}, state.entry
         facts = _peer_lists_without(node, state, directory)
         listed_the_node = bool(facts)
@@ -56,7 +56,7 @@ def disconnect(events: Events, node: str, start: float, end: float) -> list[Even
                 facts["peers"] = count - 1
         return facts, state.entry
 
-    return samples.rewrite(changed, samples.node_names(events), edit)
+    return samples.rewrite(changed, samples.node_names(events), edit, end)
 
 
 def _peer_lists_without(node: str, state: RecordedNode, directory: PeerDirectory) -> dict[str, Any]:

@@ -125,11 +125,14 @@ def _inserted(events: Events, event: Event) -> list[Event]:
 
 
 def _unresponsive(events: Events, node: str, start: float, end: float, error: str) -> list[Event]:
-    """Return the events as they would be if a node failed every request in ``[start, end)`` with ``error``.
+    return workloads.refuse(unanswered(events, node, start, end, error), node, start, end, error)
 
-    This changes the samples, the final audit and the workloads' requests. A sample normally records only
-    changes, so the failure is written into the outage's first sample, and the node's full state into the
-    first sample after it. Keyframes, which repeat the whole state, get the failure too.
+
+def unanswered(events: Events, node: str, start: float, end: float, error: str) -> list[Event]:
+    """Return the events as they would be if a node failed every query in ``[start, end)`` with ``error``.
+
+    A sample records only changes, so the failure is written into the outage's first sample and keyframes, and
+    the node's full state into the first sample after it.
     """
     result = list(events)
     state = samples.RecordedNode(node)  # the node's state according to the original samples
@@ -154,7 +157,7 @@ def _unresponsive(events: Events, node: str, start: float, end: float, error: st
             entries[node] = {"answers": False, "why": error}
         result[index] = {**event, "nodes": entries}
         was_in_outage = in_outage
-    return workloads.refuse(result, node, start, end, error)
+    return result
 
 
 def _with_failed_audit(audit: Event, node: str, error: str) -> Event:

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass, field
+from math import inf
 from typing import Any
 
-from runner.judge.planting.defects import Event, Events
+from runner.judge.planting.defects import NO_EFFECT, Event, Events, NotPlanted, Planted
 from runner.records.sample_decoding import facts_after
 
 Entry = Mapping[str, Any]
@@ -61,14 +62,11 @@ def replay(events: Events, nodes: Collection[str]) -> Iterator[tuple[float, Reco
                 yield event["t"], state
 
 
-def rewrite(events: Events, nodes: Collection[str], edit: Edit) -> list[Event]:
+def rewrite(events: Events, nodes: Collection[str], edit: Edit, until: float = inf) -> list[Event]:
     """Return a copy of the journal in which ``edit`` has changed what these nodes reported.
 
-    ``edit`` is called for each node in each sample in which the node responds, with the sample's time and the
-    node's recorded state. It returns two values: the made-up facts that replace the recorded ones, and the
-    node's entry for that sample, into which those facts are merged.
-
-    A made-up fact gets its recorded value back as soon as ``edit`` no longer returns it.
+    ``edit`` is called for each sample before ``until`` in which a node responds. A made-up fact gets its
+    recorded value back as soon as ``edit`` no longer returns it.
     """
     # Each node's recorded state, and its made-up facts of the previous sample. Both change in place.
     states = [(RecordedNode(name), dict[str, Any]()) for name in nodes]
@@ -76,11 +74,13 @@ def rewrite(events: Events, nodes: Collection[str], edit: Edit) -> list[Event]:
     for index, event in enumerate(events):
         if event["event"] != "sample":
             continue
+        if event["t"] >= until and not any(previous_facts for _, previous_facts in states):
+            break
         changed_entries = {}
         for state, previous_facts in states:
             state.update(event)
             if state.answers:
-                facts, entry = edit(event["t"], state)
+                facts, entry = edit(event["t"], state) if event["t"] < until else ({}, state.entry)
             else:  # an unresponsive node keeps its made-up facts
                 facts, entry = dict(previous_facts), state.entry
             if facts or previous_facts:
@@ -133,3 +133,9 @@ def node_names(events: Events) -> list[str]:
 def first_change(original: Events, changed: Events) -> float | None:
     """Return the time of the first event that was replaced in an equally long journal."""
     return next((float(new["t"]) for old, new in zip(original, changed, strict=True) if old is not new), None)
+
+
+def planted(original: Events, changed: Events) -> Planted | NotPlanted:
+    """Return an equally long, edited journal as the result of planting a defect."""
+    began = first_change(original, changed)
+    return NO_EFFECT if began is None else Planted(changed, began)

@@ -6,6 +6,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, S
 from math import inf
 from typing import Any
 
+from runner.judge.planting import samples
 from runner.judge.planting.defects import NO_EFFECT, UNOBSERVED, Event, Events, NotPlanted, Planted
 from runner.workload.bitset import parse_ranges
 
@@ -171,6 +172,13 @@ def refuse(events: Events, node: str, start: float, end: float, why: str) -> lis
         else:
             result.append(event)
     return result
+
+
+def refuse_writes(events: Events, start: float, end: float) -> Planted | NotPlanted:
+    """Edit a journal so that no node acknowledges a write in ``[start, end)``."""
+    loads, nodes = declared(events), samples.node_names(events)
+    changed = _fail_requests(events, loads, nodes, (start, end), "timeout")
+    return samples.planted(events, changed) if loads else UNOBSERVED
 
 
 def stall(events: Events, nodes: Collection[str], at: float) -> list[Event]:

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from runner.judge.blind_spots import analysis
+from runner.judge.blind_spots import analysis, periods
 from runner.judge.blind_spots.analysis import with_blind_spots
 from runner.judge.judge import judge
 from runner.judge.planting.plant import plant
@@ -62,28 +62,119 @@ def first():
     return analysed(journal().events(), AFTER_SPLIT, AFTER_CRASH, SAFETY)
 
 
+def claims(verdict, defect):
+    return {claim.period: claim.min_s for claim in verdict.would_have_caught if claim.defect == defect}
+
+
+def covers(verdict):
+    return set(covered(verdict.would_have_caught, verdict.blind_spots))
+
+
 def test_blind_spots_have_a_defect_a_period_and_a_cause(first):
     assert [(spot.defect, spot.period, spot.cause) for spot in first.blind_spots] == [
         ("crash", "always", "unchecked"),
-        ("halt", "during crash", "unchecked"),
+        ("silence", "during split", "unchecked"),
         ("halt", "after crash", "unchecked"),
         ("lost_write", "always", "unobserved"),
     ]
-    assert covered(first.would_have_caught) == (
-        "silence",
-        "stuck_node",
-        "fork",
-        "rollback",
-        "lost_connections",
+    assert covers(first) == {"stuck_node", "fork", "conflict", "rollback", "lost_connections"}
+    assert list(claims(first, "halt")) == ["after split"]
+
+
+LONG_KILL = Journal(World(NODES), 40).kill(ZERO + 2, ZERO + 22, ["n4"])
+RECOVERS = "{after: crash, within: 9s, hold: 3s, that: {progress: height}}"
+
+
+def test_a_halt_that_ends_with_its_fault_is_a_blind_spot_of_a_recovery_check():
+    verdict = analysed(LONG_KILL.events(), RECOVERS)
+    assert spots(verdict, "halt") == {("during crash", ())}
+    assert 9 < claims(verdict, "halt")["after crash"] <= 13
+    assert "halt" not in covers(verdict)
+
+
+@pytest.mark.parametrize(
+    ("expectations", "limits"),
+    [
+        (["{always: {progress: height}}"], {"always": 5}),
+        (["{always: {progress: height}, tolerate: 4s}"], {"always": 9}),
+        (["{during: crash, that: {progress: height}}", RECOVERS], {"during crash": 9, "after crash": 12}),
+        (
+            ["{during: crash, within: 2s, that: {progress: height}}", RECOVERS],
+            {"during crash": 10, "after crash": 12},
+        ),
+    ],
+)
+def test_the_limit_of_a_claim_follows_from_the_windows(expectations, limits):
+    verdict = analysed(LONG_KILL.events(), *expectations)
+    assert claims(verdict, "halt") == pytest.approx(limits, abs=1)
+    assert "halt" in covers(verdict)
+
+
+def test_a_tolerance_longer_than_the_period_is_a_blind_spot():
+    verdict = analysed(LONG_KILL.events(), "{always: {progress: height}, tolerate: 15s}")
+    assert spots(verdict, "halt") == {("after crash", ())}
+
+
+def test_a_defect_that_gives_only_unknown_is_not_caught():
+    assert spots(analysed(LONG_KILL.events(), "{always: {no_conflict: head}}"), "silence") == {("always", ())}
+
+
+def test_each_symptom_needs_its_own_check():
+    events = Load(NODES[:3], 40, rate=12).write(replace(LONG_KILL, extra=[*LONG_KILL.extra])).events()
+    serves = analysed(
+        events, "{always: serves}", "{always: [{never_back: height}, {no_conflict: finalized}]}"
     )
-    assert [one.period for one in first.would_have_caught if one.defect == "halt"] == [
-        "during split",
-        "after split",
-    ]
+    assert covers(serves) == {"refused_writes", "conflict"}
+    assert not covers(analysed(events, "{always: {progress: height}}")) & {"halt", "refused_writes"}
+    assert "halt" in covers(analysed(events, "{always: [serves, {progress: height}]}"))
+
+
+def test_released_name_is_covered_by_its_second_defect_if_the_run_cannot_show_the_first():
+    events = journal(lambda t, node: {"finalized": chain(t)["finalized"]}).events()
+    assert "fork" in covers(analysed(events, SAFETY))
+
+
+def test_a_check_of_one_role_does_not_cover_the_others():
+    events = replace(
+        LONG_KILL, world=World(NODES, lambda t, node: {**chain(t), "synced": node == "n1"})
+    ).events()
+    verdict = analysed(events, "{always: {progress: {fact: height, where: synced}}}")
+    assert spots(verdict, "stuck_node") == {
+        ("during crash", ("n2", "n3")),
+        ("after crash", ("n2", "n3", "n4")),
+    }
+
+
+def test_a_node_that_has_left_is_exempt():
+    left = journal()
+    for t, done in ((ZERO + 1, False), (ZERO + 1.1, True)):
+        left.add("membership", t, change=1, trial="split", nodes=["n3"], stake=0, leaves=True, done=done)
+    verdict = analysed(left.events(), "{always: up}")
+    assert "silence" in covers(verdict)
+
+
+@pytest.mark.parametrize(
+    ("expectation", "is_covered"), [("{always: up}", True), ("{after: faults, within: 5s, that: up}", False)]
+)
+def test_periods_that_are_each_too_short_for_a_defect_add_up(expectation, is_covered):
+    repeated = Journal(World(NODES), 32)
+    for i in range(5):
+        repeated.split(ZERO + 4 * i, ZERO + 4 * i + 2, [NODES[:1], NODES[1:]], name=f"split{i}")
+    assert ("silence" in covers(analysed(repeated.events(), expectation))) == is_covered
+
+
+def test_excerpts_of_a_journal_give_the_same_result_as_all_of_it(first, monkeypatch):
+    monkeypatch.setattr(periods, "EXCERPTS_FROM", 0)
+    assert analysed(journal().events(), AFTER_SPLIT, AFTER_CRASH, SAFETY) == first
+
+
+def test_half_an_hour_of_25_nodes_is_analysed_by_default():
+    header = {"event": "run", "nodes": [{"name": name} for name in names(25)]}
+    assert analysis._read([header, *[{"event": "sample"}] * 3700], analysis.BUDGET)
 
 
 def test_constant_height_causes_a_rollback_blind_spot_with_advice_to_make_the_height_rise():
-    verdict = analysed(journal(lambda t, node: {"height": 0}).events(), "{always: no_crash}")
+    verdict = analysed(journal(lambda t, node: {"height": 0}).events(), "{always: {never_back: height}}")
     [rollback] = [spot for spot in verdict.blind_spots if spot.defect == "rollback"]
     assert rollback.remedy.startswith("make 'height' rise")
 
@@ -95,37 +186,14 @@ def test_blind_spot_analysis_leaves_the_rest_of_the_verdict_unchanged(first):
     assert Verdict.from_json(json.loads(first.to_text())).blind_spots == first.blind_spots
 
 
-@pytest.mark.parametrize("node", NODES)
-def test_every_defect_that_the_verdict_claims_to_cover_is_detected_when_simulated_on_any_node(first, node):
-    checked, events = scenario(AFTER_SPLIT, AFTER_CRASH, SAFETY), journal().events()
-    for defect in covered(first.would_have_caught):
-        for at in (ZERO + 3, ZERO + 14, ZERO + 24):
-            assert judge(checked, plant(events, defect, node, at).events).verdict != "held", (defect, at)
-
-
-def with_remedy(expectations, remedy):
-    if found := re.fullmatch(r"add '(.+)' to '(after \w+)'", remedy):
-        start = "{" + found[2].replace(" ", ": ")
-        return [
-            e.replace("that: [", f"that: [{found[1]}, ") if e.startswith(start) else e for e in expectations
-        ]
-    added = re.fullmatch(r"add '(.+)'", remedy)[1]
-    return [*expectations, added if added.startswith("{") else f"{{{added}}}"]
-
-
-@pytest.mark.parametrize(
-    ("expectation", "until"),
-    [("{after: crash, within: 8s, hold: 3s, that: [synced]}", 40), ("{during: split, that: [synced]}", 62)],
-)
-def test_each_remedy_closes_its_blind_spot(expectation, until):
-    events = Load(NODES, until - 4, rate=4).write(journal(until=until)).events()
-    found = analysed(events, expectation).blind_spots
-    assert {spot.defect for spot in found} >= set(DEFECTS) - {"silence"}
-    for defect, remedy in {spot.defect: spot.remedy for spot in found}.items():
-        checked = scenario(*with_remedy([expectation], remedy))
-        examined = analysis.Analysis(checked, events, budget=100).examine(defect)
-        assert judge(checked, events).verdict == "held", remedy
-        assert [one.period for one in examined if hasattr(one, "remedy")] == [], remedy
+def test_each_remedy_closes_its_blind_spot():
+    events = Load(NODES[:3], 40, rate=12).write(replace(LONG_KILL, extra=[*LONG_KILL.extra])).events()
+    expectations = ["{during: crash, that: [up, connected, serves, {agree: head}, {progress: height}]}"]
+    found = analysed(events, *expectations).blind_spots
+    assert {spot.defect for spot in found} == set(DEFECTS)
+    for added in {re.fullmatch(r"add '(.+)'", spot.remedy)[1] for spot in found}:
+        expectations.append(added if added.startswith("{") else f"{{{added}}}")
+    assert covers(analysed(events, *expectations)) == set(DEFECTS) - {"lost_write"}
 
 
 def test_node_excluded_from_an_expectation_is_listed_as_a_blind_spot():
@@ -137,7 +205,7 @@ def test_blind_spot_is_reported_for_a_faulted_node_if_the_expectation_checks_onl
     verdict = analysed(
         journal().events(), "{after: crash, within: 8s, that: {agree: {fact: head, but: crash}}}"
     )
-    assert spots(verdict, "stuck_node") == {("always", ("n4",))}
+    assert spots(verdict, "stuck_node") == {("after split", ()), ("after crash", ("n4",))}
 
 
 def test_defect_is_listed_as_covered_only_for_the_window_of_its_expectation():
@@ -147,8 +215,8 @@ def test_defect_is_listed_as_covered_only_for_the_window_of_its_expectation():
 
 def test_a_halt_long_after_the_last_window_is_a_blind_spot():
     recovers = "{after: crash, within: 5s, hold: 3s, that: {progress: height}}"
-    assert spots(analysed(journal(until=37).events(), recovers), "halt") == set()
-    assert spots(analysed(journal(until=60).events(), recovers), "halt") == {("after crash", ())}
+    assert spots(analysed(journal(until=37).events(), recovers), "halt") == {("after split", ())}
+    assert spots(analysed(journal(until=60).events(), recovers), "halt") == {("always", ())}
 
 
 def test_real_halt_that_went_undetected_is_reported_as_a_blind_spot():
@@ -157,7 +225,7 @@ def test_real_halt_that_went_undetected_is_reported_as_a_blind_spot():
 
 
 def test_a_large_run_is_only_analysed_on_request(monkeypatch):
-    monkeypatch.setattr(analysis, "BUDGET", 1000)
+    monkeypatch.setattr(analysis, "BUDGET", 100)
     skipped = analysed(journal().events(), SAFETY).to_json()
     assert (skipped["blind_spot_analysis"], "blind_spots" in skipped) == ("skipped", False)
     assert "--blind-spots" in summary(skipped, directory="run")
@@ -165,7 +233,7 @@ def test_a_large_run_is_only_analysed_on_request(monkeypatch):
 
 
 def test_a_failed_blind_spot_analysis_leaves_the_verdict_unchanged(monkeypatch):
-    monkeypatch.setattr(analysis, "periods_of", lambda index: 1 / 0)
+    monkeypatch.setattr(periods, "periods_of", lambda index: 1 / 0)
     verdict = analysed(journal().events(), SAFETY)
     assert (verdict.verdict, verdict.exit_code, verdict.blind_spot_analysis) == ("held", 0, "failed")
 
@@ -178,12 +246,12 @@ def test_blind_spots_are_not_analysed_if_the_verdict_is_not_held():
 
 def test_the_terminal_and_the_report_show_blind_spots(first, tmp_path):
     text = " ".join(summary(first.to_json(), directory="run").split())
-    assert (
-        "lost connections, a halt during or after split not checked: a node crash (add 'always: no_c" in text
+    assert re.search(
+        r"a halt of \d+ s or more after split;.* not checked: a node crash \(add 'always: no_c", text
     )
-    assert "a halt during or after crash (add '{progress: height}' to 'after crash')" in text
+    assert "a halt after crash (add '{after: crash, within: 8s, that: {progress: height}}')" in text
     page = render_run_report(scenario(SAFETY), journal().events(), first.to_json(), str(tmp_path))
-    assert "<li>a halt during or after crash (add" in page
+    assert "<li>a halt after crash (add" in page
 
 
 @pytest.mark.parametrize(("defect", "kind"), [("crash", "crash"), ("fork", "conflict")])
@@ -209,7 +277,7 @@ def test_neither_an_injected_kill_nor_a_fork_of_the_chain_head_is_reported_as_an
 
 def test_halt_just_before_the_run_ends_is_not_a_blind_spot_if_block_intervals_are_random():
     recovers = "{after: crash, within: 20s, hold: 3s, that: {progress: {fact: height, random: true}}}"
-    assert spots(analysed(journal(until=53).events(), recovers), "halt") == set()
+    assert spots(analysed(journal(until=53).events(), recovers), "halt") == {("after split", ())}
 
 
 def test_samples_after_the_end_of_observation_do_not_create_a_blind_spot():

@@ -5,8 +5,8 @@ from dataclasses import replace
 import pytest
 
 from faults.fields import parse_duration
-from runner.judge.blind_spots.periods import node_classes
-from runner.judge.judge import index_of, judge
+from runner.judge.blind_spots.analysis import examine
+from runner.judge.judge import judge
 from runner.scenario.model import Roll
 from tests.builders.journals import Journal, World, chain, expect, names, scenario
 
@@ -175,11 +175,9 @@ def test_gradual_isolation_reports_a_separate_effective_time_for_each_target():
 
 
 def test_blind_spot_analysis_treats_nodes_targeted_by_different_occurrences_of_a_step_as_separate_groups():
-    base = expect("always", {"no_crash": {"of": ["crash"]}})
-    journal = redrawn().step("wan", "link", 6, 35)
-    events = [{**event, "kind": "link"} if event["event"] == "step" else event for event in journal.events()]
-    classes = node_classes(scenario(base), index_of(events)[0])
-    assert ("n4",) in classes
+    checked, events = scenario(expect("always", {"no_crash": {"of": ["crash"]}})), redrawn().events()
+    spots = examine(judge(checked, events), checked, events, ["crash"])
+    assert {node for spot in spots for node in spot.nodes} == {"n1", "n2", "n3", "n5"}
 
 
 @pytest.mark.parametrize(("leaderless_s", "expected"), [(1, "held"), (9, "unknown")])

@@ -4,9 +4,7 @@ import json
 
 import pytest
 
-from runner.judge.blind_spots.analysis import Analysis
-from runner.judge.blind_spots.replays import Replays
-from runner.judge.judge import judge
+from runner.judge.blind_spots.analysis import examine
 from runner.networks.base import describe_nodes
 from runner.plan.planner import make
 from runner.plan.validate.unobserved_facts import unobserved_fact_warnings
@@ -270,11 +268,11 @@ def test_stalled_predicate_decides_within_two_epochs_whether_finality_has_stalle
     assert devnet.result(during="fault", that=that) == result
 
 
-def test_halt_simulated_for_blind_spot_analysis_violates_progress_in_the_execution_layer():
+def test_halt_of_each_layer_needs_its_own_check():
     devnet = Devnet()
-    devnet.judged({"always": {"progress": {"fact": "height", "of": "el", "interval": "1 slot"}}})
-    planted = Replays(devnet.scenario, devnet.events, 1).plant("halt", "el1", 60.0, None)
-    assert judge(devnet.scenario, planted.events).expectations[0].verdict == "violated"
+    verdict = devnet.judged({"always": {"progress": {"fact": "height", "of": "el", "interval": "1 slot"}}})
+    (spot,) = examine(verdict, devnet.scenario, devnet.events, ["halt"])
+    assert spot.nodes == tuple(CL)
 
 
 @pytest.mark.parametrize(
@@ -285,7 +283,7 @@ def test_validator_client_is_not_listed_as_a_blind_spot_for_forks_or_lost_connec
     verdict = devnet.judged({"always": that})
     assert verdict.expectations[0].verdict == "held"
     assert verdict.reported_peers["peers"]["not_compared"] == []
-    spots = Analysis(devnet.scenario, devnet.events, 100).examine(defect)
+    spots = examine(verdict, devnet.scenario, devnet.events, [defect])
     assert not [spot for spot in spots if "vc1" in getattr(spot, "nodes", ())]
 
 

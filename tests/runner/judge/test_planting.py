@@ -19,6 +19,8 @@ CHECKS = {
     "halt": {"progress": {"fact": "height"}},
     "stuck_node": {"agree": {"fact": "head"}},
     "fork": {"no_conflict": {"fact": "finalized"}},
+    "conflict": {"no_conflict": {"fact": "finalized"}},
+    "refused_writes": "serves",
     "rollback": {"never_back": {"fact": "finalized"}},
     "lost_connections": "connected",
     "lost_write": "nothing_lost",

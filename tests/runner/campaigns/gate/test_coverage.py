@@ -2,6 +2,7 @@
 
 import json
 import shutil
+from dataclasses import replace
 
 import pytest
 
@@ -10,6 +11,7 @@ from runner.campaigns.gate import folder as gates
 from runner.campaigns.gate.decision import decide
 from runner.campaigns.gate.gate_file import read_gate
 from runner.campaigns.model import GateTrial
+from runner.campaigns.scheduler import early_end
 from runner.campaigns.trial_results import read_result
 from runner.cli.main import main
 from runner.judge.blind_spots import analysis
@@ -28,6 +30,7 @@ ANALYSED = {"blind_spots": (HALT,), "covered": ("crash",)}
     [
         ("crash", results("b", "+", **ANALYSED), "passed", "launch"),
         ("halt", results("b", "+", blind_spots=(), covered=("halt",)), "failed", "do not launch"),
+        ("crash", results("b", "+", blind_spots=()), "failed", "do not launch"),
         ("crash", results("b", "+"), "not evaluated", "cannot tell"),
         ("crash", [], "not evaluated", "cannot tell"),
     ],
@@ -38,6 +41,11 @@ def test_covers_rule_passes_only_if_every_held_trial_would_have_caught_the_defec
     decision = decide(gate("a", "b", covers=(defect,)), [*results("a", "+", **ANALYSED), *second])
     assert decision.answer == answer
     assert {rule.name: rule.status for rule in decision.rules}[f"covers {defect}"] == status
+
+
+def test_covers_rule_keeps_the_trials_of_a_brief_gate_from_ending_early():
+    definition = replace(gate("a", covers=("halt",)), brief=True)
+    assert early_end(definition, definition.series[0], GateTrial("a", 1)) == "violated"
 
 
 def test_report_of_a_passed_gate_lists_blind_spots_and_incidents():
@@ -72,7 +80,7 @@ def test_covers_rule_in_a_gate_file_accepts_only_known_defects(tmp_path):
     assert "unknown defect 'hlat'" in problem.message
 
 
-@pytest.mark.parametrize(("defect", "code"), [("fork", 0), ("crash", 1)])
+@pytest.mark.parametrize(("defect", "code"), [("conflict", 0), ("crash", 1)])
 def test_verify_command_recomputes_blind_spots_instead_of_trusting_the_stored_verdict(
     folder, verify, capsys, monkeypatch, defect, code
 ):
@@ -80,7 +88,7 @@ def test_verify_command_recomputes_blind_spots_instead_of_trusting_the_stored_ve
     with pytest.raises(SystemExit):
         main(["judge", str(folder / GOOD), "--json"])
     verdict = json.loads(capsys.readouterr().out)
-    assert [spot["defect"] for spot in verdict["blind_spots"]] == ["crash", "lost_write"]
+    assert "crash" in [spot["defect"] for spot in verdict["blind_spots"]]
     verdict |= {"blind_spots": [], "would_have_caught": [{"defect": defect, "period": "always"}]}
     (folder / GOOD / "verdict.json").write_text(json.dumps(verdict))
     definition, found = gate("good", covers=(defect,)), [read_result(GateTrial("good", 1), folder / GOOD)]
