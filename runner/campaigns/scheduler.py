@@ -226,6 +226,7 @@ class CampaignScheduler:
             early=early_end(self._gate, series, trial),
             seed=self._options.seed if self._first_seed is None else self._first_seed + trial.number - 1,
             undisturbed=trial.undisturbed,
+            phase=None,
             blind_spots=bool(self._gate.rules.covers) and not trial.undisturbed,
         )
         return request_for(series, self._folder.trials, options)

@@ -50,6 +50,7 @@ def replay(
         quiet=quiet,
         color=not no_color,
         choices=recorded_choices(events),
+        phase=next((float(e.get("phase", 0.0)) for e in events if e["event"] == "steady"), 0.0),
         allow_exec=allow_exec,
     )
     finish([run_trial(str(run), scenario, options)], options)

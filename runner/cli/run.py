@@ -175,6 +175,7 @@ def run(
         keep_failed=keep_failed,
         blind_spots=blind_spots,
         junit=junit,
+        phase=None if repeat > 1 or run_name else 0.0,  # only a gate's trials are named
     )
     manifest.validate_key(sign)
     validate_targets(export, json=json)

@@ -111,6 +111,7 @@ class LiveRun:
         stays: bool = False,
         early: EarlyEndMode = "",
         clock: RunClock | None = None,
+        phase: float = 0.0,
     ) -> None:
         """Create the components; ``bring_up`` starts the network.
 
@@ -158,7 +159,8 @@ class LiveRun:
         self.triggers = Triggers(self.clock, self.watch, self.write, self._genesis)
         log = directory.logs / "activities.log"
         self.loads = WorkloadController(self, self._scenario, directory.path.name, plan.seed)
-        self._steady_state = SteadyStateWait(self)
+        self._steady_state = SteadyStateWait(self, phase * self.observation.sampling_interval_s, TICK_S)
+        self._phase = phase
         self.activities = Activities(self, self._scenario, log, self._events.put)
         self.lease = LeaseRenewal(
             lease_s if lease_s is not None else lease_of(self._scenario.network),
@@ -448,7 +450,10 @@ class LiveRun:
         ``learnt`` holds the values that were measured in the steady state.
         """
         self.clock.zero = now
-        emit(self.write, SteadyEvent, t=now, zero=now, learnt=learnt)
+        event: SteadyEvent = {"t": now, "zero": now, "learnt": learnt}
+        if self._phase:
+            event["phase"] = self._phase
+        emit(self.write, SteadyEvent, **event)
         for occurrence in self._plan.occurrences:
             self._write_step(occurrence)
 

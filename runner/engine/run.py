@@ -84,6 +84,8 @@ class RunOptions:
     """Whether a held run is analysed for blind spots even if it is large."""
     skip_blind_spots: bool = False
     """Whether to omit that analysis, which can take as long as a short trial."""
+    phase: float | None = 0.0
+    """The fraction of a sampling interval by which the timeline's start is delayed; None for a random one."""
 
 
 def plan_of(scenario: Scenario, options: RunOptions) -> Plan:
@@ -132,6 +134,7 @@ def run_scenario(
             led=options.led,
             stays=options.keep == "always",
             early=options.early,
+            phase=random.SystemRandom().random() if options.phase is None else options.phase,
         ) as live,
     ):
         refusal = _execute(live, directory, inputs, options)

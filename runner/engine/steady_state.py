@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from queue import SimpleQueue
 from typing import Any, Protocol
 
 from runner.engine.agent_events import AgentEvents
@@ -45,8 +46,14 @@ class SteadyStateContext(Protocol):
 class SteadyStateWait:
     """Starts the workloads, then the timeline, and announces what is awaited meanwhile."""
 
-    def __init__(self, live: SteadyStateContext) -> None:
+    def __init__(self, live: SteadyStateContext, delay_s: float = 0.0, tick_s: float = 0.0) -> None:
+        """A sample completes the steady state, so without ``delay_s`` faults begin in step with the polls.
+
+        ``tick_s`` is the longest time between two calls of ``check``.
+        """
         self._live = live
+        self._delay_s, self._tick_s = delay_s, tick_s
+        self._begins_at: float | None = None
         self._warm_up_s = 0.0
         """The time spent waiting for workloads, which does not count against the network's deadline."""
         self._warming_since: float | None = None
@@ -76,10 +83,17 @@ class SteadyStateWait:
         workload_reason = live.loads.pending_reason(now, measured_timings.get("hold_s", 0.0))
         self._warming_since = now if workload_reason else None
         if state.reached and not workload_reason:
-            if live.run_control.may_begin():
-                live.begin_timeline(now, measured_timings)
+            if self._begins_at is None:
+                self._begins_at = now + self._delay_s
+            wait_s = self._begins_at - now
+            if live.run_control.may_begin() and wait_s <= self._tick_s:
+                if wait_s > 0:  # the next sample would cut a wait for events short
+                    live.clock.next_event(SimpleQueue(), wait_s)
+                live.begin_timeline(max(now, self._begins_at), measured_timings)
+            return
+        self._begins_at = None
         # An externally controlled run may temporarily lose a steady state that it had reached.
-        elif state.failed and not live.run_control.tolerates_unsteady(now):
+        if state.failed and not live.run_control.tolerates_unsteady(now):
             live.end("abort", f"the steady state was not reached: {state.reason}")
         else:
             self._announce(now, workload_reason or state.reason)

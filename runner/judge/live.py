@@ -81,12 +81,13 @@ class _Streak:
 
     since: float | None = None
     last: Finding = NOTHING_SEEN
+    broken_at: float = -inf
 
     def feed(self, t: float, finding: Finding) -> None:
         """Record a result. Anything but held ends the streak."""
         self.last = finding
         if finding.answer is not Answer.HELD:
-            self.since = None
+            self.since, self.broken_at = None, t
         elif self.since is None:
             self.since = t
 
@@ -244,7 +245,9 @@ class LiveJudge:
         """
         streak = self._before_streaks[expectation.name]
         within_s, hold_s = within_and_hold(expectation, self._units, self.history.hold_s())
-        if streak.since is not None and sampled_at - streak.since >= hold_s - SLACK_S:
+        # The verdict examines the whole hold, so the slack must not admit the sample before the streak.
+        is_clear = sampled_at - streak.broken_at > hold_s + SLACK_S / 10
+        if streak.since is not None and sampled_at - streak.since >= hold_s - SLACK_S and is_clear:
             return SteadyStatus(reached=True)
         deadline = (self.history.first_sample or now) + within_s
         if now > deadline and (streak.since is None or streak.since > deadline):

@@ -29,9 +29,9 @@ class LiveRecovery:
         self.deadline = times.limit + late_s
         self.fault_began_at = begun
         self.last = NOTHING_SEEN
-        self._hold_s = times.hold_s - SLACK_S
+        self._hold_s = times.hold_s
         self._watched_until = self.closes + late_s
-        self._signal = Signal(0.5, self._hold_s)
+        self._signal = Signal(0.5, self._hold_s - SLACK_S)
         self._evaluation: Evaluation | None = None
 
     @property
@@ -49,9 +49,8 @@ class LiveRecovery:
         self.last, self._signal.sample_s = finding, sample_s
         self._signal.feed(t, finding)
         spans = ((self.opens, t),)
-        hold_s = (
-            self._hold_s + sample_s / 4
-        )  # the verdict allows for jitter; the run must not stop that early
+        # The verdict allows a quarter of a sample for jitter; the run must not stop that early.
+        hold_s = self._hold_s + sample_s / 4 - min(SLACK_S, sample_s / 8)
         frame = Frame(
             "", self.opens, self.deadline, self.closes, hold_s, self.fault_began_at, spans, sample_s=sample_s
         )

@@ -9,6 +9,7 @@ from __future__ import annotations
 import fnmatch
 import re
 from collections.abc import Container, Iterable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -163,6 +164,7 @@ def check_mentions(names: Names, context: Context) -> None:
         "step": _check_step,
         "moment": _check_time,
         "duration": _check_duration,
+        "interval": _check_interval,
         "fact": _check_fact,
         "graph": _check_graph,
     }
@@ -302,6 +304,13 @@ def _check_duration(mention: Mention, names: Names, context: Context) -> None:
             or f" (available: {', '.join([*CLOCK_UNITS, *names.units])})"
         )
         context.report.add(mention.loc, f"'{duration}': there is no unit '{duration.unit}'{hint}")
+
+
+def _check_interval(mention: Mention, names: Names, context: Context) -> None:
+    """Report a polling interval that the agent would refuse. ``_check_duration`` reports unknown units."""
+    with suppress(KeyError):
+        if not 0.01 <= mention.value.seconds(names.units) <= 3600:
+            context.report.add(mention.loc, f"invalid polling interval {mention.value}: expected 10ms to 1h")
 
 
 def _check_graph(mention: Mention, names: Names, context: Context) -> None:

@@ -162,6 +162,8 @@ def _read_item(raw: Any, loc: Loc, ports: Mapping[str, int], context: Context) -
     if fields is None:
         return None
     collect(fields, verbatim, loc, context)  # records the names that it refers to, for checking later
+    if fields.every is not None:
+        context.mention("interval", fields.every, (*loc, "every"))
     if fields.use is not None:
         return _read_preset_item(fields, raw, loc, context)
     kind = next((candidate for candidate in QUERY_KINDS if getattr(fields, candidate) is not None), None)

@@ -195,7 +195,7 @@ class ObserveFields(Values):
     id: JsonPath | None = None
     """Path of the node's own ID, as it appears in the peer lists of other nodes."""
     every: DurationField | None = None
-    """Polling interval. Default: ``500ms``."""
+    """Polling interval, from 10ms to 1h. Default: ``500ms``."""
     timeout: Annotated[DurationField, AfterValidator(_check_timeout)] | None = None
     """Response timeout, at most 60s. A slow response counts as observed when its request was sent. Default:
     ``1s``, or ``3s`` for a command.

@@ -29,7 +29,7 @@ from runner.scenario.pydantic_errors import fields_of
 if TYPE_CHECKING:
     from runner.predicates.workload import WorkloadPredicate
 
-MentionKind = Literal["target", "step", "moment", "duration", "fact", "graph"]
+MentionKind = Literal["target", "step", "moment", "duration", "interval", "fact", "graph"]
 _NAME_FIELDS = ("of", "but")
 _FACT_FIELDS = ("fact", "per")
 

@@ -242,7 +242,13 @@ class SimulatedRun:
 
 @contextmanager
 def simulated_run(
-    monkeypatch: Any, folder: Path, *, lease_s: float | None = None, led: bool = False, **written: Any
+    monkeypatch: Any,
+    folder: Path,
+    *,
+    lease_s: float | None = None,
+    led: bool = False,
+    phase: float = 0.0,
+    **written: Any,
 ):
     """A run of a scenario with these keys, brought up."""
     document = {
@@ -261,6 +267,6 @@ def simulated_run(
     journal: list[Mapping[str, Any]] = []
     plan = make(loaded.scenario, nodes, 7)
     directory = RunDirectory.create(folder, "driven")
-    with LiveRun(plan, directory, lease_s, journal.append, Stop(), led=led, clock=clock) as live:
+    with LiveRun(plan, directory, lease_s, journal.append, Stop(), led=led, clock=clock, phase=phase) as live:
         live.bring_up()
         yield SimulatedRun(live, hosts, clock, journal)

@@ -49,6 +49,7 @@ class TrialOptions:
     verbose: bool = False
     blind_spots: bool = False
     junit: Path | None = None
+    phase: float | None = 0.0
 
     @property
     def engine(self) -> RunOptions:

@@ -52,7 +52,7 @@ class Observation:
         self._helpers = [name for group in scenario.network.groups if group.helper for name in group.members]
         self._folder = Path(scenario.folder)
         self._queries = queries.build_queries(scenario, names)
-        self._sampling_interval_s = queries.sampling_interval_s(self._queries)
+        self.sampling_interval_s = queries.sampling_interval_s(self._queries)
         self._sampler = Sampler(names, self._queries)
         self._schedule = HeightSchedule(self._sampler.records)
         self._last_sample_at = 0.0
@@ -109,7 +109,7 @@ class Observation:
         driver.link.request(
             "observe",
             eye=True,  # address the monitor processes
-            every=self._sampling_interval_s,
+            every=self.sampling_interval_s,
             fetch=list(self._requests().values()),
             sockets=True,
             udp=self._udp_request(),
@@ -174,11 +174,11 @@ class Observation:
             for query in polled_queries:
                 try:
                     entry = queries.fetch_entry(
-                        query, self._sampling_interval_s, self._folder, node.address, substitute
+                        query, self.sampling_interval_s, self._folder, node.address, substitute
                     )
                 except CredentialUnavailable as error:
                     entry = queries.entry_without_credentials(
-                        query, self._sampling_interval_s, node.address, substitute
+                        query, self.sampling_interval_s, node.address, substitute
                     )
                     entry |= queries.descriptor_fields(query.spec, self._folder)
                     self._credential_errors[query.key] = str(error)

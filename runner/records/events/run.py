@@ -75,11 +75,12 @@ class ProgressEvent(Stamped):
 
 
 class SteadyEvent(Stamped):
-    """The steady state was reached."""
+    """The steady state was reached. The timeline began ``phase`` sampling intervals later than it could."""
 
     event: NotRequired[Literal["steady"]]
     zero: float
     learnt: Mapping[str, float]
+    phase: NotRequired[float]
 
 
 class AnewEvent(Stamped):
