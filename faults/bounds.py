@@ -228,6 +228,6 @@ def format_fact(value: Any) -> str:
     if isinstance(value, bool):
         return "true" if value else "false"
     if isinstance(value, float):
-        return f"{value:.3g}"
+        return f"{value:.3g}" if abs(value) < 100 else f"{value:.0f}"  # a height keeps all its digits
     text = str(value)
     return text if len(text) <= 40 else text[:39] + "…"

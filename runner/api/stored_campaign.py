@@ -18,9 +18,10 @@ from runner.campaigns.gate.decision import Decision, GateOutcome
 from runner.campaigns.gate.folder import GateFolderError
 from runner.campaigns.run_discovery import FoundRuns, find
 from runner.campaigns.summary import summarize
-from runner.reports.csv_table import EXPECTATION, tidy_table
+from runner.reports.csv_table import BOUNDS, EXPECTATION, tidy_table
 from runner.reports.formatting import clean
 from runner.reports.plot import plot, plot_caption
+from runner.reports.plot_cdf import cdf_caption, plot_cdf
 from runner.reports.quantities import Metric, QuantityError, estimates, select
 from runner.reports.quantity_table import STATISTICS, group_table, trial_table
 
@@ -93,14 +94,18 @@ class Campaign:
           same number, such as ``1.1`` and ``1.10``, the parameter is categorical.
         - ``verdict`` is the trial's verdict, and ``undisturbed`` marks a control run without faults.
         - ``expectation``, ``phase``, ``answer`` and ``reason`` give the expectation and its result.
-        - ``recovered``, ``recovery_s`` and ``within_s`` describe an ``after`` expectation. The first two are
-          empty in inconclusive trials. ``sampled_s`` is the resolution of ``recovery_s``.
+        - ``recovered``, ``recovery_s`` and ``within_s`` describe an ``after`` expectation, or the failover
+          of a ``during`` one. The first two are empty in inconclusive trials. The true time lies between
+          ``recovery_low_s`` and ``recovery_high_s``. ``late_recovery_s`` is a recovery after the deadline,
+          and ``sampled_s`` the sampling interval.
+        - Every other quantity has a column, such as ``outage_writes_s``. A censored value is infinite.
         - ``seatrial`` (the version), ``programs`` (with their hashes), ``kernel``, ``machine``,
           ``processors``, ``started`` and ``took_s`` record where the trial ran.
         """
         from runner.api.frames import frame
 
-        return frame(*tidy_table(self._summary["trials"]), {"recovered": "boolean", "recovery_s": "float"})
+        types = {"recovered": "boolean", **dict.fromkeys(("recovery_s", *BOUNDS), "float")}
+        return frame(*tidy_table(self._summary["trials"]), types)
 
     def trials(self) -> pd.DataFrame:
         """Return one row per trial, with its parameters and verdict."""
@@ -109,7 +114,7 @@ class Campaign:
         # Without its expectations, each trial gives a single row. Their empty columns are then dropped.
         trials = [{**trial, "expectations": ()} for trial in self._summary["trials"]]
         # ``sampled_s``, the sampling interval, stays because it describes the whole trial.
-        empty_columns = [column for column in EXPECTATION if column != "sampled_s"]
+        empty_columns = [column for column in (*EXPECTATION, *BOUNDS) if column != "sampled_s"]
         return frame(*tidy_table(trials), {}).drop(columns=empty_columns)
 
     def table(self, *quantities: str) -> pd.DataFrame:
@@ -120,24 +125,28 @@ class Campaign:
 
         - ``trials`` counts the trials that gave a value, censored or not. ``unmeasured`` counts the other
           conclusive trials, and ``inconclusive`` the rest. The terminal shows ``4 of 5 +2`` for 4, 1 and 2.
-        - ``median``, ``low`` and ``high`` are the median and its interval.
+        - ``median``, ``low`` and ``high`` are the median and its interval, which includes the uncertainty
+          of each value.
+        - A repeated step has a row for each occurrence, and one that pools them under the expectation's name.
         - ``confidence`` is the interval's actual level: at least 95% from six trials on. Fewer trials give
           their range, which has 93.75% for five and 75% for three.
         - ``worst`` is the worst trial, which shows a rare loss that the median hides.
         - ``censored`` counts the trials without an observed value. They rank above all others, so a statistic
-          can itself be censored. It is then infinite here, null in JSON, and ``>15``, ``censored`` or
-          ``never`` in printed tables. Earlier versions did not record censored outages and latencies.
+          can itself be censored. It is then infinite here, null in JSON, and ``over 15`` or
+          ``censored`` in printed tables. Earlier versions did not record censored outages and latencies.
         """
         from runner.api.frames import frame
 
         groups = self._summary["groups"]
         with _as_input_error():
-            return frame(*group_table(groups, select(groups, quantities)), dict.fromkeys(STATISTICS, "float"))
+            table = group_table(groups, select(groups, quantities, each=True))
+        return frame(*table, dict.fromkeys(STATISTICS, "float"))
 
     def measurements(self, *quantities: str) -> pd.DataFrame:
         """Return one row per trial and quantity (default: all, in every phase). Raises InputError.
 
-        A ``censored`` recovery or outage has no ``value``, but is known to exceed its ``limit``.
+        A ``censored`` recovery or outage has no ``value``, but is known to exceed its ``limit``. The true
+        value lies between ``low`` and ``high``.
         """
         from runner.api.frames import frame
 
@@ -145,9 +154,11 @@ class Campaign:
         metrics: list[Metric] = list(dict.fromkeys(m for group in groups for m in estimates(group)))
         with _as_input_error():
             table = trial_table(
-                self._summary["trials"], select(groups, quantities) if quantities else metrics
+                self._summary["trials"], select(groups, quantities, each=True) if quantities else metrics
             )
-        return frame(*table, {"value": "float", "censored": "boolean", "limit": "float"})
+        return frame(
+            *table, {"censored": "boolean", **dict.fromkeys(("value", "limit", "low", "high"), "float")}
+        )
 
     def plot(self, *quantities: str, caption: bool = True) -> Figure:
         """Plot quantities against the swept parameters. Raises InputError.
@@ -161,6 +172,12 @@ class Campaign:
         with _as_input_error():
             svg = plot(self._summary, quantities=quantities, caption=caption)
             return Figure(svg, plot_caption(self._summary, quantities=quantities))
+
+    def cdf(self, *quantities: str, caption: bool = True) -> Figure:
+        """Plot cumulative distributions, with one curve per combination of parameters. Raises InputError."""
+        with _as_input_error():
+            svg = plot_cdf(self._summary, quantities=quantities, caption=caption)
+            return Figure(svg, cdf_caption(self._summary, quantities=quantities))
 
 
 @contextmanager

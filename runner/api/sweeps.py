@@ -25,6 +25,7 @@ from runner.records import exit_codes
 from runner.records.run_directory import DirectoryError
 from runner.reports import csv_table, plot
 from runner.reports.formatting import count
+from runner.reports.plot_cdf import plot_cdf
 
 
 def sweep(
@@ -189,6 +190,7 @@ def _complete(folder: SweepFolder, scheduler: CampaignScheduler, gate: Gate) -> 
     result = CampaignResult(path, code, ended_by)
     output.write(path / "table.csv", csv_table.render_csv(result.summary))
     output.write(path / "plot.svg", plot.plot(result.summary))
+    output.write(path / "cdf.svg", plot_cdf(result.summary))
     html_reports.write_summary(path, result.summary)
     if ended_by:
         remedy = "start a new sweep" if invalid else f"to resume: seatrial sweep {path}"

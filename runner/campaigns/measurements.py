@@ -1,6 +1,7 @@
 """Reduces each trial to one value per quantity, and estimates their median over a group of trials. Pure.
 
-The trial is the statistical unit: the messages and requests of one trial are not independent.
+The trial is the statistical unit: the messages and requests of one trial are not independent. Only the
+occurrences of a repeated step are also pooled.
 """
 
 from __future__ import annotations
@@ -11,9 +12,11 @@ from dataclasses import dataclass
 from typing import Any
 
 from runner.campaigns.statistics import median_interval, median_of
+from runner.judge.workload_stats import GAPS, SHORTEST_S
 from runner.records.propagation import Propagation
 from runner.records.verdict import Verdict, VerdictError, WorkloadVerdict
 from runner.reports.quantities import PHASES, QUANTITIES, Metric
+from runner.workload.history import SLOT_S
 
 CENSORED = math.inf
 """A censored value ranks above all observed values."""
@@ -26,11 +29,24 @@ class Measurement:
     value: float
     limit: float | None = None
     resolution: float = 0.0
+    bounds: tuple[float, float] | None = None
+    """The range of the true value, if it is not exact."""
+    pool: str = ""
+    """For one occurrence of a repeated step, the expectation's name."""
 
     def __post_init__(self) -> None:
-        # The sum is NaN if any of the three is.
-        if math.isnan(self.value + (self.limit or 0.0) + self.resolution):
+        if math.isnan(self.value + (self.limit or 0.0) + self.resolution + sum(self.bounds or ())):
             raise ValueError("not a number")
+
+    @property
+    def low(self) -> float:
+        """The least that the true value can be."""
+        return max(0.0, self.bounds[0]) if self.bounds else self.value
+
+    @property
+    def high(self) -> float:
+        """The most that the true value can be."""
+        return self.bounds[1] if self.bounds else self.value
 
 
 def measure(verdict: Verdict) -> dict[Metric, Measurement]:
@@ -47,17 +63,24 @@ def measure(verdict: Verdict) -> dict[Metric, Measurement]:
 
 
 def _recoveries(verdict: Verdict) -> dict[Metric, Measurement]:
-    """Return the recovery time of each ``after`` expectation. A missed deadline is censored."""
+    """Return each recovery and failover time. A missed deadline is censored."""
     measurements: dict[Metric, Measurement] = {}
-    for expectation in verdict.expectations:
-        if expectation.phase == "after" and expectation.verdict != "unknown":
-            seconds = CENSORED
-            if expectation.verdict == "held" and expectation.recovery_s is not None:
-                seconds = expectation.recovery_s
-            metric = Metric("recovery", expectation.name)
-            # Expectations can share a name; keep the slowest recovery.
-            if metric not in measurements or seconds > measurements[metric].value:
-                measurements[metric] = Measurement(seconds, expectation.within_s, verdict.sampled_s or 0.0)
+    sampled_s = verdict.sampled_s or 0.0
+    for one in (expectation for expectation in verdict.expectations if expectation.is_timed):
+        seconds = low = high = CENSORED
+        resolution = sampled_s
+        if one.verdict == "held" and one.recovery_s is not None:
+            seconds = one.recovery_s
+            # Earlier versions recorded no range.
+            low, high = one.recovery_range_s or (seconds - sampled_s, seconds)
+            resolution = max(sampled_s, round(high - low, 6))
+        elif one.late_recovery_s and one.late_recovery_s - sampled_s < (one.within_s or 0.0):
+            low = one.late_recovery_s - sampled_s  # the deadline fell between two polls
+        metric, name = Metric("recovery", one.name), one.name.removesuffix(f" ({one.of})")
+        # Expectations can share a name; keep the slowest recovery.
+        if metric not in measurements or seconds > measurements[metric].value:
+            pool = "" if name == one.name else name
+            measurements[metric] = Measurement(seconds, one.within_s, resolution, (low, high), pool)
     return measurements
 
 
@@ -74,19 +97,15 @@ def _propagation(pattern: str, propagation: Propagation) -> Iterator[tuple[Metri
         }
         for name, seconds in times.items():
             ms = CENSORED if seconds is None else 1000 * seconds
-            yield Metric(name, pattern, phase), Measurement(ms, resolution=1000 * propagation["resolution_s"])
+            error = 1000 * propagation["resolution_s"]
+            yield Metric(name, pattern, phase), Measurement(ms, None, error, (ms - error, ms + error))
 
 
 def _workload(name: str, workload: WorkloadVerdict) -> Iterator[tuple[Metric, Measurement]]:
     """Yield a workload's outage time, its latency percentiles in each phase, and its lost writes."""
     if not workload.sent:
         return
-    outage = workload.outage
-    seconds = outage.to_s - outage.from_s if outage else 0.0
-    is_ongoing = outage is not None and outage.ongoing
-    # An outage that has not ended is only known to exceed its length so far.
-    outage_time = Measurement(CENSORED, limit=seconds) if is_ongoing else Measurement(seconds)
-    yield Metric("outage", name), outage_time
+    yield Metric("outage", name), _outage(workload)
     for phase in PHASES:
         if latency := workload.latency.get(phase):
             values = latency.p50_ms, latency.p95_ms, latency.p99_ms
@@ -100,6 +119,18 @@ def _workload(name: str, workload: WorkloadVerdict) -> Iterator[tuple[Metric, Me
         yield Metric("lost_writes", name), Measurement(workload.lost)
 
 
+def _outage(workload: WorkloadVerdict) -> Measurement:
+    outage, interval_s = workload.outage, workload.interval_s
+    resolution = max(SLOT_S, interval_s)
+    if outage is None:
+        return Measurement(0.0, None, resolution, (0.0, max(SHORTEST_S, GAPS * interval_s)))
+    seconds = outage.to_s - outage.from_s
+    if outage.ongoing:
+        return Measurement(CENSORED, seconds, resolution)
+    # Each end is known to within a request, and is rounded inwards to a slot.
+    return Measurement(seconds, None, resolution, (seconds - 2 * interval_s, seconds + 2 * SLOT_S))
+
+
 def measurement_to_json(metric: Metric, one: Measurement) -> dict[str, Any]:
     """Serialize a measurement (``one``) as an item of a trial's ``measurements``."""
     is_censored = one.value == CENSORED
@@ -109,6 +140,8 @@ def measurement_to_json(metric: Metric, one: Measurement) -> dict[str, Any]:
         "value": _rounded_or_none(one.value),
         "censored": is_censored,
         "limit": limit,
+        "low": limit if one.low == CENSORED else _rounded_or_none(one.low),
+        "high": _rounded_or_none(one.high),
     }
 
 
@@ -119,23 +152,26 @@ def estimate(trials: Sequence[Mapping[Metric, Measurement]]) -> list[dict[str, A
     censored: it is only known to exceed some limit.
     """
     order = list(QUANTITIES)
-    metrics = dict.fromkeys(metric for trial in trials for metric in trial)
-    estimates = []
-    for metric in sorted(metrics, key=lambda metric: order.index(metric.name)):
-        measurements = [trial[metric] for trial in trials if metric in trial]
-        estimates.append(_estimate(metric, measurements))
-    return estimates
+    by_metric: dict[Metric, dict[int, list[Measurement]]] = {}
+    for number, trial in enumerate(trials):
+        for metric, one in trial.items():
+            for key in (metric._replace(of=one.pool), metric) if one.pool else (metric,):
+                by_metric.setdefault(key, {}).setdefault(number, []).append(one)
+    metrics = sorted(by_metric, key=lambda metric: order.index(metric.name))
+    return [_estimate(metric, list(by_metric[metric].values())) for metric in metrics]
 
 
-def _estimate(metric: Metric, measurements: Sequence[Measurement]) -> dict[str, Any]:
-    """Return a metric's median over the trials, with its confidence interval and worst value."""
-    values = [measurement.value for measurement in measurements]
-    low, high, confidence = median_interval(values)
+def _estimate(metric: Metric, trials: Sequence[Sequence[Measurement]]) -> dict[str, Any]:
+    """Return a metric's median, with its worst value and a confidence interval that includes each error."""
+    measurements = [one for trial in trials for one in trial]
+    values, highs = [one.value for one in measurements], [one.high for one in measurements]
+    lows = [one.low for one in measurements]
+    (low, _, confidence), (_, high, _) = median_interval(lows), median_interval(highs)
     higher_is_better = metric.name == "delivery"
     limits = [measurement.limit for measurement in measurements if measurement.limit is not None]
-    return {
+    entry = {
         **_metric_fields(metric),
-        "trials": len(values),
+        "trials": len(trials),
         "censored": values.count(CENSORED),
         "median": _rounded_or_none(median_of(values)),
         "low": _rounded_or_none(low),
@@ -143,9 +179,18 @@ def _estimate(metric: Metric, measurements: Sequence[Measurement]) -> dict[str, 
         "confidence": round(confidence, 4),
         "worst": _rounded_or_none(min(values) if higher_is_better else max(values)),
         "limit": _rounded_or_none(min(limits, default=None)),
-        "resolution": max(measurement.resolution for measurement in measurements),
+        "resolution": median_of([one.resolution for one in measurements]),
         "each": [_rounded_or_none(value) for value in values],
     }
+    # A statistic whose lower bound is 0 is only known to be under its upper bound.
+    under = {
+        key: _rounded_or_none(statistic(highs))
+        for key, statistic in (("median", median_of), ("worst", max))
+        if statistic(lows) == 0 < statistic(highs)
+    }
+    pool = measurements[0].pool
+    optional = {"under": under, "occurrence_of": pool != metric.of and pool}
+    return entry | {key: value for key, value in optional.items() if value}
 
 
 def _metric_fields(metric: Metric) -> dict[str, str]:

@@ -127,10 +127,11 @@ class GateTrial:
 
 @dataclass(frozen=True)
 class Recovery:
-    """An ``after`` expectation's recovery time; ``seconds`` is None if it missed ``within_s``."""
+    """An expectation's recovery or failover time; ``seconds`` is None if it missed ``within_s``."""
 
     seconds: float | None
     within_s: float | None
+    is_failover: bool = False
 
 
 @dataclass(frozen=True)

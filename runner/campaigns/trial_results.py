@@ -132,13 +132,15 @@ def _was_ended_by_network(verdict: Verdict, end_reason: str, cause: str) -> bool
 
 
 def _recoveries(verdict: Verdict) -> dict[str, Recovery]:
-    """Return the recovery of each decided ``after`` expectation. A violated one has no recovery time."""
+    """Return the recovery of each timed expectation. A violated one has no recovery time."""
     return {
         expectation.name: Recovery(
-            expectation.recovery_s if expectation.verdict == "held" else None, expectation.within_s
+            expectation.recovery_s if expectation.verdict == "held" else None,
+            expectation.within_s,
+            expectation.phase == "during",
         )
         for expectation in verdict.expectations
-        if expectation.phase == "after" and expectation.verdict != "unknown"
+        if expectation.is_timed
     }
 
 
@@ -277,7 +279,9 @@ def to_json(result: Result) -> dict[str, Any]:
         "exit_code": result.exit_code,
         "reasons": list(result.reasons),
         "recoveries": {
-            n: {"recovery_s": r.seconds, "within_s": r.within_s} for n, r in result.recoveries.items()
+            n: {"recovery_s": r.seconds, "within_s": r.within_s}
+            | ({"failover": True} if r.is_failover else {})
+            for n, r in result.recoveries.items()
         },
         "broken": list(result.broken),
         "unchecked": list(result.unchecked),
@@ -300,7 +304,10 @@ def from_json(data: Mapping[str, Any]) -> Result:
         outcome=outcome,
         exit_code=int(data["exit_code"]),
         reasons=tuple(map(str, data["reasons"])),
-        recoveries={n: Recovery(r["recovery_s"], r["within_s"]) for n, r in data["recoveries"].items()},
+        recoveries={
+            n: Recovery(r["recovery_s"], r["within_s"], "failover" in r)
+            for n, r in data["recoveries"].items()
+        },
         broken=tuple(data["broken"]),
         unhealthy=bool(data["unwell"]),
         left_unhealthy=bool(data["left_unwell"]),

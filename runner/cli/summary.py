@@ -53,6 +53,12 @@ def summary(
             show_default=False,
         ),
     ] = [],  # noqa: B006 - typer copies it
+    cdf: Annotated[
+        Path | None,
+        typer.Option(
+            "--cdf", metavar="FILE", help="Also plot the cumulative distributions to this SVG file."
+        ),
+    ] = None,
 ) -> None:
     """Summarize verdicts and measurements, grouped by scenario, parameters, files and node programs.
 
@@ -71,7 +77,7 @@ def summary(
     conclusive = any(group["held"] or group["violated"] for group in result["groups"])
     names = [name for text in quantity for name in text.split(",")] if conclusive else []
     try:
-        write_summary_files(result, csv=csv, plot=plot, markdown=markdown, quantities=names)
+        write_summary_files(result, csv=csv, plot=plot, markdown=markdown, quantities=names, cdf=cdf)
     except QuantityError as error:
         console.fail(f"--quantity: {error}")
     print_summary(result, json=json, color=not no_color, quantities=names)

@@ -106,7 +106,7 @@ def sweep(
 ) -> None:
     """Run a scenario with every combination of the given parameter values.
 
-    The sweep's folder also gets table.csv and plot.svg. Progress goes to standard error, the
+    The sweep's folder also gets table.csv, plot.svg and cdf.svg. Progress goes to standard error, the
     summary to standard output.
 
     Each repetition has the same seed, and so the same targets and topology, at every combination. With --seed
@@ -144,5 +144,5 @@ def sweep(
     data = {**result.summary, "folder": str(result.folder), "ended_by": result.ended_by}
     print_summary(data, json=json, color=not no_color)
     if not json:
-        console.out(clean(f"report.html, table.csv and plot.svg are in {result.folder}"))
+        console.out(clean(f"report.html, table.csv, plot.svg and cdf.svg are in {result.folder}"))
     raise typer.Exit(result.exit_code)

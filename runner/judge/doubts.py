@@ -75,7 +75,7 @@ def _doubt_of(window: Window, track: Track) -> Spans:
         doubts = [_doubt_of(window, member) for member in members]
         certain = [_failed(member.all_results) - own for member, own in zip(members, doubts, strict=True)]
         return Spans(span for own in doubts for span in own) - Spans(span for one in certain for span in one)
-    if window.phase != "after" and _expects_idleness(track.that):
+    if window.phase != "after" and expects_idleness(track.that):
         return ALWAYS if _rose_only_in(delays, track.sample_results) else NEVER
     lookbacks = (
         RESOLUTION_S if check.uses_workload else check.lookback_s(window.memory, window.units)
@@ -171,7 +171,7 @@ def _free_s(window: Window, start: float, end: float) -> float:
 
 def explains_idleness(window: Window, track: Track) -> bool:
     """Return whether a required standstill may be due to the host: a frozen host makes no blocks either."""
-    if not _expects_idleness(track.that):
+    if not expects_idleness(track.that):
         return False
     (check,) = predicates(track.that)
     needed_s = max(MIN_STALL_S, INTERVALS * check.rise_interval_s(window.memory, window.units))
@@ -207,7 +207,7 @@ def _is_safety(expression: That) -> bool:
     return check is not None and check.needs().when_idle == "neither"
 
 
-def _expects_idleness(expression: That) -> bool:
+def expects_idleness(expression: That) -> bool:
     """Return whether nodes meet a condition by doing nothing."""
     if isinstance(expression, Not):
         inner = _predicate(expression.inner)

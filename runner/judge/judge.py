@@ -18,6 +18,7 @@ from runner.judge.expressions import (
     random_facts,
     required_facts,
 )
+from runner.judge.failover import Grace, failover, graces
 from runner.judge.fault_verification import Proof, prove
 from runner.judge.frame import Frame
 from runner.judge.hints import fatal_line_hint, slow_start_advice, wall_clock_hint, with_epoch_caveat
@@ -59,10 +60,11 @@ class Case:
     stages: dict[str, Window] = field(default_factory=dict)
     ramps: Window | None = None
     """The conditions of a list that cover the whole of a staggered fault, although others do not."""
+    graces: list[Grace] = field(default_factory=list)
 
     def windows(self) -> list[Window]:
         """Return all windows that need samples."""
-        return [self.window, *self.stages.values(), *filter(None, [self.ramps])]
+        return [self.window, *self.stages.values(), *self.graces, *filter(None, [self.ramps])]
 
 
 @dataclass(frozen=True)
@@ -103,8 +105,8 @@ def judge(
 
     The events are read more than once, so an iterator is buffered in memory. For a run in progress,
     ``unreported_s`` is the time at the journal's end in which a host stall may not have been reported yet.
-    ``stages=False`` saves the work of timing the recovery stages, which decide nothing. ``only`` limits the
-    verdict to some results.
+    ``stages=False`` saves the work of timing the recovery stages and failovers, which decide nothing.
+    ``only`` limits the verdict to some results.
 
     Raise JournalError if an event lacks a required field or the journal does not begin with ``run``.
     """
@@ -221,7 +223,7 @@ def _evaluate_windows(
             for case in _cases(expectation, index, proofs, units, rolling_steps, excuses)
             if only is None or case.name in only.names
         ]
-        cases = cases if stages else [replace(case, stages={}) for case in cases]
+        cases = cases if stages else [replace(case, stages={}, graces=[]) for case in cases]
         stop_conditions = list(conditions(scenario, index))
         peer_comparisons = PeerComparisons(history)
         if only and only.excerpt:
@@ -325,7 +327,9 @@ def _cases(
         stages = recovery.stage_windows(window) if expectation.phase == "after" and frame.spans else {}
         ramps = _ramp_window(expectation, frame, index, proofs, units, rolling)
         ramps = ramps and Window(ramps.expectation, excuses.added_to(ramps.frame, expectation.phase))
-        cases.append(Case(window, name, stages, ramps=ramps))
+        # The window of a call to ``expect()`` does not begin with its fault.
+        periods = [*graces(window)] if expectation.phase == "during" and not frame.origin else []
+        cases.append(Case(window, name, stages, ramps, periods))
     return cases
 
 
@@ -515,19 +519,27 @@ def _verdict(
     within_s = expectation.within.seconds(units) if expectation.within else None
     distance = None if result.distance is None else BoundDistance(result.distance, result.unit)
 
-    recovery_s: float | None = None
+    time: recovery.Timing | None = None
     flow_s: float | None = None  # from the fault's end until packets passed again
     since_planned_s: float | None = None  # the recovery time from the fault's planned, not verified, end
     if window.phase == "after":
         flow_s = recovery.flow_s(proofs.get(frame.occurrence), frame.opens)
         if result.start is not None:
-            recovery_s = result.start - frame.opens
+            time = recovery.timing(window, window.joint_track.all_results, result.start)
             if frame.occurrence:
                 since_planned_s = recovery.since_planned_s(result.start, frame, index)
     stages: dict[str, float | None] = {}
     if case.stages:
         stages = {"flow_s": flow_s, **recovery.stages_of(case.stages)}
     late_recovery_at = late_recovery(window) if result.answer is Answer.VIOLATED else None
+    late_recovery_s = None if late_recovery_at is None else late_recovery_at - frame.opens
+    recovery_range_s: tuple[float, float | None] | None = None
+    if case.graces and result.answer is not Answer.UNKNOWN:
+        is_held = result.answer is Answer.HELD
+        time = failover(case.window, case.graces, proofs[frame.occurrence], is_held=is_held)
+        if not is_held:
+            late_recovery_s = time.seconds if time and time.seconds > (within_s or 0.0) else None
+            time, recovery_range_s = None, (within_s or 0.0, None)
 
     # A deadline normally counts from the end of the fault. If it counts from something else (``origin``), the
     # reader cannot infer the window's times, so report them.
@@ -539,7 +551,8 @@ def _verdict(
         verdict=result.answer.value,
         reason=result.reason,
         within_s=within_s,
-        recovery_s=recovery_s,
+        recovery_s=time.seconds if time else None,
+        recovery_range_s=(time.low_s, time.high_s) if time else recovery_range_s,
         flow_s=flow_s,
         bound_distance=distance,
         nodes=nodes,
@@ -552,7 +565,7 @@ def _verdict(
         window_s=window_s,
         failed_s=result.failed_at - frame.zero if result.causes and result.failed_at is not None else None,
         causes=result.causes,
-        late_recovery_s=None if late_recovery_at is None else late_recovery_at - frame.opens,
+        late_recovery_s=late_recovery_s,
         progress_limits=window.progress_limits if result.answer is Answer.HELD else (),
     )
 

@@ -10,6 +10,7 @@ from runner.judge.state import failed_commands
 from runner.judge.state.index import JournalIndex
 from runner.records.containers import ContainerFailure
 from runner.records.exit_codes import ABORTED, HELD, INCONCLUSIVE, NOT_HEALED, VIOLATED
+from runner.records.time_format import format_measured
 from runner.records.verdict import ExpectationVerdict, FaultVerdict, Outcome
 
 NOTHING_EXPECTED = "the scenario has no expectations, so nothing was checked; add 'expect'"
@@ -245,16 +246,16 @@ def _held_summary(
     expectations: Sequence[ExpectationVerdict], faults: Sequence[FaultVerdict], control_note: str
 ) -> str:
     """Summarize a held run: its expectations, its faults and its slowest recovery."""
-    slowest = max(
-        (result for result in expectations if result.recovery_s is not None),
-        key=lambda result: result.recovery_s or 0.0,
-        default=None,
-    )
     subject = f"all {len(expectations)} expectations" if len(expectations) > 1 else "the expectation"
     text = (f"{subject} held" if expectations else "nothing was expected") + control_note
     text = ", ".join([text, *fault_summary(faults)])
-    if slowest is not None:
-        text += f"; slowest recovery {slowest.recovery_s:.1f} s ({slowest.name})"
+    for phase, noun in (("after", "recovery"), ("during", "failover")):
+        timed = [one for one in expectations if one.phase == phase and one.recovery_s is not None]
+        if slowest := max(timed, key=lambda one: one.recovery_s or 0.0, default=None):
+            seconds = slowest.recovery_s or 0.0
+            time = format_measured(seconds, slowest.recovery_range_s or (seconds - 0.1, seconds))
+            text += f"; slowest {noun} {time} ({slowest.name})"
+            break
     return text
 
 

@@ -6,16 +6,16 @@ The stages are packet flow, peers, heads and progress.
 from __future__ import annotations
 
 import statistics
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from math import inf
-from typing import Any
+from typing import Any, NamedTuple
 
 from runner.judge.evaluator import Evaluation
 from runner.judge.fault_verification import Proof
 from runner.judge.node_results import NodeResults
-from runner.judge.sample_results import Resolution
-from runner.judge.signals import Signal
+from runner.judge.sample_results import EPSILON, Resolution, SampleResult
+from runner.judge.signals import Seen, Signal
 from runner.judge.state.index import JournalIndex
 from runner.judge.window import Frame, Window
 from runner.judge.window_rules import Recovery
@@ -36,6 +36,33 @@ STAGES = {
 STAYS_S = 1.0
 """The time for which a stage's condition must stay met."""
 _RESULTS = {answer: Finding(answer, "") for answer in Answer}
+
+
+class Timing(NamedTuple):
+    """The time at which a recovery was seen, and the bounds of its true time, from the window's opening."""
+
+    seconds: float
+    low_s: float
+    high_s: float
+
+
+def timing(window: Window, samples: Sequence[SampleResult], start: float) -> Timing:
+    """Date a recovery that was seen from ``start`` on. It came after the last observation of a failure."""
+    frame = window.frame
+    first = next(one.finding for one in samples if one.t >= start - EPSILON and one.answer is Answer.HELD)
+    failed_at = frame.opens
+    for t, finding in samples:
+        if t >= start - EPSILON:
+            break
+        seen = Seen.of(finding)
+        # Waiting for a rise shows that there was none. Waiting for a poll or a baseline shows nothing.
+        awaits_event = seen is Seen.EARLY and first.polled is None and t > frame.opens + 2 * frame.sample_s
+        if awaits_event or seen in (Seen.FAILED, Seen.SILENT):
+            failed_at = max(failed_at, min(t, finding.polled or t))
+    if first.measured_from is not None:  # an average goes on failing after the recovery
+        requests_s = [load.every for load in window.memory.loads.values()] if first.is_average else []
+        failed_at = min(failed_at, first.measured_from - max([frame.sample_s, *requests_s]))
+    return Timing(start - frame.opens, max(0.0, failed_at - frame.opens), start - frame.opens)
 
 
 def stage_windows(window: Window) -> dict[str, Window]:

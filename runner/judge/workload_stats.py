@@ -59,6 +59,7 @@ def _statistics(load: WorkloadHistory, index: JournalIndex) -> WorkloadVerdict:
             Anomaly(item.key, item.node, item.at - index.start, item.readers) for item in example_writes
         ),
         late_s=load.late_s(load.streams, -inf, inf),
+        interval_s=load.every / max(1, len(streams)),
         unserved=tuple(
             phase
             for phase, requests in phases.items()

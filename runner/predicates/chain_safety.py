@@ -230,12 +230,12 @@ class Agree(NodePredicate, name="agree", short="fact"):
             if behind[node] > lag:
                 disagreement.nodes[node] = (
                     Observed.MISMATCH,
-                    f"has {value:g}, {behind[node]:g} behind the highest",
+                    f"has {value:.15g}, {behind[node]:.15g} behind the highest",
                 )
             elif value > reference:
                 disagreement.nodes[node] = (
                     Observed.MISMATCH,
-                    f"has {value:g}, {value - reference:g} ahead of the others",
+                    f"has {value:.15g}, {value - reference:.15g} ahead of the others",
                 )
         return disagreement
 
@@ -608,8 +608,11 @@ class FreshFinal(NodePredicate, name="fresh_final"):
                 continue
             shortfall = max(shortfall, start_height + 1 - finalized)
             outcome = Observed.MATCH if finalized > start_height else Observed.MISMATCH
-            nodes[node] = outcome, f"{self.fact} is at {finalized:g}, newer than {start_height:g} wanted"
-        summary = f"{self.fact} is newer than height {start_height:g}"
+            nodes[node] = (
+                outcome,
+                f"{self.fact} is at {finalized:.15g}, newer than {start_height:.15g} wanted",
+            )
+        summary = f"{self.fact} is newer than height {start_height:.15g}"
         return Evidence(summary=summary, nodes=nodes, share=self.share, distance=shortfall, unit="heights")
 
     def _counts_like_head(self, view: View) -> bool:
@@ -635,7 +638,7 @@ class FreshFinal(NodePredicate, name="fresh_final"):
             was_reported_as_head = any(finalized_hash in hashes for hashes in heads.reports.values())
         finalized_before = view.memory.highest((self.fact,), view.since)
         if was_reported_as_head or (finalized_before is not None and finalized <= finalized_before):
-            return Observed.MISMATCH, f"{self.fact} is at {finalized:g}, a block from before the window"
+            return Observed.MISMATCH, f"{self.fact} is at {finalized:.15g}, a block from before the window"
         return Observed.GAP, f"has a {self.fact} block that no node reported as its head"
 
     def _in_head_units(self, view: View, highest: float) -> dict[str, int]:

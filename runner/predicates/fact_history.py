@@ -233,7 +233,7 @@ class FactHistory:
         decreases = []
         for (fact, number), nodes in nodes_by_number.items():
             for node, previous in self._record_number(t, fact, number, nodes, sampled):
-                decreases.append((node, fact, f"fell from {previous:g} to {number:g}"))
+                decreases.append((node, fact, f"fell from {previous:.15g} to {number:.15g}"))
         # Record the decreases in the sample's order of nodes.
         for node, fact, text in sorted(decreases, key=lambda decrease: grouped.order[decrease[0]]):
             self._record_decrease(t, node, fact, text)

@@ -165,7 +165,7 @@ class _Prefixes:
         if replaced := self._replaced_block(node):
             return replaced
         if (former := self._former_height(node)) is not None:
-            return Observed.MISMATCH, f"{self._fact} is at {height:g}, at {former:g} before"
+            return Observed.MISMATCH, f"{self._fact} is at {height:.15g}, at {former:.15g} before"
         if node not in self._ledger.latest:
             return Observed.GAP, NO_HASH.format(self._fact)
         if lost := self._lost_block(node):
@@ -287,7 +287,7 @@ class _Prefixes:
         view, anchor = self._view, self.anchor(node)
         height, _ = self._ledger.tip.get(node, (-1, ""))
         if anchor is not None and height < anchor:  # it is catching up after a wipe
-            text = f"{self._fact} is at {height}, at {anchor:g} before"
+            text = f"{self._fact} is at {height}, at {anchor:.15g} before"
             return (Observed.MISMATCH, text) if view.phase == "after" else None
         text = f"did not return its {self._fact} block from before the fault again"
         since = self._counts_from(node)

@@ -56,7 +56,7 @@ class Rise(NamedTuple):
 
     def describe(self, fact: str) -> str:
         """Describe how much the fact increased at the node."""
-        change = f"rose by {self.increase:g}" if self.increase > 0 else "did not rise"
+        change = f"rose by {self.increase:.15g}" if self.increase > 0 else "did not rise"
         return f"{fact} {change} in {self.measured_s:.1f} s"
 
 
@@ -320,7 +320,7 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         def measure(node: str, values: Series[float] | None) -> Rise | None:
             start = earliest
             # A value that is left over from an earlier poll would make an old rise look new.
-            if view.phase == "during" or (self.gain and node not in stops):
+            if view.phase == "during" or view.onset is not None or (self.gain and node not in stops):
                 start = view.memory.visibility.first_current(node, self.fact, start)
             elif (
                 demand.speed and view.phase == "after" and values
@@ -359,7 +359,7 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         """Return the earliest start and the greatest length of the period, ending now, that is measured."""
         if self.gain is not None:
             return view.effect(first=True), inf
-        earliest = {"during": view.effect(), "after": view.since}.get(view.phase, -inf)
+        earliest = view.effect() if view.phase in ("during", "after") else -inf
         # With an unknown interval, any earlier rise is enough to start the faults or to fire a trigger.
         if demand.timing.interval_s is None and view.phase in ("before", "trigger"):
             return earliest, inf
@@ -400,7 +400,7 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         now, timing, speed, has_risen = view.now.t, demand.timing, demand.speed, node_rise.increase > 0
         if self.gain is not None:
             since = view.at(now - node_rise.measured_s)
-            text = f"{self.fact} rose by {node_rise.increase:g} since {since}, {self.gain} wanted"
+            text = f"{self.fact} rose by {node_rise.increase:.15g} since {since}, {self.gain} wanted"
             return observed(node_rise.increase >= self.gain, text)
         text = node_rise.describe(self.fact)
         if timing.interval_s is None and not has_risen:
@@ -444,7 +444,7 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
             if advance and advance.increase > 0 and catching_up:
                 return Observed.PENDING, f"is catching up, and {text}"
         if value is not None and value < top and node not in counters(view, self.fact):
-            text += f": it is at {value:g}, and had reached {top:g} before"
+            text += f": it is at {value:.15g}, and had reached {top:.15g} before"
             if self.fact not in _CHAIN_FACTS and not view.memory.ledgers.get(self.fact):
                 text += f" (if each process counts it from 0, name the fact '{self.fact}{COUNTER_SUFFIX}')"
             return Observed.MISMATCH, text
@@ -605,7 +605,7 @@ class Stalled(IntervalPredicate, name="stalled", short="fact"):
 
     def _outcome(self, view: View, series: Series[float], node_rise: Rise, timing: Timing) -> NodeEvidence:
         measured_from = view.now.t - node_rise.measured_s
-        text = f"{self.fact} rose by {node_rise.increase:g} since {view.at(measured_from)}"
+        text = f"{self.fact} rose by {node_rise.increase:.15g} since {view.at(measured_from)}"
         if node_rise.increase > self.gain:
             return Observed.MISMATCH, text
         # Without the usual interval, a pause may be normal. Only 'always' needs no interval, because it

@@ -74,7 +74,9 @@ class ExpectationVerdict:
     within_s: float | None = None
     """The deadline or grace period."""
     recovery_s: float | None = None
-    """The recovery time, from the fault's verified end."""
+    """The recovery time, from the fault's verified end. For ``during`` with ``within``, the failover time,
+    from when the fault took effect.
+    """
     flow_s: float | None = None
     """The time from the fault's verified end until packets passed again."""
     bound_distance: BoundDistance | None = None
@@ -105,6 +107,15 @@ class ExpectationVerdict:
     """The recovery time if the deadline was missed; only written if the network was seen to recover."""
     progress_limits: tuple[ProgressLimit, ...] = ()
     """The halts that would have passed; only written for a ``progress`` that held."""
+    recovery_range_s: Sequence[Any] | None = None
+    """The bounds of the true ``recovery_s``, which lies between two polls; only written with that time.
+    A failover that was violated has its ``within_s`` and null.
+    """
+
+    @property
+    def is_timed(self) -> bool:
+        """Whether this result has a recovery or failover time, or missed its deadline."""
+        return self.verdict != "unknown" and (self.phase == "after" or self.recovery_range_s is not None)
 
 
 @dataclass(frozen=True)
@@ -216,6 +227,8 @@ class WorkloadVerdict:
     """The phases in which requests failed and none was acknowledged; only written if there are any."""
     lost_is_minimum: bool = False
     """Whether more writes than ``lost`` may be lost; only written if true."""
+    interval_s: float = 0.0
+    """The time between two requests. Outages under three intervals, or under 0.5 s, are not recorded."""
 
 
 @dataclass(frozen=True)
@@ -285,14 +298,14 @@ class Verdict:
         for workload in plain["workload"].values():
             # Each renamed key is written under both its names.
             workload.update({key: workload[old_key] for key, old_key in WORKLOAD_KEYS.items()})
-            _drop_if_empty(workload, "unserved")
-            _drop_if_empty(workload, "lost_is_minimum")
+            _drop_if_empty(workload, "unserved", "lost_is_minimum", "interval_s")
             for outage in (workload["outage"], workload["node_outage"]):
                 if outage:
                     _drop_if_empty(outage, "ongoing")
         for fault in plain["faults"]:
             _drop_if_empty(fault, "remedy")
         for expectation in plain["expectations"]:
+            _drop_if_empty(expectation, "recovery_range_s")
             for optional in ("window_s", "failed_s", "causes", "late_recovery_s", "progress_limits"):
                 if expectation[optional] in (None, []):  # a time of 0 is kept
                     del expectation[optional]
@@ -352,6 +365,8 @@ def _expectation(data: Mapping[str, Any]) -> ExpectationVerdict:
         CoverageCount(**_known_fields(CoverageCount, item)) for item in fields.get("coverage", ())
     )
     fields["caveats"] = tuple(fields.get("caveats", ()))
+    if fields.get("recovery_range_s") is not None:
+        fields["recovery_range_s"] = tuple(fields["recovery_range_s"])
     fields["progress_limits"] = tuple(
         _record(ProgressLimit, limit) for limit in fields.get("progress_limits", ())
     )

@@ -7,17 +7,20 @@ from __future__ import annotations
 
 import csv
 import io
+import math
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 from runner.reports.formatting import clean
 from runner.reports.parameter_values import Factor, factor
+from runner.reports.quantities import Metric
 
 _FORMULA = re.compile(r"(^|;)(\s*)(?=[=+\-@\uff1d\uff0b\uff0d\uff20])")
 """Start of a possible formula, including after a semicolon, which some spreadsheets use as separator."""
 TRIAL = ("scenario", "run", "undisturbed", "seed", "verdict")
 EXPECTATION = ("expectation", "phase", "answer", "recovered", "recovery_s", "within_s", "sampled_s")
+BOUNDS = ("recovery_low_s", "recovery_high_s", "late_recovery_s")
 PROVENANCE = (
     "seatrial",
     "programs",
@@ -53,8 +56,14 @@ def tidy_table(
     parameter_columns, parameter_rows = parameter_cells(
         trials, (*TRIAL, *EXPECTATION, *PROVENANCE), as_written=as_written
     )
-    heading = [scenario_column, *parameter_columns, *other_trial_columns, *EXPECTATION, *PROVENANCE]
-    return heading, list(_rows(trials, parameter_rows))
+    heading = [scenario_column, *parameter_columns, *other_trial_columns, *EXPECTATION, *PROVENANCE, *BOUNDS]
+    measured = (Metric.from_json(item) for trial in trials for item in trial.get("measurements", ()))
+    metrics = [metric for metric in dict.fromkeys(measured) if metric.name != "recovery"]
+    units = {"%": "percent"}
+    for metric in metrics:
+        unit = units.get(metric.quantity.unit, metric.quantity.unit)
+        heading.append("_".join(filter(None, (metric.name, metric.of, metric.phase, unit))))
+    return heading, list(_rows(trials, parameter_rows, metrics))
 
 
 def parameter_cells(
@@ -94,7 +103,7 @@ def escape_formula(value: str) -> str:
 
 
 def _rows(
-    trials: Sequence[Mapping[str, Any]], parameter_rows: Sequence[Sequence[object]]
+    trials: Sequence[Mapping[str, Any]], parameter_rows: Sequence[Sequence[object]], metrics: Sequence[Metric]
 ) -> Iterator[list[object]]:
     """Yield one row per trial and expectation. ``parameter_rows`` has each trial's parameter cells."""
     for trial, parameter_values in zip(trials, parameter_rows, strict=True):
@@ -105,19 +114,34 @@ def _rows(
         provenance += [trial[name] for name in ("started", "took_s", "sha256")]
         leading_cells = [trial["scenario"], *parameter_values, *trial_cells]
         trailing_cells = [trial["sampled_s"], *provenance]
+        measured = {Metric.from_json(item): item for item in trial.get("measurements", ())}
+        items = (measured.get(metric, {}) for metric in metrics)
+        values = [math.inf if item.get("censored") else item.get("value") for item in items]
         for expectation in trial["expectations"] or ():
-            cells = _expectation_cells(expectation, trial["verdict"])
-            yield [*leading_cells, *cells, *trailing_cells, expectation["reason"]]
+            time = measured.get(Metric("recovery", expectation["name"]), {})
+            cells = _expectation_cells(expectation, trial["verdict"], is_timed=bool(time))
+            bounds = time.get("low"), time.get("high"), expectation.get("late_recovery_s")
+            yield [*leading_cells, *cells, *trailing_cells, expectation["reason"], *bounds, *values]
         if not trial["expectations"]:
             # The trial still gets a row. Of the ``EXPECTATION`` columns, only ``sampled_s`` has a value.
             empty_cells = [None] * (len(EXPECTATION) - 1)
-            yield [*leading_cells, *empty_cells, *trailing_cells, " ".join(trial["reasons"])]
+            yield [
+                *leading_cells,
+                *empty_cells,
+                *trailing_cells,
+                " ".join(trial["reasons"]),
+                None,
+                None,
+                None,
+                *values,
+            ]
 
 
-def _expectation_cells(expectation: Mapping[str, Any], outcome: str) -> list[object]:
+def _expectation_cells(expectation: Mapping[str, Any], outcome: str, *, is_timed: bool) -> list[object]:
     """Return an expectation's cells; ``recovered`` is empty unless trial and result are conclusive."""
     recovered = None
-    if expectation["phase"] == "after" and expectation["verdict"] != "unknown" and outcome != "inconclusive":
+    is_timed |= expectation["phase"] == "after"
+    if is_timed and expectation["verdict"] != "unknown" and outcome != "inconclusive":
         recovered = expectation["verdict"] == "held"
     recovery_s = expectation["recovery_s"] if recovered else None
     return [

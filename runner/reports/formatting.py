@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from faults.name_lists import ranges
+from runner.records.time_format import digits, format_measured, under
 
 _CONTROL = re.compile(r"[\x00-\x08\x0b-\x1f\x7f-\x9f\u200e\u200f\u2028-\u202e\u2066-\u2069]")
 _STYLES = {"bold": "1", "dim": "2", "red": "31", "green": "32", "yellow": "33", "cyan": "36"}
@@ -73,6 +74,22 @@ def format_duration(seconds: float | None) -> str:
         return f"{seconds:.1f} s"
     minutes, rest = divmod(round(seconds), 60)
     return f"{minutes} m {rest:02d} s"
+
+
+def format_sampled(seconds: float | None, resolution_s: float | None) -> str:
+    """Format the time of the poll that showed an event, with the digits of its resolution, if known."""
+    if seconds is None or not resolution_s or seconds >= 120:
+        return format_duration(seconds)
+    text = digits(seconds, resolution_s)
+    return f"{text if float(text) else under(seconds)} s"
+
+
+def format_recovered(expectation: Mapping[str, Any]) -> str:
+    """Format the recovery or failover time of an expectation in a verdict, also if it was late."""
+    seconds, bounds = expectation.get("recovery_s"), expectation.get("recovery_range_s")
+    if seconds is None:
+        return format_duration(expectation.get("late_recovery_s"))
+    return format_measured(seconds, bounds) if bounds and seconds < 120 else format_duration(seconds)
 
 
 def count(number: int, noun: str, many: str = "") -> str:

@@ -7,7 +7,7 @@ from typing import Any
 
 from runner.predicates.share import names
 from runner.reports.blind_spots import MAX_INCIDENTS, not_checked
-from runner.reports.formatting import Paint, clean, count, format_duration, truncate, wrap
+from runner.reports.formatting import Paint, clean, count, format_sampled, truncate, wrap
 
 TONES = {"launch": "green", "do not launch": "red", "cannot tell": "yellow"}
 HEADING = ("scenario", "held", "pass rate", "recovered after", "baseline")
@@ -158,21 +158,25 @@ def row(series: Mapping[str, Any]) -> tuple[str, ...]:
         clean(series["name"]),
         f"{series['held']} of {conclusive}",
         f"{low:.0%}–{high:.0%}" if conclusive else "–",
-        _format_recovery(slowest, "median_s"),
-        _format_recovery(with_baseline, "before_s"),
+        _format_recovery(slowest, "median_s", series.get("sampled_s")),
+        _format_recovery(with_baseline, "before_s", series.get("sampled_s")),
     )
 
 
 def _slowness(recovery: Mapping[str, Any]) -> float:
-    """Return a recovery's median time for sorting; infinite if the median is "never"."""
+    """Return a recovery's median time for sorting; infinite if it missed the deadline."""
     return float("inf") if recovery["median_s"] is None else float(recovery["median_s"])
 
 
-def _format_recovery(recovery: Mapping[str, Any] | None, key: str) -> str:
-    """Format one of a recovery's times: a dash without a recovery, and "never" for None."""
+def _format_recovery(recovery: Mapping[str, Any] | None, key: str, sampled_s: float | None) -> str:
+    """Format one of a recovery's times: a dash without a recovery, and a limit for a missed deadline."""
     if recovery is None:
         return "–"
-    return "never" if recovery[key] is None else format_duration(recovery[key])
+    if recovery[key] is not None:
+        return format_sampled(recovery[key], sampled_s)
+    # With exactly half of the trials late, the median need not exceed the deadline.
+    is_over = key == "median_s" and recovery.get("within_s") and 2 * recovery["never"] > recovery["trials"]
+    return f"over {recovery['within_s']:g} s" if is_over else "missed"
 
 
 def _format_series_line(row: Sequence[str], name_width: int) -> str:

@@ -146,7 +146,7 @@ def _nodes(scene: RunState, width: int, paint: Paint) -> list[str]:
         facts["height"] for facts in scene.facts.values() if isinstance(facts.get("height"), int | float)
     ]
     if heights:
-        lines.append(f" height      {min(heights):g} to {max(heights):g}")
+        lines.append(f" height      {min(heights):.15g} to {max(heights):.15g}")
     # Coloured lines are not truncated, because that could cut an escape sequence.
     return [line if paint.on else truncate(line, width) for line in lines]
 

@@ -13,7 +13,6 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
-from runner.reports.formatting import format_duration
 from runner.reports.parameter_values import Factor, factor, varied_factors
 from runner.reports.plot_axes import XAxis, x_axis
 from runner.reports.plot_panel import CHAR_WIDTH, LEFT, MAX_SERIES, RIGHT, Cell, Drawing, Panel, Row, draw
@@ -220,7 +219,7 @@ def _estimate_cell(estimate: Estimate, at: str) -> Cell:
         low=estimate["low"],
         high=estimate["high"],
         each=estimate["each"],
-        has_interval=estimate["trials"] > 1,
+        has_interval=len(estimate["each"]) > 1,
     )
 
 
@@ -245,21 +244,25 @@ def plot_caption(summary: Mapping[str, Any], *, quantities: Sequence[str] = ()) 
     conclusive_counts = {group["held"] + group["violated"] for group in groups}
     measured_counts = {estimate["trials"] for _, estimate in measured}
     lines.append(_describe_trial_counts(conclusive_counts | measured_counts))
-    if inconclusive := sum(group["inconclusive"] for group in groups):
-        lines.append(f"Inconclusive trials: {inconclusive}")
-    sampled_s = max(group["sampled_s"] for group in groups)
-    if sampled_s and any(metric.name == "recovery" for metric in metrics):
-        lines.append(f"Sampling interval: {format_duration(sampled_s)}")
+    return ". ".join([*lines, *figure_notes(groups, metrics)]) + "."
+
+
+def figure_notes(groups: Sequence[Group], metrics: Sequence[Metric]) -> list[str]:
+    """Return the sentences of a caption on the trials that were left out, and on precision."""
+    inconclusive = sum(group["inconclusive"] for group in groups)
+    lines = [f"Inconclusive trials: {inconclusive}"] if inconclusive else []
+    if any(metric.name == "recovery" for metric in metrics):
         lines += recovery_notes(groups)
-    return ". ".join([*lines, *precision_notes(groups, metrics)]) + "."
+    return [*lines, *precision_notes(groups, metrics)]
 
 
 def _describe_marks(measured: Sequence[Estimate]) -> str:
     """Explain the marks and intervals of these estimates. Without any, the plot shows only the pass rate."""
     if not measured:
         return "Filled marks: percentage of trials that held"
-    text = "Rings: trials; filled marks: medians"
-    if confidences := [estimate["confidence"] for estimate in measured if estimate["trials"] > 1]:
+    is_pooled = any(len(estimate["each"]) > estimate["trials"] for estimate in measured)
+    text = f"Rings: {'occurrences' if is_pooled else 'trials'}; filled marks: medians"
+    if confidences := [estimate["confidence"] for estimate in measured if len(estimate["each"]) > 1]:
         text += f" with confidence intervals (at least {percent(min(confidences))})"
     return text
 
@@ -290,15 +293,15 @@ def _document(figure: _Figure, caption: str, name: str) -> str:
             axis: XAxis = x_axis(x_factor, left + LEFT, right)
             draw(row, panel, drawing, axis, x=left, y=y, right=right, bottom=y + HEIGHT, turn=rotate_labels)
         y += HEIGHT + label_height
+    return svg_document(drawing, name, width, y, caption)
+
+
+def svg_document(drawing: Drawing, name: str, width: float, y: float, caption: str) -> str:
+    """Add a caption below a drawing that ends at ``y``, and return a document with the title ``name``."""
     for text in textwrap.wrap(caption, int(width / CHAR_WIDTH)):
         y += 12  # the line height
         drawing.text(4, y, text, anchor="start", colour="#595959")
-    return _svg_element(drawing, name, width, height=y + 8)
-
-
-def _svg_element(drawing: Drawing, name: str, width: float, height: float) -> str:
-    """Wrap a drawing in an ``svg`` element with a white background and the title ``name``."""
-    body = "\n".join(drawing.parts)
+    body, height = "\n".join(drawing.parts), y + 8
     return (
         f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {width:.0f} {height:.0f}" width="{width:.0f}" '
         f'height="{height:.0f}" role="img" font-family="Helvetica, Arial, sans-serif" font-size="10">\n'

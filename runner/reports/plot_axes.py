@@ -78,17 +78,20 @@ def x_axis(of: Factor, left: float, right: float) -> XAxis:
     """Return the x axis for the parameter ``of``: to scale for numbers, evenly spaced for categories."""
     # Each value gets an equal slot, and the margin is half a slot. An empty text is a value that is not set.
     margin = (right - left) / (2 * len(of.texts))
+    slots = {text: left + margin * (2 * i + 1) for i, text in enumerate(of.texts)}
     if not of.is_number or "" in of.texts:
-        positions = {text: left + margin * (2 * i + 1) for i, text in enumerate(of.texts)}
-        return XAxis(positions, {text: text or "–" for text in of.texts}, of.name)
+        return XAxis(slots, {text: text or "–" for text in of.texts}, of.name)
     numbers, unit = of.numbers, of.unit
     low, high = min(numbers.values()), max(numbers.values())
     margin = min(margin, (right - left) * 0.12)  # with few values, half a slot would waste the width
     scale = Scale(low, high, left + margin, right - margin, is_log=low > 0 and high / low >= LOG_RATIO_X)
     unit, unit_size = _label_unit(unit, low)
-    qualifiers = ", ".join(filter(None, [unit, "log scale" if scale.is_log else ""]))
-    name = f"{of.name} ({qualifiers})" if qualifiers else of.name
     positions = {text: scale.at(number) for text, number in numbers.items()}
+    spacing = "log scale" if scale.is_log else ""
+    if XAxis(positions, {}, "").gap < min(12.0, margin):  # the marks would hide each other
+        positions, spacing = slots, "not to scale"
+    qualifiers = ", ".join(filter(None, [unit, spacing]))
+    name = f"{of.name} ({qualifiers})" if qualifiers else of.name
     labels = {text: f"{number / unit_size:.4g}" if unit else text for text, number in numbers.items()}
     return XAxis(positions, labels, name, is_number=True)
 

@@ -18,12 +18,13 @@ from runner.reports.svg_canvas import escape_svg
 
 LEFT, RIGHT, TOP, STRIP = 56.0, 8.0, 18.0, 18.0
 """Margins around the axes, and the height of the strip for censored trials."""
+LINE = 10.0
 CHAR_WIDTH = 5.4
 """Approximate width of a character."""
 INK, SOFT, FAINT = "#000000", "#595959", "#d0d0d0"
 # The colour-blind-safe palette of Okabe and Ito (2008), darkest first.
 COLOURS = (INK, "#0072B2", "#D55E00", "#009E73", "#56B4E9", "#E69F00")
-_DASHES = ("", "5 2", "1.5 2", "7 2 1.5 2", "3 3", "9 3")
+DASHES = ("", "5 2", "1.5 2", "7 2 1.5 2", "3 3", "9 3")
 _SHAPES = (
     '<circle cx="{x:.1f}" cy="{y:.1f}" r="3.2"',
     '<path d="M{x:.1f} {y:.1f}m-3 -3h6v6h-6z"',
@@ -92,11 +93,11 @@ class Row:
         """Return the label of the strip above the y scale, which shows the trials that have no value.
 
         For example, trials that did not recover within a deadline of 30 s get the label ``> 30``. The label
-        is ``never`` if the trials share no deadline, or if the plot also shows a value above the deadline.
+        is ``over limit`` if the trials share no deadline, or if the plot shows a value above it.
         """
         deadline_s = self.limit_s
         if deadline_s is None or deadline_s < max(self.uncensored(), default=0.0):
-            return "never"
+            return "over limit"
         return f"> {deadline_s:g}"
 
 
@@ -138,21 +139,24 @@ def draw(
     """
     left = x + LEFT
     frame_top = y + TOP if panel.title else y + 6
-    # Censored trials get a strip above the y scale. ``row.top`` is a fixed axis maximum, if any.
-    top = frame_top + (STRIP if row.has_censored else 0)
+    # Censored trials get a strip above the y scale, with a line per series.
+    # ``row.top`` is a fixed axis maximum, if any.
+    top = frame_top + (STRIP + LINE * (len(panel.series) - 1) if row.has_censored else 0)
     scale = Scale(0.0, row.top, bottom, top) if row.top else y_axis(row.uncensored(), bottom, top)
     max_title_length = int((right - left) / CHAR_WIDTH)
     on.text((left + right) / 2, y + 11, truncate(panel.title, max_title_length))
     _draw_y_grid(on, row, scale, left=left, right=right, top=top)
     on.line(left, bottom, right, bottom)  # the x axis
     on.line(left, frame_top, left, bottom)  # the y axis
-    _draw_y_title(on, row.measured, x, frame_top, bottom)
+    _draw_y_title(on, row.measured, x, top, bottom)
     _draw_x_axis(on, axis, bottom, (left + right) / 2, rotate_labels=turn)
     # Shift the series sideways around each x value, so that their markers do not overlap.
-    series_spacing = min(16.0, axis.gap / (len(panel.series) + 0.5))
+    series_spacing = min(16.0, axis.gap / (len(panel.series) + 1))
     for position, (style, cells) in enumerate(panel.series):
         x_offset = series_spacing * (position - (len(panel.series) - 1) / 2)
-        _draw_series(on, axis, scale, style, cells, x_offset, censored_y=top - STRIP / 2)
+        _draw_series(
+            on, axis, scale, style, cells, x_offset, censored_y=frame_top + STRIP / 2 + LINE * position
+        )
 
 
 def _draw_y_grid(drawing: Drawing, row: Row, scale: Scale, *, left: float, right: float, top: float) -> None:
@@ -223,7 +227,7 @@ def _draw_series(
         _connect_medians(drawing, axis, scale, style, cells, x_offset)
     for cell in cells:
         x = axis.positions[cell.at] + x_offset
-        _draw_trials(drawing, cell, x, scale, colour, censored_y)
+        _draw_trials(drawing, cell, x, scale, colour, censored_y, has_room=axis.gap >= 36)
         if cell.has_interval:
             # Draw an error bar, with a cap at each end that is not censored.
             drawing.line(x, height(cell.low), x, height(cell.high), colour, 'stroke-width="1.3"')
@@ -239,7 +243,7 @@ def _connect_medians(
     drawing: Drawing, axis: XAxis, scale: Scale, style: int, cells: Sequence[Cell], x_offset: float
 ) -> None:
     """Connect adjacent medians, except censored ones."""
-    dash = f'stroke-dasharray="{_DASHES[style]}"' if _DASHES[style] else ""
+    dash = f'stroke-dasharray="{DASHES[style]}"' if DASHES[style] else ""
     for cell, next_cell in pairwise(cells):
         if cell.middle is not None and next_cell.middle is not None:
             drawing.line(
@@ -250,13 +254,13 @@ def _connect_medians(
 
 
 def _draw_trials(
-    drawing: Drawing, cell: Cell, x: float, scale: Scale, colour: str, censored_y: float
+    drawing: Drawing, cell: Cell, x: float, scale: Scale, colour: str, censored_y: float, *, has_room: bool
 ) -> None:
     """Draw the individual trials of one cell, next to the cell's median at ``x``.
 
     A trial with a value gets a ring. A trial without one, such as a recovery that never happened, is
     *censored*. All censored trials share one triangle at the height ``censored_y``, labelled with their
-    count.
+    count if the next cell leaves room.
     """
     trial_values, median = cell.each, cell.middle
     is_single = len(trial_values) == 1
@@ -274,7 +278,7 @@ def _draw_trials(
     if censored_count:
         triangle = f'<path d="M{x:.1f} {censored_y - 3:.1f}l3 5.4h-6z"'
         shapes.append(triangle)
-    if censored_count > 1:
+    if censored_count > 1 and has_room:
         drawing.text(x + 4, censored_y + 3, f"×{censored_count}", anchor="start", colour=colour)
     for shape in shapes:
         drawing.parts.append(

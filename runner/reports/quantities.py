@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
+from runner.records.time_format import digits
 from runner.reports.formatting import clean, format_duration
 from runner.scenario.problems import nearest_or_all
 
@@ -32,11 +33,13 @@ class Quantity:
     has_phases: bool = False
     is_default: bool = True
 
-    def format(self, value: float) -> str:
+    def format(self, value: float, resolution: float = 0.0, rounding: Callable[[float], int] = round) -> str:
         """Format a value without its unit. Percentages round down, so that 99.999 is not shown as 100."""
         if self.unit == "%":
             hundredths = round(value * 100, 6)  # removes floating-point error before rounding down
             return f"{math.floor(hundredths) / 100:g}"
+        if resolution:
+            return digits(value, resolution, rounding)
         return f"{value:.0f}" if value >= 1000 else f"{value:.4g}"
 
 
@@ -60,7 +63,9 @@ def _latency(percentile: str, *, is_default: bool = False) -> Quantity:
 
 
 QUANTITIES = {
-    "recovery": Quantity("recovery", "s", "an 'after' expectation", "not recovered within the limit"),
+    "recovery": Quantity(
+        "recovery", "s", "an 'after' expectation, or 'during' with 'within'", "not recovered within the limit"
+    ),
     "delivery": Quantity("delivery", "%", "a 'propagates' check", has_phases=True),
     "propagation_50": _propagation("50%"),
     "propagation": _propagation("90%", is_default=True),
@@ -96,7 +101,7 @@ class Metric(NamedTuple):
         The subject (``of``) is named for a recovery, or if ``among`` has this quantity for another subject.
         """
         if self.name == "recovery" and self.of:
-            subject = self.of if self.of.startswith("after ") else f"of {self.of}"
+            subject = self.of if self.of.startswith(("after ", "during ")) else f"of {self.of}"
         elif any(other.name == self.name and other.of != self.of for other in among):
             subject = f"of {self.of}"
         else:
@@ -123,13 +128,14 @@ def estimates(group: Group) -> dict[Metric, Estimate]:
     }
 
 
-def select(groups: Sequence[Group], names: Sequence[str] = ()) -> list[Metric]:
+def select(groups: Sequence[Group], names: Sequence[str] = (), *, each: bool = False) -> list[Metric]:
     """Return the metrics for names such as ``delivery`` or ``latency:after``. Raises QuantityError.
 
     Without names, return the main quantities that were measured. The default phase is ``during``, or the
-    first one that was measured.
+    first one that was measured. ``each`` adds the single occurrences of repeated steps to their pools.
     """
-    measured = list(dict.fromkeys(metric for group in groups for metric in estimates(group)))
+    found = (item for group in groups for item in estimates(group).items())
+    measured = list(dict.fromkeys(metric for metric, one in found if each or "occurrence_of" not in one))
     if not names:
         names = [
             name
@@ -184,19 +190,29 @@ def _parse_quantity(text: object) -> tuple[str, str]:
 
 
 def precision_notes(groups: Sequence[Group], metrics: Sequence[Metric]) -> list[str]:
-    """State the resolution of the propagation times among ``metrics``."""
-    propagation_metrics = [metric for metric in metrics if metric.name.startswith("propagation")]
-    resolutions = [
-        estimate["resolution"]
+    """State the resolution of the times among ``metrics``, and which of them are pooled."""
+    found = [
+        (metric, estimate, group)
         for group in groups
         for metric, estimate in estimates(group).items()
-        if metric in propagation_metrics
+        if metric in metrics
     ]
-    return (
-        [f"Resolution of propagation times: {format_duration(max(resolutions) / 1000)}"]
-        if resolutions
-        else []
-    )
+    notes = []
+    for name, per_s in (("recovery", 1), ("propagation", 1000), ("outage", 1)):
+        resolutions = (
+            estimate.get("resolution", group["sampled_s"]) / per_s
+            for metric, estimate, group in found
+            if metric.name.startswith(name)
+        )
+        if resolution_s := max(resolutions, default=0.0):
+            notes.append(f"Resolution of {name} times: {format_duration(resolution_s)}")
+    if any(metric.name == "outage" and 0 in estimate["each"] for metric, estimate, _ in found):
+        notes.append("An outage under 0.5 s, or under three request intervals, is recorded as 0")
+    if any(len(estimate["each"]) > estimate["trials"] for _, estimate, _ in found):
+        notes.append(
+            "The occurrences of a repeated step are pooled; those that share a trial are not independent"
+        )
+    return notes
 
 
 def percent(confidence: float) -> str:

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from runner.records.time_format import under
 from runner.reports.csv_table import parameter_cells
 from runner.reports.quantities import Estimate, Group, Metric, estimates
 
@@ -13,7 +15,8 @@ HEADING = ("trials", "median", "interval", "worst", "censored")
 _METRIC = ("quantity", "of", "phase", "unit")
 STATISTICS = ("median", "low", "high", "confidence", "worst")
 _GROUP_COLUMNS = (*_METRIC, "trials", "censored", "unmeasured", "inconclusive", *STATISTICS, "undisturbed")
-_TRIAL_COLUMNS = ("run", "undisturbed", "seed", "verdict", *_METRIC, "value", "censored", "limit")
+_MEASUREMENT = ("value", "censored", "limit", "low", "high")
+_TRIAL_COLUMNS = ("run", "undisturbed", "seed", "verdict", *_METRIC, *_MEASUREMENT)
 
 
 def cells(group: Group, metric: Metric) -> tuple[str, ...]:
@@ -29,29 +32,31 @@ def cells(group: Group, metric: Metric) -> tuple[str, ...]:
     trials += f" +{group['inconclusive']}" if group["inconclusive"] else ""
     if estimate is None:
         return trials, "–", "–", "–", "–"
-    median, low, high, worst = (
-        _format_statistic(metric, estimate, key) for key in ("median", "low", "high", "worst")
-    )
-    if measured == 1:
-        interval = "–"
-    elif estimate["low"] is None:  # even the lower end is censored
-        interval = low
-    else:
-        interval = f"{low} to {high}"
-    return trials, median, interval, worst, str(estimate["censored"] or "–")
+    median, worst = (format_statistic(metric, estimate, key) for key in ("median", "worst"))
+    return trials, median, format_interval(metric, estimate) or "–", worst, str(estimate["censored"] or "–")
 
 
-def _format_statistic(metric: Metric, estimate: Estimate, key: str) -> str:
-    """Format one statistic of an estimate. A censored one is ``>LIMIT`` if it must exceed the limit."""
+def format_interval(metric: Metric, estimate: Estimate) -> str:
+    """Format a median's confidence interval, rounded outwards; empty for a single value."""
+    if len(estimate["each"]) == 1:
+        return ""
+    low, high = (format_statistic(metric, estimate, key) for key in ("low", "high"))
+    return low if estimate["low"] is None else f"{low} to {high}"
+
+
+def format_statistic(metric: Metric, estimate: Estimate, key: str) -> str:
+    """Format one statistic of an estimate, without its unit. A limit is printed as one."""
+    if key in estimate.get("under", ()):
+        return under(estimate["under"][key])
     if estimate.get(key) is not None:
-        return metric.quantity.format(estimate[key])
-    if estimate["limit"] is None:
-        return "censored"
-    # If exactly half of the trials are censored, the median lies between an observed and a censored value,
+        rounding: Any = {"low": math.floor, "high": math.ceil}.get(key, round)
+        resolution = estimate.get("resolution", 0.1 * (metric.name == "recovery"))
+        return metric.quantity.format(estimate[key], resolution, rounding)
+    # If exactly half of the values are censored, the median lies between an observed and a censored value,
     # and need not exceed the limit.
-    if key == "median" and 2 * estimate["censored"] == estimate["trials"]:
+    if estimate["limit"] is None or (key == "median" and 2 * estimate["censored"] == len(estimate["each"])):
         return "censored"
-    return f">{metric.quantity.format(estimate['limit'])}"
+    return f"over {metric.quantity.format(estimate['limit'])}"
 
 
 def group_table(groups: Sequence[Group], metrics: Sequence[Metric]) -> Table:
@@ -83,6 +88,9 @@ def trial_table(
     """
     names, parameter_rows = parameter_cells(trials, _TRIAL_COLUMNS, as_written=as_written)
     rows = []
+    # A trial has a value for each occurrence of a repeated step, and none for their pool.
+    single = {Metric.from_json(item) for trial in trials for item in trial["measurements"]}
+    metrics = [metric for metric in metrics if metric in single]
     for trial, values in zip(trials, parameter_rows, strict=True):
         measured = {Metric.from_json(item): item for item in trial["measurements"]}
         columns = [
@@ -91,7 +99,7 @@ def trial_table(
             *(trial[field] for field in ("run", "undisturbed", "seed", "verdict")),
         ]
         for metric in metrics:
-            measurement = [measured.get(metric, {}).get(key) for key in ("value", "censored", "limit")]
+            measurement = [measured.get(metric, {}).get(key) for key in _MEASUREMENT]
             metric_cells = metric.name, metric.of, metric.phase, metric.quantity.unit
             rows.append([*columns, *metric_cells, *measurement])
     return ["scenario", *names, *_TRIAL_COLUMNS], rows

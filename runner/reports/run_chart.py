@@ -12,7 +12,7 @@ from typing import Any
 
 from faults.voting import Voting
 from runner.predicates.graph_algorithms import Reach, as_reach, reach_components
-from runner.reports.formatting import fault_label, format_duration, truncate
+from runner.reports.formatting import fault_label, format_duration, format_recovered, truncate
 from runner.reports.run_state import RunState
 from runner.reports.svg_canvas import LEFT, RIGHT, WIDTH, Canvas, escape_svg
 
@@ -248,8 +248,8 @@ def _heights_drawer(series: _Series) -> Drawer | None:
             return top + margin + (PLOT - 2 * margin) * (1 - fraction)
 
         # Label both ends of the y axis in the left margin.
-        canvas.text(LEFT - 10, y(low) + 3, f"{low:g}", "soft small", "end")
-        canvas.text(LEFT - 10, y(high) + 9, f"{high:g}", "soft small", "end")
+        canvas.text(LEFT - 10, y(low) + 3, f"{low:.15g}", "soft small", "end")
+        canvas.text(LEFT - 10, y(high) + 9, f"{high:.15g}", "soft small", "end")
         if len(curves) <= MAX_CURVES:
             return "".join(
                 f'<polyline class="curve" opacity=".7" points="{_points(_step_line(curve, canvas.x, y))}">'
@@ -321,8 +321,8 @@ def _draw_expectations(
         )
         recovery = row.get("recovery_s")
         label, marker_s = str(row.get("verdict")), start
-        if recovery is not None and row.get("phase") == "after":
-            label, marker_s = f"recovered after {format_duration(recovery)}", start + recovery
+        if recovery is not None and row.get("phase") in ("during", "after"):
+            label, marker_s = recovery_marker(row, start)
             # A marker is a bar that starts and ends at the same time.
             canvas.bar(marker_s, marker_s, y=canvas.y + 3, height=15, kind=tone)
         canvas.annotate(marker_s, canvas.y + 14, label, "small")
@@ -332,6 +332,15 @@ def _draw_expectations(
             LEFT, canvas.y + 12, f"… and {len(rows) - MAX_EXPECTATIONS} more expectations", "soft small"
         )
         canvas.y += LANE
+
+
+def recovery_marker(row: Mapping[str, Any], opens_s: float) -> tuple[str, float]:
+    """Return the label and time of an expectation's recovery. A failover counts from before its window."""
+    if row.get("phase") == "during":
+        return f"met after {format_recovered(row)}", opens_s - (row.get("within_s") or 0.0) + row[
+            "recovery_s"
+        ]
+    return f"recovered after {format_recovered(row)}", opens_s + row["recovery_s"]
 
 
 def window(

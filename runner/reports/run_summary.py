@@ -20,6 +20,8 @@ from runner.reports.formatting import (
     count,
     fault_label,
     format_duration,
+    format_recovered,
+    format_sampled,
     format_timestamp,
     truncate,
     wrap,
@@ -153,11 +155,11 @@ def _expectation_table(
 def _expectation_lines(row: Mapping[str, Any], name_width: int, width: int, paint: Paint) -> list[str]:
     """Format an expectation's table row, followed by its reason unless it held."""
     outcome = row["verdict"]
-    recovered, within = format_duration(row.get("recovery_s")), format_duration(row.get("within_s"))
+    recovered, within = format_recovered(row), format_duration(row.get("within_s"))
     verdict_cell = paint.verdict(outcome) + " " * (8 - len(outcome))
     line = (
         f"  {truncate(clean(row['name']), name_width):<{name_width}}  "
-        f"{verdict_cell}  {recovered:>10}  {within:>8}"
+        f"{verdict_cell}{recovered:>12}  {within:>8}"
     )
     if outcome == "held":
         return [line]
@@ -299,10 +301,13 @@ def recovery_by_group(verdict: Verdict) -> dict[str, str]:
     """Format the recovery of the ``faulted`` nodes and the ``bystanders``."""
     recovery, rows = verdict.get("recovery") or {}, verdict.get("expectations", ())
     failed = any(row.get("phase") == "after" and row.get("verdict") == "violated" for row in rows)
-    return {group: format_recovery(recovery.get(group), failed=failed) for group in ("faulted", "bystanders")}
+    return {
+        group: format_recovery(recovery.get(group), failed=failed, resolution_s=verdict.get("sampled_s"))
+        for group in ("faulted", "bystanders")
+    }
 
 
-def format_recovery(value: Any, *, failed: bool = True) -> str:
+def format_recovery(value: Any, *, failed: bool = True, resolution_s: float | None = None) -> str:
     """Format the recovery time of a group of nodes, such as ``median 2.1 s / max 3.4 s``.
 
     ``value`` is a number of seconds, or a mapping with ``median_s``, ``max_s`` and the nodes that have no
@@ -311,7 +316,7 @@ def format_recovery(value: Any, *, failed: bool = True) -> str:
     """
     if isinstance(value, Mapping):
         parts = [
-            f"{key.removesuffix('_s')} {format_duration(seconds)}"
+            f"{key.removesuffix('_s')} {format_sampled(seconds, resolution_s)}"
             for key, seconds in value.items()
             if key.endswith("_s") and isinstance(seconds, int | float)
         ]
@@ -398,7 +403,7 @@ def _peer_and_propagation_lines(verdict: Verdict, width: int) -> list[str]:
 
 
 def _resolution(verdict: Verdict) -> str:
-    """Format the resolution of recovery times, which is the sampling interval: ``(±0.5 s)``.
+    """Format the resolution of recovery times, which is at least the sampling interval: ``(±0.5 s)``.
 
     Add the slowest recovery as counted from the fault's planned end, if that exceeds its recovery time by
     more than one sampling interval.
@@ -415,7 +420,9 @@ def _resolution(verdict: Verdict) -> str:
         key=lambda expectation: float(expectation["since_planned_s"]),
         default=None,
     )
-    text = f" (±{format_duration(sampled_s)})"
+    ranges = (row.get("recovery_range_s") for row in verdict["expectations"] if row.get("phase") == "after")
+    widest_s = max((high - low for low, high in filter(None, ranges)), default=0.0)
+    text = f" (±{format_duration(max(sampled_s, widest_s))})"
     if slowest is not None and slowest["since_planned_s"] - slowest["recovery_s"] > sampled_s:
         text += f"; {format_duration(slowest['since_planned_s'])} after the planned end"
     return text
@@ -428,8 +435,8 @@ def one_line(verdict: Verdict, directory: str, paint: Paint) -> str:
     """
     outcome = str(verdict["verdict"]).upper()
     name = clean(verdict.get("scenario", {}).get("name", ""))
-    slowest = slowest_recovery(verdict)
-    recovered = "" if slowest is None else f", recovered after {format_duration(slowest)}"
+    slowest = _slowest(verdict)
+    recovered = f", recovered after {format_recovered(slowest)}" if slowest else ""
     detail = "" if outcome == "HELD" or not verdict.get("reasons") else f": {clean(verdict['reasons'][0])}"
     detail += "".join(f"; {text}" for text in incident_lines(verdict)[:2])
     return (
@@ -461,13 +468,13 @@ def runs_table(
 def _run_row(label: str, verdict: Verdict | None, exit_code: int, label_width: int, paint: Paint) -> str:
     """Format a run's table row: its label, verdict, slowest recovery, seed and exit code."""
     result = str(verdict["verdict"]) if verdict else "no verdict"
-    slowest = format_duration(slowest_recovery(verdict)) if verdict else "–"
+    slowest = format_recovered(_slowest(verdict)) if verdict else "–"
     seed = verdict.get("seed") if verdict else None
     verdict_cell = paint.verdict(result) + " " * (12 - len(result))  # colour codes take no columns
     seed_text = "–" if seed is None else str(seed)
     return (
         f"  {truncate(clean(label), label_width):<{label_width}}  "
-        f"{verdict_cell}  {slowest:>10}  {seed_text:>10}  {exit_code:>4}"
+        f"{verdict_cell}{slowest:>12}  {seed_text:>10}  {exit_code:>4}"
     )
 
 
@@ -494,19 +501,23 @@ def counts(verdicts: Sequence[Verdict | None]) -> str:
         seconds for verdict in verdicts if verdict and (seconds := slowest_recovery(verdict)) is not None
     ]
     if times:
-        figures = [format_duration(seconds) for seconds in (min(times), statistics.median(times), max(times))]
+        resolution_s = max(verdict.get("sampled_s") or 0.0 for verdict in verdicts if verdict)
+        figures = [format_sampled(pick(times), resolution_s) for pick in (min, statistics.median, max)]
         text += f"\n  recovered after {' / '.join(figures)} (min / median / max)"
     return text
 
 
 def slowest_recovery(verdict: Verdict) -> float | None:
-    """Return the longest recovery of the ``after`` expectations in seconds; None unless all recovered."""
-    times = [
-        expectation.get("recovery_s")
-        for expectation in verdict["expectations"]
-        if expectation.get("phase") == "after"
-    ]
-    return None if None in times else max(times, default=None)
+    """Return the longest recovery or else failover time in seconds; None unless all recovered."""
+    return _slowest(verdict).get("recovery_s")
+
+
+def _slowest(verdict: Verdict) -> Mapping[str, Any]:
+    rows = [row for row in verdict["expectations"] if row.get("phase") == "after"]
+    rows = rows or [row for row in verdict["expectations"] if row.get("recovery_range_s")]
+    if any(row.get("recovery_s") is None for row in rows):
+        return {}
+    return max(rows, key=lambda row: float(row["recovery_s"]), default={})
 
 
 def _first_reason(verdict: Verdict | None, message: str) -> str:

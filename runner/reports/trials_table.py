@@ -2,16 +2,27 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import Any
 
 from runner.reports import quantity_table
-from runner.reports.formatting import Paint, clean, count, format_duration, truncate
+from runner.reports.formatting import Paint, clean, count, truncate
 from runner.reports.gate import escape_markdown
 from runner.reports.parameter_values import varied_factors
-from runner.reports.quantities import Metric, estimates, percent, precision_notes, recovery_notes, select
+from runner.reports.quantities import (
+    Estimate,
+    Metric,
+    estimates,
+    percent,
+    precision_notes,
+    recovery_notes,
+    select,
+)
 
-HEADING = ("trials", "held", "pass rate", "expectation", "recovered after", "never")
+HEADING = ("trials", "held", "pass rate", "expectation", "recovered after", "missed")
+MAX_OCCURRENCES = 5
+"""A step that is repeated more often gets only its pooled row."""
 MAX_SKIPPED = 8
 
 
@@ -25,14 +36,15 @@ def render_text(
     """
     paint = paint or Paint()
     table = rows(summary)
-    label_width, held_width, name_width = _column_widths(table, width)
+    time_width = max(len(row[4]) for row in [HEADING, *table])
+    label_width, held_width, name_width = _column_widths(table, width - time_width)
 
     def format_row(row: Sequence[str]) -> str:
-        name, held, pass_rate, expectation, recovered, never = row
+        name, held, pass_rate, expectation, recovered, missed = row
         return (
             f"  {truncate(name, label_width):<{label_width}}  "
             f"{held:>{held_width}}  {pass_rate:>9}  "
-            f"{truncate(expectation, name_width):<{name_width}}  {recovered:>21}  {never:>5}"
+            f"{truncate(expectation, name_width):<{name_width}}  {recovered:>{time_width}}  {missed:>6}"
         ).rstrip()
 
     lines = [paint(format_row(HEADING), "dim"), *map(format_row, table)] if table else []
@@ -50,7 +62,7 @@ def render_text(
 def _column_widths(table: Sequence[Sequence[str]], width: int) -> tuple[int, int, int]:
     """Return the widths of the group's label, the held count and the expectation's name in the main table.
 
-    ``width`` is that of the whole line. The table's other columns have a fixed width.
+    ``width`` is that of the line without the times. The table's other columns have a fixed width.
     """
 
     def longest_cell(column: int) -> int:
@@ -58,9 +70,9 @@ def _column_widths(table: Sequence[Sequence[str]], width: int) -> tuple[int, int
 
     label_column, held_column, name_column = 0, 1, 3
     held_width = max(8, longest_cell(held_column))
-    # The fixed columns and the gaps take about 48 characters. The group's label gets up to three fifths of
+    # The fixed columns and the gaps take about 27 characters. The group's label gets up to three fifths of
     # the rest, and the expectation's name what remains, or up to 12 if that is more.
-    free_width = width - 48 - held_width
+    free_width = width - 27 - held_width
     label_width = min(longest_cell(label_column), free_width * 3 // 5)
     name_width = min(longest_cell(name_column), free_width, max(free_width - label_width, 12))
     return label_width, held_width, name_width
@@ -166,9 +178,12 @@ def rows(summary: Mapping[str, Any]) -> list[tuple[str, ...]]:
             f"{group['held']} of {conclusive}{inconclusive}",
             pass_rate,
         )
+        found = {metric: one for metric, one in estimates(group).items() if metric.name == "recovery"}
+        occurrences = Counter(one["occurrence_of"] for one in found.values() if "occurrence_of" in one)
         recoveries = [
-            (clean(name), _median_with_interval(recovery), str(recovery["never"] or "–"))
-            for name, recovery in group["recoveries"].items()
+            (clean(metric.of), _median_with_interval(metric, one), str(one["censored"] or "–"))
+            for metric, one in found.items()
+            if occurrences[one.get("occurrence_of")] <= MAX_OCCURRENCES
         ]
         for row in recoveries or [("–", "–", "–")]:
             table.append((*group_cells, *row))
@@ -176,28 +191,22 @@ def rows(summary: Mapping[str, Any]) -> list[tuple[str, ...]]:
     return table
 
 
-def _median_with_interval(recovery: Mapping[str, Any]) -> str:
-    """Format the median recovery time and its confidence interval."""
-    median = _format_recovery(recovery["median_s"])
-    if recovery["trials"] < 2:
-        return median
-    return f"{median} ({_format_recovery(recovery['low_s'])}–{_format_recovery(recovery['high_s'])})"
-
-
-def _format_recovery(seconds: float | None) -> str:
-    return "never" if seconds is None else format_duration(seconds)
+def _median_with_interval(metric: Metric, estimate: Estimate) -> str:
+    median = quantity_table.format_statistic(metric, estimate, "median")
+    interval = quantity_table.format_interval(metric, estimate)
+    unit = "" if median == "censored" else " s"
+    return median + unit + (f" ({interval})" if interval not in ("", median) else "")
 
 
 def notes(summary: Mapping[str, Any], *, quantities: Sequence[str] = ()) -> list[str]:
     """Return the tables' footnotes."""
     groups = summary["groups"]
     inconclusive = sum(group["inconclusive"] for group in groups)
-    sampled_s = max((group["sampled_s"] for group in groups), default=0.0)
     confidences = [
         recovery["confidence"]
         for group in groups
         for recovery in group["recoveries"].values()
-        if recovery["trials"] > 1
+        if len(recovery["each_s"]) > 1
     ]
     lines = [clean(text) for text in summary.get("warnings", ())]
     lines += [
@@ -208,8 +217,6 @@ def notes(summary: Mapping[str, Any], *, quantities: Sequence[str] = ()) -> list
         lines.append(
             f"recovered after: median and its confidence interval (at least {percent(min(confidences))})"
         )
-    if sampled_s and any(group["recoveries"] for group in groups):
-        lines.append(f"recovery times are accurate to the sampling interval, {format_duration(sampled_s)}")
     lines += _quantity_notes(groups, _tabulated_metrics(summary, quantities))
     empty_groups = sum(group["held"] + group["violated"] == 0 for group in groups)
     if 0 < empty_groups < len(groups):
@@ -225,7 +232,8 @@ def _quantity_notes(groups: Sequence[Mapping[str, Any]], metrics: Sequence[Metri
     They state how precise the values are and the confidence level of the intervals. They also explain
     censored values, which a trial could not measure but only bound, as when a node did not recover in time.
     """
-    sentences = [*recovery_notes(groups), *precision_notes(groups, metrics)]
+    recoveries = [metric for metric in select(groups) if metric.name == "recovery"]
+    sentences = [*recovery_notes(groups), *precision_notes(groups, [*metrics, *recoveries])]
     lines = [sentence[0].lower() + sentence[1:] for sentence in sentences]
 
     measured = [
@@ -235,7 +243,7 @@ def _quantity_notes(groups: Sequence[Mapping[str, Any]], metrics: Sequence[Metri
         if metric in metrics
     ]
     # A single trial gives no confidence interval.
-    confidences = [estimate["confidence"] for _, estimate in measured if estimate["trials"] > 1]
+    confidences = [estimate["confidence"] for _, estimate in measured if len(estimate["each"]) > 1]
     if confidences:
         lines.append(
             f"interval: confidence interval of the median over trials (at least {percent(min(confidences))})"

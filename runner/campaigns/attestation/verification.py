@@ -156,6 +156,9 @@ def _verdict_difference(run: Path, *, allow_exec: bool) -> tuple[str, bool]:
         recomputed = judge(scenario, Reader(run / "journal.jsonl"))
         stored_results = _comparable_results(stored_verdict)
         recomputed_results = _comparable_results(recomputed)
+        for one in stored_verdict.expectations:  # earlier versions did not time failovers
+            if one.phase == "during" and one.recovery_range_s is None and one.name in recomputed_results:
+                recomputed_results[one.name] = recomputed_results[one.name][0], None
     except (ManifestError, VerdictError, JournalError, ValueError, TypeError, RecursionError) as error:
         return f"the run cannot be judged again: {error}", True
     if stored_verdict.verdict != recomputed.verdict:

@@ -228,6 +228,7 @@ def _recovery_to_json(name: str, tally: Tally) -> dict[str, Any]:
         "most_s": _rounded_or_none(quantile(times, 0.9)),
         "slowest_s": _rounded_or_none(max(times)),
         "never": sum(map(math.isinf, times)),
+        "within_s": tally.timed[name].within_s if name in tally.timed else None,
     }
     if comparison is None:
         return entry

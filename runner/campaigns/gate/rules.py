@@ -13,7 +13,8 @@ from runner.campaigns.gate.warnings import BRIEF, partly_checked, without_faults
 from runner.campaigns.model import Baseline, Gate, Result
 from runner.campaigns.statistics import MIN_TRIALS, SIGNIFICANCE_LEVEL, Comparison
 from runner.campaigns.trial_identity import Identity, conflicts, differences
-from runner.reports.formatting import count
+from runner.records.time_format import digits
+from runner.reports.formatting import count, format_sampled
 
 Status = Literal["passed", "failed", "not evaluated", "not applicable"]
 INPUTS, RECORDS, SLOWER = "inputs", "records", "slower"
@@ -267,28 +268,30 @@ def _compare(tally: Tally, baseline: Baseline, rule: Rule) -> None:
     earlier = baseline.recoveries[tally.series.name]
     for name in {**tally.recoveries, **earlier}:
         comparison, label = tally.comparisons.get(name), f"{tally.series.name}: {name}"
-        if comparison is None or not comparison.has_enough_trials:
+        if name not in earlier and name in tally.timed and tally.timed[name].is_failover:
+            rule.caveats.append(f"{label}: not compared, because the baseline has no failover times")
+        elif comparison is None or not comparison.has_enough_trials:
             sizes = f"{len(tally.recoveries.get(name, ()))} now, {len(earlier.get(name, ()))} in the baseline"
             rule.gaps.append(f"{label}: too few trials to compare ({sizes}; each side needs {MIN_TRIALS})")
         elif math.isinf(comparison.before_s):
             rule.gaps.append(f"{label}: the baseline has no median, because it usually missed the deadline")
         else:
             evidence = rule.failures if comparison.is_slower else rule.support
-            evidence.append(f"{label}: {_describe_change(comparison)}")
+            evidence.append(f"{label}: {_describe_change(comparison, min(tally.exact_s, 0.1) or 0.1)}")
 
 
-def _describe_change(comparison: Comparison) -> str:
+def _describe_change(comparison: Comparison, resolution_s: float) -> str:
     """Describe the median recovery time, its change from the baseline and the p-value."""
-    current = (
-        "misses the deadline" if math.isinf(comparison.now_s) else f"recovers in {comparison.now_s:.1f} s"
-    )
-    change = ""
+    current, change = "misses the deadline", ""
     if math.isfinite(comparison.now_s):
-        change += f"{comparison.now_s - comparison.before_s:+.1f} s, "
+        current = f"recovers in {format_sampled(comparison.now_s, resolution_s)}"
+        rise_s = comparison.now_s - comparison.before_s
+        change = f"{'-' if rise_s < 0 else '+'}{digits(abs(rise_s), resolution_s)} s, "
     if math.isfinite(comparison.ratio):
         change += f"{comparison.ratio - 1:+.0%}, "
     return (
-        f"{current}, baseline {comparison.before_s:.1f} s ({change}p = {comparison.chance:.2g}, "
+        f"{current}, baseline {format_sampled(comparison.before_s, resolution_s)} "
+        f"({change}p = {comparison.chance:.2g}, "
         f"medians of {comparison.trials[0]} and {comparison.trials[1]} trials)"
     )
 

@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
 from faults.name_lists import abbreviate
-from runner.campaigns.model import Baseline, Gate, Result, Series
+from runner.campaigns.model import Baseline, Gate, Recovery, Result, Series
 from runner.campaigns.statistics import Comparison, compare, wilson_interval
 from runner.campaigns.trial_identity import Identity, differences, with_outputs
 
@@ -32,6 +32,8 @@ class Tally:
     exact_s: float = 0.0
     """The sampling interval, which is the resolution of recovery times."""
     identity: Identity = field(default_factory=Identity)
+    timed: Mapping[str, Recovery] = field(default_factory=dict)
+    """One recovery of each expectation, for its deadline and kind."""
 
     @property
     def is_complete(self) -> bool:
@@ -75,6 +77,7 @@ def tally(gate: Gate, series: Series, own: Sequence[Result], baseline: Baseline 
         comparisons=comparisons,
         exact_s=resolution_s,
         identity=identity,
+        timed={name: one for result in conclusive for name, one in result.recoveries.items()},
     )
 
 

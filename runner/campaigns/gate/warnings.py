@@ -47,7 +47,7 @@ def warnings(gate: Gate, scenarios: Mapping[str, Scenario], *, has_network: bool
     with_recovery = [
         series
         for series in gate.series
-        if any(expectation.phase == "after" for expectation in scenarios[series.name].expect)
+        if any(one.within and one.phase in ("after", "during") for one in scenarios[series.name].expect)
     ]
     outcome = "with a baseline, the gate cannot launch"
     if not with_recovery:

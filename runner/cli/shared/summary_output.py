@@ -19,6 +19,7 @@ def write_summary_files(
     plot: Path | None,
     markdown: Path | None,
     quantities: Sequence[str] = (),
+    cdf: Path | None = None,
 ) -> None:
     """Write the summary of many runs (``found``) to each of the given files. Markdown is appended.
 
@@ -27,9 +28,12 @@ def write_summary_files(
     """
     from runner.reports import csv_table, quantity_table, trials_table
     from runner.reports import plot as plots
+    from runner.reports.plot_cdf import plot_cdf
     from runner.reports.quantities import select
 
-    metrics = select(found["groups"], quantities)
+    metrics = select(found["groups"], quantities, each=True)
+    if cdf is not None:
+        output.write(cdf, plot_cdf(found, quantities=quantities))
     if plot is not None:
         output.write(plot, plots.plot(found, quantities=quantities))
     if csv is not None and quantities:

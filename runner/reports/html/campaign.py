@@ -16,6 +16,8 @@ from runner.reports.html import FILE
 from runner.reports.html.dot_plot import dot_plots
 from runner.reports.html.rendering import render_page
 from runner.reports.parameter_values import varied_factors
+from runner.reports.plot_cdf import plot_cdf
+from runner.reports.quantities import Metric, select
 
 _TONES = {"launch": "held", "do not launch": "violated", "cannot tell": "inconclusive"}
 Times = dict[tuple[float, str], list[str]]
@@ -66,11 +68,12 @@ def render_runs_report(
     groups = summary["groups"]  # a group has the runs of one scenario with the same parameter values
     varied_names = [factor.name for factor in varied_factors(group["values"] for group in groups)]
     one_scenario = len({group["scenario"] for group in groups}) == 1
-    # Plot the recovery times of each group and expectation.
+    pooled = select(groups)
     times_by_name = {
         f"{trials_table.label(group, varied_names, alone=one_scenario)}: {name}": _recovery_times(recovery)
         for group in groups
         for name, recovery in group["recoveries"].items()
+        if Metric("recovery", name) in pooled
     }
     rows, ticks = dot_plots(times_by_name)
     trial_rows = [_run_row(trial, folder) for trial in summary["trials"]]
@@ -89,6 +92,7 @@ def render_runs_report(
         recovery_ticks=ticks,
         plots=_plots(summary) if varied_names and not search else [],
         caption=plot.plot_caption(summary),
+        cdf=_base64(plot_cdf(summary)) if varied_names and pooled and not search else "",
         tables=trials_table.quantity_tables(summary),
         table_heading=quantity_table.HEADING,
         trials=trial_rows,
@@ -105,14 +109,19 @@ def _run_row(trial: Mapping[str, Any], folder: Path) -> dict[str, Any]:
 
 def _plots(summary: Mapping[str, Any]) -> list[str]:
     """Return the plot in base64, as one image per row, so that a narrow screen can stack them."""
-    return [base64.b64encode(svg.encode()).decode() for svg in plot.plot_rows(summary)]
+    return [_base64(svg) for svg in plot.plot_rows(summary)]
+
+
+def _base64(svg: str) -> str:
+    return base64.b64encode(svg.encode()).decode()
 
 
 def _recovery_times(recovery: Mapping[str, Any]) -> Times:
     """Group a recovery's trials by their recovery time, for a dot plot."""
     times: Times = {}
+    noun = "occurrence" if len(recovery["each_s"]) > recovery["trials"] else "trial"
     for number, seconds in enumerate(recovery["each_s"], 1):
-        _add_recovery(times, seconds, recovery["within_s"], f"trial {number}")
+        _add_recovery(times, seconds, recovery["within_s"], f"{noun} {number}")
     return times
 
 

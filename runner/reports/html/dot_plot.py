@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from runner.reports.formatting import format_duration, format_names
+from runner.reports.formatting import format_names, format_sampled
 from runner.reports.html.timeline import Scale
 
 MAX_NAMES = 12
@@ -36,5 +36,6 @@ def _dot(scale: Scale, seconds: float, kind: str, names: Sequence[str]) -> dict[
     """Return a dot's position, tooltip and size, which grows with the root of the number of names."""
     min_size, max_size = 7, 24.0
     size = round(min(max_size, min_size + 2.5 * (len(names) - 1) ** 0.5), 1)
-    title = f"{format_duration(seconds)}: {format_names(names, MAX_NAMES)}"
+    time = f"over {seconds:g} s" if kind == "late" else format_sampled(seconds, 0.1)
+    title = f"{time}: {format_names(names, MAX_NAMES)}"
     return {"left": scale.left(seconds), "size": size, "kind": kind, "title": title}

@@ -14,7 +14,7 @@ from runner.judge.state.occurrences import Event
 from runner.records.cause import Cause
 from runner.records.migration.verdicts import upgrade
 from runner.reports import blind_spots
-from runner.reports.formatting import count, format_duration, format_names, format_timestamp
+from runner.reports.formatting import count, format_duration, format_names, format_recovered, format_timestamp
 from runner.reports.html.conditions import FaultSettings, failed_conditions, parameters
 from runner.reports.html.dot_plot import MAX_NAMES, dot_plots
 from runner.reports.html.log_reading import NodeLogs
@@ -235,7 +235,7 @@ def _expectation_row(expectation: Mapping[str, Any]) -> dict[str, Any]:
         "coverage": coverage_text(expectation),
         "caveats": expectation.get("caveats", ()),
         "remedy": expectation.get("remedy", ""),
-        "recovered": format_duration(expectation.get("recovery_s")),
+        "recovered": format_recovered(expectation),
         "within": format_duration(expectation.get("within_s")),
         "reason": expectation.get("reason", ""),
         "causes": [*map(Cause.from_json, expectation.get("causes", ()))],

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from runner.reports.formatting import fault_label, format_duration
-from runner.reports.run_chart import window
+from runner.reports.run_chart import recovery_marker, window
 
 BEFORE_S = 3.0
 """How much of the time before the steady state is shown."""
@@ -161,8 +161,8 @@ def _expectation_row(
     ]
     recovery = expectation.get("recovery_s")
     label, marker_at = verdict, start
-    if recovery is not None and expectation["phase"] == "after":
-        label, marker_at = f"recovered after {format_duration(recovery)}", start + recovery
+    if recovery is not None and expectation["phase"] in ("during", "after"):
+        label, marker_at = recovery_marker(expectation, start)
         # A marker is a bar that starts and ends at the same time.
         bars.append(scale.bar(marker_at, marker_at, kind="mark", title=label))
     # Selecting the row shows the network at the marker or, unless the expectation held, at its failure.

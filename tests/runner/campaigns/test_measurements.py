@@ -3,6 +3,7 @@
 import csv
 import json
 import math
+from dataclasses import replace
 from fractions import Fraction
 from xml.etree import ElementTree
 
@@ -85,9 +86,9 @@ def test_statistics_include_censored_trials_and_exclude_inconclusive_trials(stud
     table = study.table().query("x_percent == 50").set_index("quantity")
     columns = ["trials", "censored", "unmeasured", "inconclusive", "median", "low", "high", "worst"]
     assert {name: list(row) for name, row in table[columns].iterrows()} == {
-        "recovery": [3, 1, 0, 1, 3, 2, INF, INF],
+        "recovery": [3, 1, 0, 1, 3, 1.5, INF, INF],
         "delivery": [3, 0, 0, 1, 80, 10, 90, 10],
-        "propagation": [3, 1, 0, 1, 90, 80, INF, INF],
+        "propagation": [3, 1, 0, 1, 90, 79, INF, INF],
         "outage": [3, 1, 0, 1, 4, 2, INF, INF],
         "latency": [3, 1, 0, 1, 9, 7, INF, INF],
         "lost_writes": [2, 0, 1, 1, 2, 0, 4, 4],
@@ -151,7 +152,7 @@ def test_the_summary_command_reports_the_same_values_as_the_python_api(study, tm
     files = {kind: tmp_path / f"out.{kind}" for kind in ("csv", "plot", "markdown")}
     result = summary(study, "--quantity", "outage", *(f"--{kind}={file}" for kind, file in files.items()))
     assert result.exit_code == 0
-    assert "x=50% 3 +1 4 2 to >20 >20 1" in " ".join(result.stdout.split())
+    assert "x=50% 3 +1 4.0 2.0 to over 20 over 20 1" in " ".join(result.stdout.split())
     assert "delivery" not in result.stdout
     assert "longest outage" in files["markdown"].read_text()
     assert files["plot"].read_text() == study.plot("outage").svg
@@ -192,3 +193,55 @@ def test_confidence_interval_of_the_median_is_the_narrowest_that_reaches_95_perc
     low, high, confidence = median_interval(range(1, n + 1))
     assert (high, confidence) == (n + 1 - low, pytest.approx(float(coverage(low))))
     assert coverage(low) >= Fraction(95, 100) > coverage(low + 1)
+
+
+def repeated(*seconds):
+    """Build a verdict with a failover for each occurrence of a step; None missed its deadline."""
+    results = (
+        ExpectationVerdict(
+            f"during crash (crash.{n})", "during", "held" if s else "violated", "", 2.0, s, of=f"crash.{n}",
+            recovery_range_s=(s - 0.02, s) if s else (2.0, None),
+        )
+        for n, s in enumerate(seconds, 1)
+    )  # fmt: skip
+    return replace(verdict(), expectations=tuple(results), sampled_s=0.02)
+
+
+def test_occurrences_are_pooled_beside_their_own_rows(store):
+    sweep = store("1", repeated(0.31, 0.52, None), repeated(0.43, 0.64, 0.75))
+    table = sweep.table("recovery").set_index("of")
+    assert list(table.loc["during crash", ["trials", "censored", "median", "low"]]) == [2, 1, 0.58, 0.29]
+    assert list(table["median"]) == [0.58, 0.37, 0.58, INF]
+    assert len(sweep.measurements("recovery")) == 6
+    assert "share a trial" in summary(sweep).stdout
+    assert [text for text in texts(sweep.plot("recovery").svg) if "crash" in str(text)] == [
+        "recovery during crash (s)"
+    ]
+
+
+def test_limits_are_printed_as_limits_and_digits_follow_the_resolution(store):
+    store("1", verdict(recovery=0.337))
+    store("2", verdict(recovery=2.337))
+    printed = " ".join(summary(store("3", verdict(outcome="violated", recovery=None))).stdout.split())
+    for cell in ("after split under 0.4 s", "after split 2.3 s", "after split over 15 s", "x=1 1 under 0.5"):
+        assert cell in printed
+
+
+def test_the_csv_table_has_every_quantity_and_the_bounds_of_each_time(study, tmp_path):
+    summary(study, "--csv", tmp_path / "table.csv")
+    rows = list(csv.DictReader((tmp_path / "table.csv").read_text().splitlines()))[3:]
+    assert [row["outage_writes_s"] for row in rows] == ["2.0", "4.0", "inf", ""]
+    assert [row["latency_writes_during_ms"] for row in rows] == ["9.0", "7.0", "inf", ""]
+    assert [row["recovery_low_s"] for row in rows] == ["1.5", "2.5", "15.0", ""]
+
+
+def test_the_cdf_has_a_curve_for_each_value_which_censored_values_keep_below_100_percent(store, tmp_path):
+    store("1", repeated(0.3, 0.5))
+    sweep = store("2", repeated(0.4, None))
+    summary(sweep, "--quantity", "recovery", "--cdf", tmp_path / "cdf.svg")
+    svg = (tmp_path / "cdf.svg").read_text()
+    assert svg == sweep.cdf("recovery").svg
+    assert {"x=1 (n = 2)", "x=2 (n = 2)"} <= set(texts(svg))
+    paths = [path.get("d") for path in ElementTree.fromstring(svg) if "V" in path.get("d", "")]
+    full, censored = ([step.partition("H")[0] for step in path.split("V")[1:]] for path in paths)
+    assert (len(full), censored) == (2, full[:1])

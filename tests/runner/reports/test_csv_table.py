@@ -38,7 +38,7 @@ def test_csv_has_one_row_per_trial_and_expectation():
 def test_quoting_and_line_endings_follow_rfc_4180():
     text = 'he said "no", and\nleft'
     written = render_csv({"trials": [trial(expectations=[expectation("a", "after", "held", reason=text)])]})
-    assert written.endswith('"he said ""no"", and left"\r\n')
+    assert written.endswith('"he said ""no"", and left",,,\r\n')
     assert written.count("\r\n") == written.count("\n") == 2
 
 

@@ -29,12 +29,12 @@ def test_plot_shows_every_trial_including_those_that_never_recovered():
     assert {"recovery after split (s)", "lasting (s)", "10", "30", "trials that held (%)"} <= set(labels)
     note = " ".join(labels[-4:])
     assert "3 trials for each value" in note
-    assert "Sampling interval: 0.5 s" in note
+    assert "Resolution of recovery times: 0.5 s" in note
 
 
-def test_plot_labels_unrecovered_trials_as_never_if_their_deadlines_differ():
+def test_plot_labels_unrecovered_trials_as_over_the_limit_if_their_deadlines_differ():
     labels = drawn(group({"a": "1"}, (None, 2.0)), group({"a": "2"}, (None, 9.0), within=30.0))[1]
-    assert "never" in labels
+    assert "over limit" in labels
 
 
 def test_plot_shows_the_second_parameter_as_series_and_the_third_as_panels():

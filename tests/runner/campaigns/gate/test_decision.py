@@ -7,7 +7,7 @@ from fractions import Fraction
 import pytest
 
 from runner.campaigns.gate.decision import decide
-from runner.campaigns.model import Baseline
+from runner.campaigns.model import Baseline, Recovery
 from runner.campaigns.trial_order import MAX_INCONCLUSIVE_ATTEMPTS, remaining_trials
 from tests.runner.campaigns.builders import gate, results
 
@@ -145,3 +145,17 @@ def test_gate_always_reaches_a_decision_that_obeys_its_rules_for_random_trial_ou
         for tally in found.tallies:
             assert tally.violated <= definition.rules.allowed_failures(tally.wanted)
             assert not tally.undisturbed[1]
+
+
+@pytest.mark.parametrize(
+    ("earlier", "answer"),
+    [({"during a": [1.0] * 6}, "do not launch"), ({}, "launch")],
+    ids=["slower", "untimed"],
+)
+def test_slower_compares_failovers_unless_the_baseline_predates_them(earlier, answer):
+    failover = {"during a": Recovery(4.0, 5.0, is_failover=True)}
+    trials = [
+        replace(r, recoveries=r.recoveries | failover) for r in results("a", "+" * 6, recovered=[2] * 6)
+    ]
+    baseline = Baseline("old", {"a": {"after split": [2.0] * 6, **earlier}})
+    assert decide(gate(("a", 6), slower=0.5), trials, baseline).answer == answer

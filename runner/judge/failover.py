@@ -1,0 +1,83 @@
+"""Failover time: how long the network takes to meet a ``during`` expectation that has ``within``.
+
+It is a recovery that counts from the fault's onset. It decides nothing.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+from math import inf
+
+from runner.judge.doubts import expects_idleness
+from runner.judge.evaluator import Evaluation
+from runner.judge.expressions import conjuncts, is_irreversible, predicates
+from runner.judge.fault_verification import Proof
+from runner.judge.recovery import Timing, timing
+from runner.judge.sample_results import EPSILON, SampleResult
+from runner.judge.signals import Signal
+from runner.judge.window import Window
+from runner.predicates.finding import Answer
+from runner.predicates.spans import Spans
+from runner.scenario.model import All
+
+
+class Grace(Window):
+    """The time from an onset until the first pass in the expectation's window, judged like ``after``."""
+
+    def wants(self, t: float) -> bool:
+        """Return whether the sample at ``t`` is needed."""
+        results = self.joint_track.sample_results
+        is_met = results and results[-1].t >= self.frame.deadline and results[-1].answer is Answer.HELD
+        return not is_met and self.frame.covers(t)
+
+    def closing_time(self, t: float) -> None:
+        """Never close: a grace period needs no final result."""
+
+    def samples(self, window: Window, *, is_held: bool) -> list[SampleResult]:
+        """Return this period's results, followed by those of the expectation's ``window``."""
+        own = self.joint_track.sample_results
+        later = [one for one in window.joint_track.sample_results if self.frame.covers(one.t)]
+        if is_held and later and self.wants(self.end):  # only ``during`` excuses starting nodes
+            own = [one for one in own if one.t < later[0].t]
+        return own + [one for one in later if not own or one.t > own[-1].t]
+
+
+def graces(window: Window) -> Iterator[Grace]:
+    """Yield a grace period for each flap, unless the expectation only forbids events or expects a stall."""
+    expectation, frame = window.expectation, window.frame
+    awaited = tuple(
+        part
+        for part in conjuncts(expectation.that)
+        if not (is_irreversible(part) or expects_idleness(part))
+        and not any(check.afterwards for check in predicates(part))
+    )
+    if not (expectation.within and awaited):
+        return
+    expectation = replace(expectation, phase="after", that=All(awaited))
+    for onset, (opens, closes) in zip(frame.onsets, frame.spans, strict=False):
+        own = replace(frame, opens=onset, deadline=opens, closes=closes, event_period=None)
+        yield Grace(expectation, replace(own, spans=((onset, closes),), onsets=(onset,)), timing_only=True)
+
+
+def failover(window: Window, periods: list[Grace], proof: Proof, *, is_held: bool) -> Timing | None:
+    """Return the time of the slowest flap; None if some flap did not end with the condition met."""
+    times = []
+    for grace in periods:
+        frame, samples = replace(grace.frame, deadline=inf), grace.samples(window, is_held=is_held)
+        signal = Signal(frame.sample_s, frame.least_hold_s).extend(samples)
+        watched = Spans([(frame.opens, max(frame.opens, signal.last_sample))])
+        seen = Evaluation(signal, frame, watched, window.expectation.missing).seen
+        if is_held:  # later failures were tolerated
+            passes = (one.t for one in samples if one.t >= grace.frame.deadline and one.answer is Answer.HELD)
+            seen = replace(seen, failed=seen.failed.clip(-inf, next(passes, inf)))
+        # A follower still reports the dead leader at first, so the hold lasts to the end.
+        start = replace(frame.recovers, hold_s=inf).recovery(seen).start
+        if start is None:
+            return None
+        # The fault took effect at some time between its command and the evidence of that.
+        commands = (one.commanded or one.start for one in proof.intervals)
+        commanded = max((t for t in commands if t <= frame.opens + EPSILON), default=frame.opens)
+        time = timing(grace, samples, start)
+        times.append(time._replace(high_s=time.high_s + frame.opens - commanded))
+    return Timing(*map(max, zip(*times, strict=True))) if times else None
