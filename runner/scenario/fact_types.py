@@ -71,7 +71,7 @@ def type_error(bound: Bound, types: Mapping[str, FactType], units: Mapping[str, 
         return _relative_error(bound, value, types, units)
     is_numeric = op not in ("==", "!=") or fact in COUNT_FACTS or types.get(fact, FactType()).kind == "number"
     if is_numeric and isinstance(value, str) and re.search(r"\b(before|baseline)\b|% +of\b", value):
-        return f"'{value}' is not a valid relative limit: write '150% of before' or 'before + 10'"
+        return f"'{value}' is not a valid relative limit: write '100% of before' or 'before + 10'"
     try:
         number = threshold(bound, units)
     except KeyError:  # an unknown protocol unit has its own error

@@ -27,8 +27,6 @@ _STATUS = re.compile(
     rb"RssAnon:\s+(\d+).*\n.*\nRssShmem:\s+(\d+)(?:.*\n)+?VmSwap:\s+(\d+)(?:.*\n)+?Threads:\s+(\d+)"
 )
 _TICKS_PER_S = os.sysconf("SC_CLK_TCK")
-_COUNTS_IN_STAT = os.stat("/proc/self/fd").st_size > 0
-"""Since Linux 6.2, the size of ``/proc/PID/fd`` is the number of its entries."""
 
 
 class Resources(NamedTuple):
@@ -45,6 +43,8 @@ class ResourceMeter:
     def __init__(self) -> None:
         self._reported: dict[str, Resources | None] = {}
         self._due_at = 0.0
+        self._counts_in_stat = abs(os.stat("/proc/self/fd").st_size - len(os.listdir("/proc/self/fd"))) <= 1
+        """Since Linux 6.2, the size of ``/proc/PID/fd`` is the number of its entries."""
         self._settled: dict[int, bool] = {}
         """PID → whether it belongs to its node, once that can no longer change."""
         self._listings: dict[int, tuple[int, float]] = {}
@@ -90,7 +90,7 @@ class ResourceMeter:
         return Resources(1024 * memory_kib, open_files, threads) if threads else None
 
     def _open_files(self, pid: int) -> int:
-        if _COUNTS_IN_STAT:
+        if self._counts_in_stat:
             return os.stat(f"/proc/{pid}/fd").st_size
         count, until = self._listings.get(pid, (0, 0.0))
         if (now := time.monotonic()) >= until:

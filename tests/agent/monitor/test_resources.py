@@ -45,12 +45,10 @@ def start(tmp_path, monkeypatch):
         yield run
 
 
-@pytest.mark.parametrize("counts_in_stat", {resources._COUNTS_IN_STAT, False})
-def test_a_node_is_its_process_tree_without_mapped_files_or_helpers(
-    start, monkeypatch, tmp_path, counts_in_stat
-):
-    monkeypatch.setattr(resources, "_COUNTS_IN_STAT", counts_in_stat)
+@pytest.mark.parametrize("counts_in_stat", [True, False])
+def test_a_node_is_its_process_tree_without_mapped_files_or_helpers(start, tmp_path, counts_in_stat):
     node, helper, meter = start(), start(SEATRIAL_BESIDE="1"), resources.ResourceMeter()
+    meter._counts_in_stat &= counts_in_stat
     pids = {"n1": [*node, *helper, os.getpid()]}
     used = meter.changes(pids)["n1"]
     assert used.threads == 7

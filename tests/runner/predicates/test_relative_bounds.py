@@ -13,6 +13,7 @@ from runner.judge.live import LiveJudge
 from runner.reports.html import time_series
 from runner.scenario import load
 from tests.builders.journals import Journal, World, chain, expect, names, scenario, that
+from tests.runner.reports.test_violations import data_of, report
 
 NODES = names(3)
 START, END = 8, 10
@@ -182,6 +183,13 @@ def test_the_report_plots_the_built_in_facts():
     tracks = time_series.record(scenario(), events, index_of(events)[0])["tracks"]
     last = {track["key"]: sum(track["rows"][0][1::2]) for track in tracks}
     assert [last[fact] for fact in ("memory", "open_files", "threads", "finality_lag")] == [100, 10, 4, 2]
+
+
+@pytest.mark.parametrize(("bound", "limit"), [("memory < 64MiB", 64), ("finality_lag < before", None)])
+def test_a_violation_is_charted_in_the_unit_of_its_track(bound, limit):
+    data = data_of(report(split(), expect("always", bound)))
+    chart = data["violations"][0]["charts"][0]
+    assert (chart["track"], chart["bound"]) == (bound.split()[0], limit)
 
 
 @pytest.mark.parametrize(
