@@ -13,7 +13,7 @@ from runner.judge.live import LiveJudge
 from runner.reports.html import time_series
 from runner.scenario import load
 from tests.builders.journals import Journal, World, chain, expect, names, scenario, that
-from tests.runner.reports.test_violations import data_of, report
+from tests.runner.reports.test_violations import report
 
 NODES = names(3)
 START, END = 8, 10
@@ -187,7 +187,7 @@ def test_the_report_plots_the_built_in_facts():
 
 @pytest.mark.parametrize(("bound", "limit"), [("memory < 64MiB", 64), ("finality_lag < before", None)])
 def test_a_violation_is_charted_in_the_unit_of_its_track(bound, limit):
-    data = data_of(report(split(), expect("always", bound)))
+    _, data, _ = report(split(), expect("always", bound))
     chart = data["violations"][0]["charts"][0]
     assert (chart["track"], chart["bound"]) == (bound.split()[0], limit)
 
