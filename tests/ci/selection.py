@@ -53,7 +53,7 @@ SLOW_FILES = (
     *files("runner/reports", "html_report"),
     *files("runner/scenario", "json_schema yaml_parser"),
     *files("runner/workload", "linearizability"),
-    *files("truth", "truth"),
+    *files("truth", "claims truth"),
 )
 """Files that need no live network, but too much CPU time for the quick tests. ``.ci/run`` runs them."""
 

@@ -8,12 +8,11 @@ from math import ceil, inf
 
 from runner.judge.blind_spots import remedies
 from runner.judge.blind_spots.guards import limit_s
-from runner.judge.blind_spots.periods import MOMENTARY, OF_CHAIN, Period, Run, Site, length_s
+from runner.judge.blind_spots.periods import MOMENTARY, Period, Run, Site, length_s
 from runner.judge.blind_spots.search import EDGE_S, Search
 from runner.judge.judge import gc_disabled, windows_of
 from runner.judge.planting.defects import Event, Events
 from runner.judge.window import Window
-from runner.predicates.block_interval import INTERVALS
 from runner.predicates.spans import Span, Spans
 from runner.records.blind_spots import ALWAYS, DEFECTS, BlindSpot, CaughtDefect, Defect
 from runner.records.verdict import Verdict
@@ -103,7 +102,7 @@ def _entries(search: Search, windows: Mapping[str, Window]) -> Iterator[BlindSpo
     overall_s = _limit_s(search, [run.span]) if not blind and claims else None
     if (
         overall_s is not None
-        and overall_s <= max(claims.values()) + 1
+        and overall_s <= 1.25 * max(claims.values()) + 1
         and (len(claims) == len(names) or _is_unbroken(search))
     ):
         claims = {ALWAYS: max(overall_s, *claims.values())}
@@ -157,15 +156,12 @@ def _missed(search: Search, site: Site) -> set[Period]:
 def _limit_s(search: Search, spans: Sequence[Span]) -> float | None:
     """Return the duration from which the defect is caught in these periods; None if no replay showed that."""
     limits_s, is_caught = [0.0], False
-    # A real defect can begin just after a sample or a block.
-    slack_s = search.run.stall_s / INTERVALS if search.defect in OF_CHAIN else search.run.sample_s
     for site in search.sites:
+        slack_s = search.run.slack_s(search.defect, site)
         for stretch in (stretch for span in spans for stretch in site.owed.clip(*span)):
-            is_guarded = search.is_guarded(site, stretch)
-            is_caught |= is_guarded
+            is_caught |= search.is_guarded(site, stretch)
             if search.defect not in MOMENTARY:
                 min_s, whole_s = limit_s(search.guards[site], stretch), length_s(stretch)
-                limits_s.append(
-                    max(min_s, min(min_s + slack_s, whole_s)) if is_guarded else whole_s + slack_s
-                )
+                has_room = search.is_guarded(site, stretch) and whole_s >= search.shortest_s + slack_s
+                limits_s.append(min(min_s + slack_s, max(min_s, whole_s) if has_room else inf))
     return ceil(max(limits_s) * 10 - 0.5) / 10 if is_caught else None

@@ -19,12 +19,15 @@ from runner.judge.planting.defects import Events
 from runner.judge.state.history import History
 from runner.judge.state.index import JournalIndex
 from runner.judge.window import Window
+from runner.predicates.block_interval import INTERVALS
 from runner.predicates.node_states import State
 from runner.predicates.progress import MIN_STALL_S, Progress
 from runner.predicates.spans import Span, Spans
 from runner.records.blind_spots import ALWAYS, Defect
+from runner.records.participants import participants_of
 from runner.scenario.layers import declarations
 from runner.scenario.model import Named, Scenario, That
+from runner.scenario.observe import queries_of
 
 MOMENTARY: frozenset[Defect] = frozenset(["crash", "conflict", "rollback", "lost_write"])
 """The defects whose mildest form is a single event."""
@@ -34,6 +37,7 @@ CLOCK_FACTS = frozenset(["layer", "slot", "epoch", "round"])
 """Counters that follow the clock, and keep rising when a chain halts."""
 EXCERPTS_FROM = 200
 """The number of samples beyond which excerpts of the journal are replayed."""
+QUERY_TIMEOUT_S = 1.0
 _NO_PROCESS = (State.ABSENT, State.STOPPED, State.STOPPING)
 
 
@@ -100,6 +104,15 @@ class Run:
         """Node → fact → its last known value."""
         self._labels: dict[tuple[str, str], list[tuple[float, Hashable]]] = defaultdict(list)
         """(node, fact) → the changes of a fact that can name a role, such as ``leader``."""
+        self.builds_without_quorum = False
+        """Whether heads run ahead of finality, which shows that a block needs no quorum."""
+        self._first_queries = {
+            node: query
+            for group in scenario.network.groups
+            for query in queries_of(scenario.network, group)[:1]
+            for node in self._history.roster.named(group.name)
+        }
+        """The query that decides whether a node responds."""
         self._read_facts(required_facts(scenario))
         self.facts = {fact for values in self.values.values() for fact in values}
         checks = predicates(*(expectation.that for expectation in scenario.expect))
@@ -122,8 +135,33 @@ class Run:
         )
         self.excerpts = Excerpts() if len(self.index.samples) > EXCERPTS_FROM and not needs_all else None
 
+    def slack_s(self, defect: Defect, site: Site) -> float:
+        """Return how much later than a planted defect a real one can show, because it falls between polls."""
+        if defect == "silence":
+            query, units = self._first_queries.get(site.nodes[0]), self._history.units
+            every_s, timeout_s = (
+                default_s if value is None else value.seconds(units)
+                for value, default_s in (
+                    (query and query.every, 0.0),
+                    (query and query.timeout, QUERY_TIMEOUT_S),
+                )
+            )
+            return max(self.sample_s, every_s) + timeout_s
+        poll_s = min(map(self._history.memory.visibility.poll_interval_s, site.facts), default=0.0)
+        return poll_s + (self.stall_s / INTERVALS if defect in OF_CHAIN else self.sample_s)
+
+    def is_needed_for_quorum(self, node: str, t: float) -> bool:
+        """Return whether the other participants that can vote at ``t`` have no quorum."""
+        participants = participants_of(self.index.header)
+        away = [node, *(n for n in self.nodes if t in self.spans(n, *_NO_PROCESS, State.NO_QUORUM))]
+        total = participants.stake(self.nodes)
+        return total - participants.stake(away) <= float(self.index.header.get("quorum") or 2 / 3) * total
+
     def _read_facts(self, required: Collection[str]) -> None:
         for t, node in samples.replay(self.events, self.nodes):
+            if not self.builds_without_quorum:
+                head, final = node.facts.get("head"), node.facts.get("finalized")
+                self.builds_without_quorum = is_point(head) and is_point(final) and head[0] > final[0] + 1
             for fact, value in (node.entry.get("facts") or {}).items():
                 if value is not None:
                     self.values[node.name][fact] = value
@@ -190,7 +228,7 @@ class Run:
 
     def _changed_facts(self, defect: Defect, node: str) -> set[str]:
         """Return the fewest facts of a node that a defect must change."""
-        values = self.values[node]
+        values, query = self.values[node], self._first_queries.get(node)
         blocks = {
             fact for fact, value in values.items() if isinstance(value, list | tuple) and is_point(value)
         }
@@ -200,7 +238,7 @@ class Run:
             chain.add("finalized")
         final = {fact for fact in chain if fact.startswith("finalized")}
         by_defect = {
-            "silence": set(values),
+            "silence": set() if query and query.command else set(values),  # a command's timeout is only a gap
             "halt": chain,
             "stuck_node": chain,
             "fork": blocks & {"head"} or blocks - final,

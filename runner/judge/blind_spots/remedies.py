@@ -11,7 +11,7 @@ from runner.records.blind_spots import ALWAYS, Defect
 
 _HEIGHT = "map 'height' in 'observe'"
 _TO_OBSERVE = {
-    "silence": "query the nodes with 'observe', and expect 'up'",
+    "silence": "query the nodes' API in 'observe', and expect 'up'",
     "halt": f"{_HEIGHT}, and expect 'progress'",
     "refused_writes": "add a 'workload', and expect 'serves'",
     "stuck_node": f"{_HEIGHT}, and expect 'progress'",

@@ -136,6 +136,14 @@ class Search:
         }
         return check.name == "available" or by_defect.get(defect, bool(facts & changed))
 
+    def _notices_a_common_stall(self, that: That) -> bool:
+        """Rule out comparisons between nodes, which pass if a stuck node stops all the others."""
+        checks = [leaf.predicate for leaf in leaves(that) if isinstance(leaf, Named)]
+        compares_heads = any(vars(check).get("fact") in ("head", "height") for check in checks)
+        return any(check.requires_activity for check in checks) or (
+            compares_heads and self.run.builds_without_quorum
+        )
+
     def _slots(self, name: str, window: Window, that: That, site: Site) -> list[Slot]:
         slots: list[Slot] = []
         for period in self.run.periods:
@@ -167,6 +175,10 @@ class Search:
             active = Spans(frame.spans).clip(*stretch)
         if active.total <= 0:
             return None
+        if self.defect == "stuck_node" and run.is_needed_for_quorum(site.nodes[0], sum(active[-1]) / 2):
+            that = All(tuple(filter(self._notices_a_common_stall, conjuncts(that))))
+            if not list(conjuncts(that)):
+                return None
         role = run.role(window, that, period, site.nodes)
         kind: Hashable = window.expectation.name, repr(that), role, site.facts, site.load
         short_s = 0.0 if self._is_momentary else self._short_s(name, window, site) if role.is_steady else inf

@@ -145,6 +145,11 @@ def test_a_check_of_one_role_does_not_cover_the_others():
     }
 
 
+def test_agreement_on_finality_does_not_catch_a_stuck_node_that_the_quorum_needs():
+    verdict = analysed(LONG_KILL.events(), "{always: {agree: finalized}}")
+    assert spots(verdict, "stuck_node") == {("during crash", ())}
+
+
 def test_a_node_that_has_left_is_exempt():
     left = journal()
     for t, done in ((ZERO + 1, False), (ZERO + 1.1, True)):
