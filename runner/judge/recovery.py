@@ -12,6 +12,7 @@ from math import inf
 from typing import Any, NamedTuple
 
 from runner.judge.evaluator import Evaluation
+from runner.judge.expressions import progress_fact
 from runner.judge.fault_verification import Proof
 from runner.judge.node_results import NodeResults
 from runner.judge.sample_results import EPSILON, Resolution, SampleResult
@@ -50,15 +51,20 @@ def timing(window: Window, samples: Sequence[SampleResult], start: float) -> Tim
     """Date a recovery that was seen from ``start`` on. It came after the last observation of a failure."""
     frame = window.frame
     first = next(one.finding for one in samples if one.t >= start - EPSILON and one.answer is Answer.HELD)
-    failed_at = frame.opens
-    for t, finding in samples:
-        if t >= start - EPSILON:
-            break
-        seen = Seen.of(finding)
+    failures = [
+        min(t, finding.polled or t)
+        for t, finding in samples
+        if t < start - EPSILON and Seen.of(finding) in (Seen.FAILED, Seen.SILENT)
+    ]
+    failed_at = max(failures, default=frame.opens)
+    for track in window.member_tracks:
         # Waiting for a rise shows that there was none. Waiting for a poll or a baseline shows nothing.
-        awaits_event = seen is Seen.EARLY and first.polled is None and t > frame.opens + 2 * frame.sample_s
-        if awaits_event or seen in (Seen.FAILED, Seen.SILENT):
-            failed_at = max(failed_at, min(t, finding.polled or t))
+        if fact := progress_fact(track.that):
+            waits = (t for t, finding in track.all_results if finding.early and t < start - EPSILON)
+            if (waited := max(waits, default=-inf)) > frame.opens + 2 * frame.sample_s:
+                failed_at = max(failed_at, waited)
+            if poll_s := window.memory.visibility.poll_interval_s(fact):
+                failed_at = min(failed_at, start - poll_s - frame.sample_s)
     if first.measured_from is not None:  # an average goes on failing after the recovery
         requests_s = [load.every for load in window.memory.loads.values()] if first.is_average else []
         failed_at = min(failed_at, first.measured_from - max([frame.sample_s, *requests_s]))

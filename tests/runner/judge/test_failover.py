@@ -7,7 +7,12 @@ import pytest
 
 from faults.fields import parse_duration
 from runner.campaigns.measurements import estimate, measure
+from runner.judge.frame import Frame
 from runner.judge.judge import judge
+from runner.judge.recovery import timing
+from runner.judge.sample_results import SampleResult
+from runner.judge.window import Window
+from runner.predicates.finding import Answer, Finding
 from runner.records.verdict import Verdict
 from tests.builders import journals
 from tests.builders.journals import Journal, World, chain, expect, names, scenario
@@ -107,3 +112,10 @@ def test_95_percent_intervals_contain_the_true_median_at_least_93_times_in_100(p
 def test_a_reason_gives_every_digit_of_a_height(condition):
     result = crashed(lambda t: {"height": 21_000_123.0 - (t > 14)}, condition)
     assert "21000123" in result.reason
+
+
+def test_waiting_for_enough_requests_is_no_evidence_of_a_failure():
+    window = Window(expect("after", "serves", of="crash"), Frame("crash", 0, 5, 8, 3, 0, ((0, 8),)))
+    early = Finding(Answer.UNKNOWN, "", neutral=True, early=True)
+    samples = [SampleResult(n / 2, early if n < 6 else Finding(Answer.HELD, "")) for n in range(9)]
+    assert timing(window, samples, 3.0) == (3.0, 0.0, 3.0)
