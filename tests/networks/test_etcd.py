@@ -33,6 +33,14 @@ def test_shipped_scenario_holds(trial, name):
     assert ended.code == 0, str(ended)
 
 
+@pytest.mark.parametrize("name", ["election"])
+def test_shipped_study_times_each_election(trial, name):
+    ended = trial(SCENARIOS / f"{name}.yaml", "--json", "--param", "crashes=2").end(180)
+    assert ended.code == 0, str(ended)
+    failovers = [one for one in ended.verdict["expectations"] if one["phase"] == "during"]
+    assert [one["recovery_s"] > 0 for one in failovers] == [True, True]
+
+
 @pytest.mark.parametrize("name", ["membership"])
 def test_shipped_operations_scenarios_hold_unless_the_removed_etcd_member_panics(trial, name):
     live = trial(SCENARIOS / f"{name}.yaml", "--json", "--allow-exec")
