@@ -22,6 +22,8 @@ _BY_FILE = {
     "etcd/linearizable.yaml": "networks/test_registers.py::test_etcd",
     "etcd/power-loss.yaml": "networks/test_etcd.py::test_power_loss",
     "etcd/leader.yaml": "networks/test_etcd.py::test_leader_scenario_holds_and_changes_every_preset_fact",
+    "ethereum/fork.yaml": "networks/test_ethereum.py::test_the_recorded_fork_holds",
+    "ethereum/upgrade.yaml": "networks/test_ethereum.py::test_the_upgrade_gate",
     "ethereum/launch.yaml": "networks/test_ethereum.py::test_the_gate_runs_each_scenario_twice",
     "gates/launch.yaml": "system/test_examples.py::test_the_launch_gate",
     "geth/f.yaml": "networks/test_geth.py::test_verdict_matches_the_node_logs_when_a_signer_is_killed",

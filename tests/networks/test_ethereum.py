@@ -19,6 +19,7 @@ from tests.system.conftest import ROOT
 
 EXAMPLE = ROOT / "scenarios" / "ethereum"
 KEYS = runpy.run_path(str(EXAMPLE / "keys.py"))
+FORK_RUNS = "ethereum_fork_runs.tar.xz"
 STEADY_AT_S = 140
 FIRST_FAULTS = {
     "halves": [[3, 3], [3, 3]],
@@ -56,8 +57,8 @@ def test_planned_first_fault_targets_the_expected_nodes(name):
     assert [list(Counter(node[-1] for node in side).values()) for side in sides] == FIRST_FAULTS[name]
 
 
-def judge_recording(name, scenario, folder, capsys):
-    with tarfile.open(Path(__file__).with_name("ethereum_runs.tar.xz")) as archive:
+def judge_recording(name, scenario, folder, capsys, recordings="ethereum_runs.tar.xz"):
+    with tarfile.open(Path(__file__).with_name(recordings)) as archive:
         archive.extractall(folder, filter="data")
     with pytest.raises(SystemExit) as ended:
         main(["judge", str(folder / name), "--json", *(["--scenario", str(scenario)] if scenario else [])])
@@ -85,6 +86,29 @@ def test_rollback_is_detected_on_the_same_killed_geth_nodes_as_an_independent_po
     (file := tmp_path / "strict.yaml").write_text(yaml.safe_dump(scenario))
     (result,) = judge_recording("third-offline", file, tmp_path, capsys)[1]["expectations"]
     assert {node for node, own in result["nodes"].items() if own["verdict"] == "violated"} == {"el1", "el2"}
+
+
+@pytest.mark.timeout(300)
+def test_the_recorded_fork_holds_and_its_times_match_the_beacon_nodes_logs(tmp_path, capsys):
+    code, verdict = judge_recording("fork", EXAMPLE / "fork.yaml", tmp_path, capsys, FORK_RUNS)
+    assert code == 0, verdict["reasons"]
+    times = {e["name"]: e["recovery_s"] for e in verdict["expectations"]}
+    assert 0 <= times["forked"] - 170.5 <= 3.5  # these facts are polled every 2 s, and sampled every second
+    assert 0 <= times["finality"] - 268.0 <= 3.5
+
+
+@pytest.mark.timeout(300)
+def test_the_recorded_fork_is_violated_at_the_participants_that_missed_it(tmp_path, capsys):
+    code, verdict = judge_recording("fork-missed", None, tmp_path, capsys, FORK_RUNS)
+    (forked,) = (e for e in verdict["expectations"] if e["name"] == "forked")
+    assert code == 1
+    assert {node for node, own in forked["nodes"].items() if own["verdict"] == "violated"} == {"cl3", "cl4"}
+
+
+def test_the_upgrade_gate_can_leave_participants_without_the_fork():
+    (scenario,) = read_gate(EXAMPLE / "upgrade.yaml", params={"upgraded": "[1, 2]"}).scenarios.values()
+    (release,) = planner.make(scenario, describe_nodes(scenario.network), 1).occurrences
+    assert {node[-1] for node in release.chosen.targets} == {"1", "2"}
 
 
 def test_the_gate_runs_each_scenario_twice():
