@@ -14,7 +14,6 @@ from faults.agent.discovery import location
 from faults.agent.discovery.restart_records import RestartRecord
 from faults.agent.event_loop import Timer
 from faults.agent.ports import Ports, read_ports
-from faults.agent.processes.graceful_stop import GracefulStop
 from faults.agent.processes.signal_tasks import Task, TerminateTask
 from faults.agent.request_fields import mapping_field, string_field, string_mapping_field
 
@@ -158,6 +157,7 @@ class Node:
         "log_size_at_start",
         "needs_setup_files",
         "on_external_start",
+        "on_stop_exit",
         "outside_files",
         "pid",
         "pidfd",
@@ -171,7 +171,6 @@ class Node:
         "start_requested",
         "started_at",
         "starting",
-        "stop",
         "supervisor",
         "supervisor_s",
         "task",
@@ -215,7 +214,8 @@ class Node:
         self.pid: int | None = None
         self.pidfd: int | None = None
         self.task: Task | None = None
-        self.stop: GracefulStop | None = None
+        self.on_stop_exit: Callable[[int, int | None], None] | None = None
+        """During a graceful stop, the callback for the main process's PID and exit code."""
         self.timer: Timer | None = None
         self.started_at = 0.0
         self.settled_at = 0.0

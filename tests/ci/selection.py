@@ -90,6 +90,7 @@ FULL_ONLY = (
     "system/test_compose_on_ci.py",
     "docker/test_start_up_crashes.py",
     "cluster/test_stops.py",
+    "system/test_stops.py::test_an_interrupted",
     "system/test_systemd.py::test_a_stop_has",
     "cluster/test_deploy.py::test_no_secret_is_uploaded",
     "cluster/test_scenarios.py::test_heal_of_one_dead_run",

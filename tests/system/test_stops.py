@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import json
+import signal
 import sys
 
 import pytest
 
 from tests.builders.stopping_nodes import HANDLERS, RULES, TIMEOUT_S, check, command
+from tests.external_network import ExternalNetwork
 from tests.networks.conftest import needs
 from tests.system.compose_trials import NODES, SERVICE, WITHIN_S, write
 
@@ -69,3 +71,30 @@ def test_stops_on_docker_use_the_grace_period_of_compose(docker, trial, tmp_path
     path = write(tmp_path, {"services": services}, [], nodes={**NODES, "ready": {"log": "ready"}})
     path.write_text(json.dumps(json.loads(path.read_text()) | RULES))
     check(trial(path, "--json").end(WITHIN_S).verdict)
+
+
+@pytest.mark.root
+def test_an_interrupted_run_does_not_leave_an_existing_node_stopping(trial, tmp_path, monkeypatch):
+    monkeypatch.setenv("SEATRIAL_STATE", str(tmp_path / "state"))
+    with ExternalNetwork(1) as network:
+        nodes = {"find": {"netns": f"{network.mark}-n1"}, "run": command("deaf"), "stop": {"timeout": "10m"}}
+        timeline = [
+            {"at": "1s", "restart": "n1"},
+            {"at": "3s", "for": "10m", "kill": {"of": "n1", "signal": "term"}},
+        ]
+        scenario = {
+            "seatrial": 1,
+            "network": {"driver": "attach", "nodes": nodes},
+            **RULES,
+            "timeline": timeline,
+        }
+        (tmp_path / "stops.yaml").write_text(json.dumps(scenario))
+        running = trial(tmp_path / "stops.yaml", "--json")
+        running.wait_event("stopping")
+        stopping = running.events("started")[-1]["pid"]
+        running.process.send_signal(signal.SIGINT)
+        result = running.end()
+        left = {process["pid"] for process in network.snapshot()["processes"]["n1"]}
+    assert (result.code, [stop["outcome"] for stop in result.verdict["stops"]]) == (4, ["interrupted"])
+    assert left
+    assert stopping not in left

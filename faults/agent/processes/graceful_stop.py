@@ -7,20 +7,18 @@ import os
 import signal
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from faults.agent.discovery.location import NodeLocation
 from faults.agent.event_loop import Loop, now
 from faults.agent.kernel import syscalls
 from faults.agent.monitor.logs import container_logs
 from faults.agent.monitor.logs.crash_line import PANIC, crash_line
+from faults.agent.node_state import Emit, Node
 from faults.agent.processes import process_info
 from faults.agent.processes.crash_rules import UTILITIES
 from faults.agent.processes.members import Member, is_alive
-
-if TYPE_CHECKING:
-    from faults.agent.node_state import Emit, Node
-    from faults.agent.processes.signal_tasks import TerminateTask
+from faults.agent.processes.signal_tasks import TerminateTask
 
 _LOG_DELAY_S = 0.3
 """A container runtime copies a process's last output to the log after the exit."""
@@ -43,7 +41,7 @@ class GracefulStop:
     ) -> None:
         """Begin to watch a node with a live main process. Call this before ``task`` sends its signal."""
         self._loop, self._emit, self._node, self._task = loop, emit, node, task
-        self._on_unknown_code = on_unknown_code
+        self._on_unknown_code, node.on_stop_exit = on_unknown_code, self.exited
         self._began, self._log = now(), node.spec.log
         self._log_size = container_logs.size(self._log) if self._log else 0
         self._main = self._program = node.pid or 0
@@ -85,7 +83,7 @@ class GracefulStop:
         self._codes[pid] = code
         if len(self._codes) < len(self._names):
             return
-        self._node.stop = None
+        self._node.on_stop_exit = None
         code = self._codes[self._program]
         if code is None and self._codes[self._main] != -self._task.first_signal:
             code = self._codes[self._main]  # a wrapper that survives the signal passes the code on

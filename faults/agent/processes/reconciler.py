@@ -334,10 +334,10 @@ class Nodes:
 
     def _end_stop(self, node: Node, code: int | None) -> None:
         """Pass the exit of the main process to the node's graceful stop, if it has one."""
-        if node.stop and node.pid is not None:
+        if node.on_stop_exit and node.pid is not None:
             if code is None and node.pidfd is not None:
                 code = process_info.exit_code(node.pid, node.pidfd)
-            node.stop.exited(node.pid, code)
+            node.on_stop_exit(node.pid, code)
 
     def _ask_for_stop_code(self, node: Node) -> None:
         """Report the exit code that the node's supervisor has recorded, unless it has restarted the node."""
@@ -708,11 +708,9 @@ class Nodes:
                 continue
             if isinstance(task, TerminateTask) and task.is_unannounced:
                 task.is_unannounced = False
-                if node.pid is not None and not node.stop and is_alive(node.pid):
+                if node.pid is not None and not node.on_stop_exit and is_alive(node.pid):
                     ask = partial(self._ask_for_stop_code, node)
-                    node.stop = GracefulStop(
-                        self._loop, self._emit, node, task, members_by_node[node.name], ask
-                    )
+                    GracefulStop(self._loop, self._emit, node, task, members_by_node[node.name], ask)
             is_done = task.step(members_by_node[node.name], scanned_at)
             if isinstance(task, TerminateTask) and isinstance(node.location, NodeLocation):
                 self._report_containers(node.name, node.location, task)
@@ -721,7 +719,7 @@ class Nodes:
             # A termination also waits for the exit of the main process to be handled. It does not if it
             # spares the processes that started after ``latest``, because the main process may then be new.
             awaits_main_exit = isinstance(task, TerminateTask) and task.latest is None
-            if node.stop or (awaits_main_exit and (node.pid is not None or node.starting)):
+            if node.on_stop_exit or (awaits_main_exit and (node.pid is not None or node.starting)):
                 continue  # the process is dead, but its exit has not been handled yet
             self._finish_task(node, task, scanned_at)
         if self._check_timer is None and any(candidate.task for candidate in self.all.values()):

@@ -7,6 +7,7 @@ from runner.predicates.node_states import State
 from runner.records.verdict import Verdict
 from runner.reports.run_summary import summary
 from tests.builders.journals import Journal, World, chain, expect, names, scenario
+from tests.builders.workload_events import Load
 
 SIGNALLED = 10.0
 PANIC = "panic: close of closed channel"
@@ -160,3 +161,15 @@ def test_a_stop_lasts_until_the_program_has_ended_although_its_wrapper_exits_at_
     index, _ = index_of(journal.events())
     assert list(index.states.spans("n2", State.STOPPING)) == [(SIGNALLED, SIGNALLED + 45.0)]
     assert judged(journal, expect("after", "up", of="restart-n2", within="5s")).verdict == "held"
+
+
+@pytest.mark.parametrize(
+    ("writer", "readers", "verdict"),
+    [("n1", ["n2"], "unknown"), ("n2", names(4), "unknown"), ("n1", ["n2", "n3"], "violated")],
+)
+def test_a_forced_stop_explains_the_writes_that_its_node_lacks_or_acknowledged(writer, readers, verdict):
+    def stored(reader, node, number, due):
+        return reader not in readers or (node, number) != (writer, 100)
+
+    journal = Load(names(4), until=78.0, stored=stored).write(forced())
+    assert result(journal, expect("always", "nothing_lost")) == verdict

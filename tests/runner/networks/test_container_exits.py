@@ -151,3 +151,13 @@ def test_pod_status_reveals_container_exits_that_the_agent_did_not_report(status
     for status in statuses:
         exits.update("n", status)
     assert run.crashes() == crashes
+
+
+def test_the_runtime_supplies_the_exit_code_of_a_graceful_stop_only():
+    run = Audited()
+    run.audit.forward({"event": "stopping", "node": "n"})
+    for code in (139, 137):
+        run.audit.forward({**EXITED, "expected": True})
+        run.audit.check("n", ContainerExit(code))
+        run.audit.forward({"event": "started", "node": "n", "pid": 6, "at": 3.0})
+    assert [event["code"] for event in run.events if event["event"] == "stop_code"] == [139]
