@@ -52,9 +52,11 @@ def slow_start_advice(window: Window, nodes: Mapping[str, NodeVerdict]) -> str:
     return f"set 'ready.within' above the {needed} that {names(list(needed_s))} needed to become ready"
 
 
-def fatal_line_hint(window: Window, index: JournalIndex, nodes: Mapping[str, NodeVerdict]) -> str:
-    """Return the fatal log line of a running node, to append to the reason for a failure; else ""."""
-    if not index.fatal_lines:
+def fatal_line_hint(
+    window: Window, index: JournalIndex, nodes: Mapping[str, NodeVerdict], reason: str
+) -> str:
+    """Return the fatal log line of a running node, to append to a failure's ``reason``; else ""."""
+    if not index.fatal_lines or any(line["text"] in reason for line in index.fatal_lines):
         return ""
     starts = (event for event in index.lifecycle_events if event["event"] == "started")
     later_processes = {event["node"] for event in starts if window.frame.closes < event["t"] <= index.closed}

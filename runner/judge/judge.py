@@ -509,7 +509,7 @@ def _verdict(
     expectation, frame = window.expectation, window.frame
     nodes = recovery.node_verdicts(window, result)
     if result.answer is not Answer.HELD:
-        hints = wall_clock_hint(window, index, nodes) + fatal_line_hint(window, index, nodes)
+        hints = wall_clock_hint(window, index, nodes) + fatal_line_hint(window, index, nodes, result.reason)
         result = result._replace(reason=result.reason + hints)
     if result.answer is not Answer.HELD and (advice := slow_start_advice(window, nodes)):
         if result.answer is Answer.UNKNOWN:

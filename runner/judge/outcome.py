@@ -218,7 +218,7 @@ def _unmentioned_crash(index: JournalIndex, reasons: Sequence[str]) -> list[str]
     """Return one more reason that quotes the run's first crash message, or [] if none is needed.
 
     None is needed if the run held (``reasons`` is empty), or if a reason already quotes the message. Without
-    a crash, a running node's fatal line may explain why the steady state or a trigger was never met.
+    a crash, a running node's fatal line may explain why a trigger was never met.
     """
     for crash in index.processes.crashes:
         if crash.text and crash.t <= index.closed:

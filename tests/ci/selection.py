@@ -205,6 +205,7 @@ FULL_ONLY = (
     ),
     *starting("system/test_cloud_hosts.py", "pause_and_kill heal_uses doctor"),
     *starting("system/test_deploy.py", "ctrl_c restart_fault_stops a_failed_pull the_down_command"),
+    "system/test_deploy.py::test_containers_that_exit_by_plan",
     *starting("system/test_docker.py", "faults_heal containerised_agent killed_container"),
     *starting("system/test_interruption.py", "sigterm_ sigint_before second_sigint sigkill_of_both"),
     *starting(

@@ -248,3 +248,18 @@ def test_the_down_command_stops_a_container_with_sigkill_only(docker):
         assert docker("inspect", "--format", "{{.State.Status}}", container) == "exited"
     finally:
         docker("rm", "--force", container)
+
+
+@pytest.mark.parametrize("policy", ["no", "always"])
+def test_containers_that_exit_by_plan_are_upgraded(docker, trial, tmp_path, policy):
+    halt = "{ until [ -f /shared/halt ]; do sleep 0.2; done; echo NEEDED; exit 2; }"
+    command = ["sh", "-c", SERVICE["command"][2].replace("sleep", f"[ $$image = new ] || {halt}\nsleep")]
+    service = {**SERVICE, "command": command, "volumes": ["./shared:/shared:ro"], "restart": policy}
+    (tmp_path / "shared").mkdir()
+    upgrade = [{"when": {"log": "NEEDED"}, "within": "2m", "upgrade": {"to": "v2", "upon": "exit"}}]
+    nodes = {"group": "main", "find": NODES["find"], "versions": {"v2": {"image": FAULTY}}}
+    running = trial(write(tmp_path, {"services": {"one": service, "two": service}}, upgrade, nodes=nodes))
+    running.wait_event("steady", WITHIN_S)
+    (tmp_path / "shared" / "halt").touch()
+    result = running.end(WITHIN_S)
+    assert result.code == 0, result

@@ -65,3 +65,14 @@ def test_run_delays_its_early_end_only_for_fault_evidence_that_can_still_arrive(
 )
 def test_run_does_not_end_early_while_an_expectation_can_still_be_violated(check, other, result):
     assert check(30.0, [fault(None, True)], [window(), other]) == result
+
+
+@pytest.mark.parametrize(("pending", "reason"), [((("n2",),), ""), ((), "violated")])
+def test_a_missed_recovery_does_not_end_the_run_before_the_last_batch_of_a_roll(monkeypatch, pending, reason):
+    missed = window("closed", Answer.VIOLATED, "violated")
+    missed.of = "roll"
+    monkeypatch.setattr(early_end, "judge", lambda *_, **__: SimpleNamespace(expectations=[missed]))
+    monkeypatch.setattr(early_end, "closes_at", lambda *_: None)
+    end = early_end.EarlyEnd("violated", scenario(), SimpleNamespace(pending=lambda now: [missed]))
+    plan = SimpleNamespace(occurrences=[SimpleNamespace(name="roll", pending=pending)])
+    assert end.check(plan, 9.0, 9.0, []) == reason
