@@ -202,6 +202,10 @@ class Fault(Values):
         """Return the nodes that count towards the blast radius (``limits.hit``). Default: the targets."""
         return chosen.targets
 
+    def awaits_halts(self) -> bool:
+        """Return whether the fault applies to each target only once that has halted by plan."""
+        return False
+
     def side_names(self) -> frozenset[str] | None:
         """Return the valid names for ``STEP.SIDE``, or None if they depend on the network's nodes."""
         return frozenset()

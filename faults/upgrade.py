@@ -45,6 +45,10 @@ class Upgrade(Fault, Targets, kind="upgrade", stays=True):
         """Set the targets' version."""
         return model.with_version(hit.targets(), self.to)
 
+    def awaits_halts(self) -> bool:
+        """Return whether ``upon`` is set."""
+        return self.upon is not None
+
     def conflict(self, other: Fault, nodes: Iterable[str]) -> str | None:
         """Return an error message if another upgrade is active on any of ``nodes``, otherwise None."""
         shared = list(nodes)

@@ -8,7 +8,6 @@ from typing import Any
 
 import runner
 from faults.fault import NodeInfo
-from faults.upgrade import Upgrade
 from runner.engine.clock import RunClock
 from runner.judge.state.desired_state import AppliedState
 from runner.judge.state.occurrences import Occurrence as Hit
@@ -69,7 +68,7 @@ def step(occurrence: PlannedOccurrence, zero: float) -> StepEvent:
     def to_run_clock(at_s: float | None) -> float | None:
         return None if at_s is None else at_s + zero
 
-    awaits_halts = occurrence.pending and isinstance(occurrence.fault, Upgrade) and occurrence.fault.upon
+    awaits_halts = occurrence.pending and occurrence.fault.awaits_halts()
     return {
         "step": occurrence.step,
         "trial": occurrence.name,

@@ -111,7 +111,9 @@ class Triggers:
         new_plan = plan
         for step in plan.scenario.timeline:
             is_open = step.name in new_plan.open_steps
-            awaits_halts = step.awaits_halts and any(one.pending for one in new_plan.index.by_name(step.name))
+            awaits_halts = step.fault.awaits_halts() and any(
+                one.pending for one in new_plan.index.by_name(step.name)
+            )
             if (is_open or awaits_halts) and step.name not in self._given_up:
                 advance = self._start_if_due if is_open else self._upgrade_halted
                 new_plan, unmet = advance(new_plan, step, now)
@@ -167,7 +169,7 @@ class Triggers:
             return self._start_on_time(plan, step, opens_s, now)
         if now < opens_s:
             return plan, ""
-        if not step.awaits_halts:
+        if not step.fault.awaits_halts():
             return self._start_if_condition_met(plan, step, step.when, opens_s, now)
         if step.name not in self._halt_waits:
             if self._awaits_graph(step, now):

@@ -25,7 +25,7 @@ def without_faults(scenario: Scenario) -> Scenario:
     fault_steps = (step for step in scenario.timeline if not step.fault.beside)
     # A chain that halts by plan needs its upgrade to continue.
     steps = tuple(
-        step if step.awaits_halts else step.model_copy(update={"fault": _without_effect(step.fault)})
+        step if step.fault.awaits_halts() else step.model_copy(update={"fault": _without_effect(step.fault)})
         for step in fault_steps
     )
     expect = tuple(expectation for expectation in scenario.expect if expectation.phase != "during")

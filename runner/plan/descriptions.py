@@ -234,7 +234,7 @@ def describe_modifiers(step: Step) -> list[str]:
             f"rolling, {step.roll.batch} at a time, {every}"
             + (f", at most {step.roll.within}" if step.roll.within else "")
         )
-    if step.awaits_halts:
+    if step.fault.awaits_halts():
         parts.append("each node once it has halted by plan")
     if step.flap:
         parts.append(f"on for {step.flap.lasting} every {step.flap.every}")

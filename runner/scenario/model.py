@@ -40,7 +40,6 @@ from faults.fields import (
     problem,
 )
 from faults.plugins import Plugin
-from faults.upgrade import Upgrade
 from runner.networks.description import Group, Links, Network, Observe, Ready, Setup
 from runner.predicates.predicate import Predicate
 from runner.predicates.share import ShareField
@@ -275,11 +274,6 @@ class Step(StepFields):
     fault: Fault
     named: bool = True
     line: int = 0
-
-    @property
-    def awaits_halts(self) -> bool:
-        """Whether the step upgrades each target once that has halted by plan (``upon``)."""
-        return isinstance(self.fault, Upgrade) and self.fault.upon is not None
 
 
 @dataclass(frozen=True)
