@@ -139,13 +139,8 @@ class Run:
         """Return how much later than a planted defect a real one can show, because it falls between polls."""
         if defect == "silence":
             query, units = self._first_queries.get(site.nodes[0]), self._history.units
-            every_s, timeout_s = (
-                default_s if value is None else value.seconds(units)
-                for value, default_s in (
-                    (query and query.every, 0.0),
-                    (query and query.timeout, QUERY_TIMEOUT_S),
-                )
-            )
+            every_s = query.every.seconds(units) if query and query.every else 0.0
+            timeout_s = query.timeout.seconds(units) if query and query.timeout else QUERY_TIMEOUT_S
             return max(self.sample_s, every_s) + timeout_s
         poll_s = min(map(self._history.memory.visibility.poll_interval_s, site.facts), default=0.0)
         return poll_s + (self.stall_s / INTERVALS if defect in OF_CHAIN else self.sample_s)
@@ -160,7 +155,7 @@ class Run:
     def _read_facts(self, required: Collection[str]) -> None:
         for t, node in samples.replay(self.events, self.nodes):
             if not self.builds_without_quorum:
-                head, final = node.facts.get("head"), node.facts.get("finalized")
+                head, final = node.facts.get("head", ()), node.facts.get("finalized", ())
                 self.builds_without_quorum = is_point(head) and is_point(final) and head[0] > final[0] + 1
             for fact, value in (node.entry.get("facts") or {}).items():
                 if value is not None:

@@ -250,7 +250,8 @@ class Search:
 
     def _replay(self, trials: list[Trial]) -> list[Trial]:
         """Test as many trials as one replay can tell apart, and return those that remain."""
-        events, remaining = self.run.events, []
+        events: Events = self.run.events
+        remaining = []
         batch: list[tuple[Trial, Slot, Span]] = []
         seen = Spans()
         for trial in trials:
