@@ -11,6 +11,7 @@ FOLDER = Path("scenarios")
 """Where examples are copied by default, so that the paths in the documentation apply."""
 _PORTABLE = ("halves.yaml", "gossip.yaml", "local")
 _COMPANIONS = {
+    "etcd": ("known-bugs/install.sh",),
     "ethereum": ("geth",),
     "gates": ("devnet",),
     "known-bugs": ("etcd", "geth", "litecoin", "nats", "redis"),
