@@ -69,6 +69,7 @@ FULL_ONLY = (
     "networks/test_etcd.py::test_shipped_operations",
     "networks/test_etcd.py::test_shipped_study",
     "networks/test_known_bugs.py",
+    "networks/test_upgrades.py",
     "networks/test_registers.py",
     "runner/workload/test_linearizability.py::test_linearizability_checker_agrees_with_porcupine*[many]",
     "networks/test_tls_and_grpc.py::test_blocks_are_compared",

@@ -5,9 +5,11 @@ from pathlib import Path
 SCENARIOS = Path(__file__).resolve().parents[2] / "scenarios"
 
 _DEVNET = "system/test_scenarios.py::test_bundled_scenario_holds_unmodified"
+_UPGRADE = "networks/test_upgrades.py::test_gate_launches_the_real_release"
 _BY_FOLDER = {
     ".": _DEVNET + "[../{name}]",
     "devnet": _DEVNET + "[{name}]",
+    "cosmos": _UPGRADE + "[cosmos]",
     "deploy": "system/test_deploy.py::test_the_shipped_gate",
     "known-bugs": "networks/test_known_bugs.py::test_scenario_reproduces_the_symptom*[{name}]",
     "spacemesh/live": "networks/test_spacemesh_live.py::test_planned_fault*[{name}]",  # not run in CI
@@ -19,6 +21,8 @@ _BY_FILE = {
     "cometbft/halves.yaml": "networks/test_cometbft.py::test_scenario_with_partition_crash_and_clock_skew",
     "cometbft/twins.yaml": "networks/test_cometbft.py::test_twins",
     "docker/crash.yaml": "system/test_docker.py::test_the_shipped_scenario",
+    "etcd/gate.yaml": _UPGRADE + "[etcd]",
+    "etcd/upgrade.yaml": _UPGRADE + "[etcd]",
     "etcd/linearizable.yaml": "networks/test_registers.py::test_etcd",
     "etcd/power-loss.yaml": "networks/test_etcd.py::test_power_loss",
     "etcd/leader.yaml": "networks/test_etcd.py::test_leader_scenario_holds_and_changes_every_preset_fact",

@@ -20,8 +20,9 @@ def without_blind_spots(monkeypatch):
 @pytest.fixture(scope="module")
 def runs(tmp_path_factory):
     folder = tmp_path_factory.mktemp("networks")
-    with tarfile.open(RUNS) as archive:
-        archive.extractall(folder, filter="data")
+    for file in (RUNS, RUNS.with_name("cosmos_runs.tar.xz")):
+        with tarfile.open(file) as archive:
+            archive.extractall(folder, filter="data")
     return folder
 
 
@@ -33,6 +34,7 @@ def runs(tmp_path_factory):
         ("cometbft-two-geneses", r"conflict in finalized at height 1: v1, v2 have \w+…; w1, w2 have"),
         ("cometbft-rolled-back", r"v3 finalized fell from 8 to 5"),
         ("cometbft-halted", r"during crash: .*v1, v4: finalized did not rise"),
+        ("cosmos-broken-migration", r"conflict in state at height 30"),
     ],
 )
 def test_stored_run_of_a_broken_network_is_violated_with_the_expected_reason(runs, name, reason, capsys):
@@ -41,7 +43,7 @@ def test_stored_run_of_a_broken_network_is_violated_with_the_expected_reason(run
     assert re.search(reason, reasons)
 
 
-@pytest.mark.parametrize("name", ["geth-agrees-again", "cometbft-halves"])
+@pytest.mark.parametrize("name", ["geth-agrees-again", "cometbft-halves", "cosmos-upgrade"])
 def test_stored_run_of_a_healthy_network_holds(runs, name, capsys):
     code, reasons = judged(runs / name, capsys)
     assert code == 0, reasons
