@@ -108,7 +108,7 @@ def test_invalid_enclave_settings_give_one_error_with_a_remedy(changes, hint):
 
 
 @pytest.mark.parametrize(
-    "name", sorted(p.name for p in SHIPPED.glob("*.yaml") if "\ntimeline:" in p.read_text())
+    "name", sorted(p.name for p in SHIPPED.glob("*.yaml") if "\nnetwork: network.yaml" in p.read_text())
 )
 def test_ethereum_scenarios_can_be_planned_with_the_kurtosis_network_file(name):
     survey = survey_of(participants("devnet", BEACONS))
