@@ -164,7 +164,7 @@ def test_every_fault_has_test_cases_that_cover_all_its_fields() -> None:
         fault = catalogue()[kind]
         given = {name for case in CASES[kind] for name in case.fields(random.Random(1))}
         own = {f.alias or name for name, f in fault.model_fields.items() if name not in Targets.model_fields}
-        own.discard("graph")  # only selects targets; the agent never sees it
+        own -= {"graph", "upon"}  # these select the targets and the time; the agent never sees them
         assert own <= given, f"{kind} is never tried with {', '.join(sorted(own - given))}"
 
 
