@@ -66,13 +66,15 @@ class HealthyQuorums:
                 start = max(start, activity.start)
             else:
                 return QuorumPeriod(activity.start, since=activity.start)
-        index = self._model_timeline.index(t)
+        changes, index = self._model_timeline.changes, self._model_timeline.index(t)
+        while index > 0 and not changes[index].events and changes[index].state == changes[index - 1].state:
+            index -= 1  # such as a final heal that finds nothing to heal
         states = self._states
         idle = frozenset(n for n in states.unsettled(t, t) if t in states.exempt(n, Duty.RESPOND))
         stopped = frozenset(n for n in idle if any(t in states.spans(n, state) for state in _GONE))
         period = self._cached_period(t, index, without | idle, stopped)
         # The previous period ends when a change begins, and this one starts when the change is done.
-        since = max(start, self._model_timeline.changes[index].at) if index >= 0 else start
+        since = max(start, changes[index].at) if index >= 0 else start
         return period._replace(start=max(period.start, start), since=since)
 
     def _activities_started_by(self, t: float) -> Iterator[tuple[Occurrence, float]]:

@@ -135,6 +135,12 @@ def test_a_long_write_outage_violates_available_even_if_reads_succeed(outage_end
     assert result(recorded(fails), "8s").verdict == verdict
 
 
+@pytest.mark.parametrize(("outage_from", "verdict"), [(99, "held"), (44, "unknown"), (38.5, "violated")])
+def test_a_final_heal_that_changes_nothing_does_not_hide_an_outage(outage_from, verdict):
+    journal = Journal(World(list(N)), until=50.0).split(10, 15, [N[:3], N[3:]]).model(48.0, {})
+    assert result(served(lambda node, t: t > outage_from, journal), "10s").verdict == verdict
+
+
 def test_available_predicate_is_unknown_during_a_fault_shorter_than_its_time_limit():
     journal = served(lambda node, t: 15 < t < 40)
     assert result(journal, "30s", "during", of="split").verdict == "unknown"
