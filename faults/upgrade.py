@@ -15,7 +15,7 @@ from faults.model import NetworkModel
 class Upgrade(Fault, Targets, kind="upgrade", stays=True):
     """Stops the targets gracefully and starts another version of their program, keeping their data.
 
-    Add ``roll`` for a rolling upgrade: ``roll: {next: synced, within: 30s}`` waits for each node to sync.
+    Add ``roll`` for a rolling upgrade: ``roll: {next: synced, within: 30s}`` waits between the nodes.
     With ``for``, each node is rolled back after that time. Without it, the upgrade is permanent, the step
     ends once all targets are upgraded, and further upgrades may follow. A node that is killed or restarted
     returns with the version scheduled for that time. The end of the run changes no node's version, so a
@@ -32,10 +32,11 @@ class Upgrade(Fault, Targets, kind="upgrade", stays=True):
     meets ``when``, whether it still runs or has exited. With ``exit``, it must then also exit by itself.
 
     From its halt until its new version starts, a target's exits (with any code) and forbidden log lines do
-    not count. An exit before ``when`` is met, or of the new version, is still a crash. No node owes progress
-    or service while halted targets leave no quorum. Recovery counts from the last target's start. A target
-    that has not halted ``within`` the step's limit ends the run, which then cannot hold. A control trial
-    performs this upgrade too.
+    not count. These are still crashes: an exit before ``when`` is met or of the new version; SIGSEGV, SIGBUS
+    or SIGFPE; and, with a ``log`` condition, a different panic during the graceful stop. No node owes
+    progress or service while halted targets leave no quorum. Recovery counts from the last target's start. A
+    target that has not halted ``within`` the step's limit ends the run, which then cannot hold. A control
+    trial performs this upgrade too.
 
     Prefer a ``log`` condition that names the height. A node can exit before a sample shows its last blocks,
     so a bound needs ``exit`` and a margin of two samples: ``height >= 22`` for an exit at 24.

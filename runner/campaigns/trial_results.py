@@ -160,8 +160,9 @@ class _Inspection(Reader):
         super().__init__(directory.journal)
         self.may_have_crashed = self.exited_in_deployment = self.is_damaged = False
         try:
-            halts = index_of(self)[0].processes.halts
-            self.may_have_crashed = any(
+            processes = index_of(self)[0].processes
+            halts = processes.halts
+            self.may_have_crashed = bool(processes.crashes) or any(
                 not halts.includes(node, t) for node, times in halts.exits.items() for t in times
             )
             last_line_is_invalid = self.torn

@@ -669,7 +669,8 @@ class LiveRun:
             self._observed_until = self.clock.now()
         confirm_coverage(self, self.logs, self._observed_until)
         if self.is_up and not (self.is_abandoned or self.agent_lost):
-            self.logs.journal_fatal_lines(self.watch.possibly_halted(self.agent_events.runs))
+            halted = self.watch.possibly_halted(self.agent_events.runs, is_aborted=self.ended_by == "abort")
+            self.logs.journal_fatal_lines(halted)
         self.journal_containers(final=True)
         return unhealed
 

@@ -38,6 +38,9 @@ class HaltWait:
         self._chosen = trial_plan.index.by_name(step.name)[0].chosen
         self.awaited = dict.fromkeys(self._chosen.targets, "")
         """Target whose upgrade is not due → the reason."""
+        self._patterns = {
+            name: one for leaf in predicates(self._when) for name, one in leaf.watched_patterns().items()
+        }
         self._met_since: dict[str, float] = {}
         self._halted: set[str] = set()
 
@@ -78,14 +81,21 @@ class HaltWait:
         if halted < inf and node not in self._halted:
             self._halted.add(node)
             t = halted - 1e-3  # sorts before the exit
-            emit(self._write, HaltedEvent, t=t, node=node, step=self._step.name, version=self._upgrade.to)
+            emit(
+                self._write,
+                HaltedEvent,
+                t=t,
+                node=node,
+                step=self._step.name,
+                version=self._upgrade.to,
+                expressions=list(self._patterns.values()),
+            )
         return self._upgrade.upon == "halt" or exited is not None
 
     def _logged_at(self, node: str) -> float | None:
         """Return the earliest time by which the node may have logged the condition's lines, if any."""
         logs, opens = self._watch.history.memory.logs, (self._clock.zero or 0.0) + self.opens_s
-        patterns = (pattern for leaf in predicates(self._when) for pattern in leaf.watched_patterns())
-        lines = (next(logs.lines(node, pattern, opens, inf), None) for pattern in patterns)
+        lines = (next(logs.lines(node, pattern, opens, inf), None) for pattern in self._patterns)
         return max((line.start for line in lines if line), default=None)
 
     def _first_exit(self, node: str, since: float) -> float | None:

@@ -173,10 +173,12 @@ class LiveJudge:
         view = self._timeline_view(snapshot)
         return {name: comparable(view, name) for name, node in snapshot.nodes.items() if node.answers}
 
-    def possibly_halted(self, is_alive: Mapping[str, bool]) -> list[str]:
-        """Return the live nodes, the furthest behind first; none if every expectation is met."""
+    def possibly_halted(self, is_alive: Mapping[str, bool], *, is_aborted: bool) -> list[str]:
+        """Return the live nodes, the furthest behind first; none if the run has gone as expected."""
         snapshot = self.history.snapshot
-        if snapshot is None or all(status.answer is Answer.HELD for status in self.pending(snapshot.t)):
+        if snapshot is None:
+            return []
+        if not is_aborted and all(status.answer is Answer.HELD for status in self.pending(snapshot.t)):
             return []
         alive = (node for node in snapshot.nodes if is_alive.get(node, True))
         return sorted(alive, key=lambda node: self.history.memory.number("height", node, snapshot.t) or 0.0)

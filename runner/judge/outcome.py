@@ -28,6 +28,9 @@ _END_REASONS = {
     "killed": "the runner exited in the middle of the run",
     "lease": "the agent's lease expired",
 }
+LET_FINISH = "repeat the run and let it finish"
+UNMET = "check in the nodes' logs why the condition was not met, or allow it more time"
+_CUT_SHORT = "remove the cause of the early end and repeat the run"
 
 
 def abnormal_end(index: JournalIndex) -> str:
@@ -194,13 +197,14 @@ def remedies(
     applies = {
         "run 'seatrial heal' on the run's folder": unhealed,
         **{REMEDIES[failure.cause]: True for failure in containers},
-        "remove the cause of the early end and repeat the run": timeline_was_cut_short,
+        UNMET if undecided(index) else _CUT_SHORT: timeline_was_cut_short,
         "restore the lost host and repeat the run": host_was_lost,
         failed_commands.REMEDY: index.command_failures,
         forced_stops.REMEDY: index.forced_stops,
         UNVERIFIED: fault_lacks_remedy and not abnormal_end(index),  # the general advice
         **{fault.remedy: True for fault in faults if fault.remedy},
         **{result.remedy: True for result in expectations if result.remedy},
+        **({LET_FINISH: False} if undecided(index) else {}),  # nobody stopped the run
         "make the nodes report the facts that 'abort' and 'until' use": any(unverified),
         "add an expectation under 'expect'": not expectations,
     }

@@ -13,7 +13,7 @@ from runner.judge.fault_verification import Proof
 from runner.judge.frame import Frame
 from runner.judge.other_faults import EDGE_S as EDGE_S
 from runner.judge.other_faults import other_faults
-from runner.judge.outcome import abnormal_end
+from runner.judge.outcome import LET_FINISH, abnormal_end
 from runner.judge.ramps import covers_ramps, ramp_caveats
 from runner.judge.state.index import JournalIndex
 from runner.judge.state.occurrences import Occurrence
@@ -242,7 +242,7 @@ def _ended_too_soon(occurrence: str) -> Frame:
     )
 
 
-def _no_window(occurrence: str, reason: str, remedy: str = "repeat the run and let it finish") -> Frame:
+def _no_window(occurrence: str, reason: str, remedy: str = LET_FINISH) -> Frame:
     return Frame(occurrence, 0.0, 0.0, 0.0, 0.0, 0.0, (), reason, remedy)
 
 

@@ -97,7 +97,11 @@ class ProcessIndex:
             self.halts.record(event)
         if event["event"] == "halted":  # it is journaled after the exit that it explains
             for exits in (self.crashes, self.suspects):
-                exits[:] = [one for one in exits if not self.halts.includes(one.node, one.t)]
+                exits[:] = [
+                    one for one in exits if one.in_stop or not self.halts.explains(one.node, one.t, one.code)
+                ]
+            if (stop := self._last_stop.get(event["node"])) and t <= stop.end < inf:
+                self._judge_stop(stop)
         elif event["event"] == "exited" or event["event"] == "crashed":
             self._exit(event, t)
         elif event["event"] == "stopping" or event["event"] == "stopped" or event["event"] == "stop_code":
@@ -140,7 +144,7 @@ class ProcessIndex:
         is_expected = event.get("expected")
         if not is_expected:
             self.halts.exits.setdefault(crash.node, []).append(t)
-        if self.halts.includes(crash.node, t):
+        if self.halts.explains(crash.node, t, crash.code):
             return
         may_be_helper = not event.get("certain", True)
         may_be_other_container = crash.node in self.ambiguous
@@ -158,7 +162,7 @@ class ProcessIndex:
                 self.crashes.append(crash)
 
     def _stop(self, event: _Stop) -> None:
-        """Record an event of a stop, and count the stop as a crash, or a suspected one, once that shows."""
+        """Record an event of a stop."""
         node = event["node"]
         if event["event"] == "stopping":
             self._last_stop.pop(node, None)
@@ -172,11 +176,15 @@ class ProcessIndex:
             stop.finish(event)
         elif event["event"] == "stop_code":
             stop.code = event["code"]
-        for found in (self.crashes, self.suspects):  # a late exit code revises the outcome
+        self._judge_stop(stop)
+
+    def _judge_stop(self, stop: Stop) -> None:
+        """Count a stop as a crash, or a suspected one. A late exit code or halt revises the outcome."""
+        node, (program, code) = stop.node, stop.failure or ("", stop.code)
+        for found in (self.crashes, self.suspects):
             found[:] = [one for one in found if not (one.in_stop and (one.node, one.t) == (node, stop.end))]
-        is_judged = stop.signal in GRACEFUL and not self.halts.includes(node, stop.end)
-        if is_judged and stop.outcome in ("crashed", "unknown"):
-            program, code = stop.failure or ("", stop.code)
+        stop.is_planned = self.halts.explains(node, stop.end, code, stop.text or "")
+        if stop.signal in GRACEFUL and not stop.is_planned and stop.outcome in ("crashed", "unknown"):
             found = self.crashes if stop.outcome == "crashed" else self.suspects
             found.append(Crash(stop.end, node, code, program, stop.text or "", in_stop=True))
 

@@ -260,7 +260,7 @@ def _decided(
     too_many_match = share.is_capped and matching > share.value
     blamed = Observed.MATCH if too_many_match else Observed.MISMATCH
     reason = grouped({node: text for node, (outcome, text) in nodes.items() if outcome is blamed})
-    if share.kind != "all":
+    if share.kind != "all" and not (share.kind == "any" and len(nodes) == 1 and reason):
         reason = f"{matching} of {len(nodes)} comply, {share} wanted" + (f": {reason}" if reason else "")
     return Finding(Answer.VIOLATED, evidence.mismatch or reason)
 

@@ -38,6 +38,8 @@ class Stop:
     others: Sequence[Sequence[Any]] = ()
     text: str | None = None
     """The panic in the node's log; None if the log was not read."""
+    is_planned: bool = False
+    """Whether a planned halt explains any failure in it."""
 
     @classmethod
     def of(cls, event: Mapping[str, Any]) -> Stop:
@@ -71,12 +73,14 @@ class Stop:
     @property
     def outcome(self) -> StopOutcome:
         """How the stop ended."""
-        if self.end < inf and self.failure:
+        if self.end < inf and self.failure and not self.is_planned:
             return "crashed"
         if self.end == inf or self.interrupted:
             return "interrupted"
         if self.forced:
             return "forced"
+        if self.failure:  # the planned exit came first
+            return "interrupted"
         if self.clean_codes is not None:
             return "unknown" if self.code is None else "clean"
         return "unknown" if self.code == _GO_PANIC and self.text is None else "clean"

@@ -22,6 +22,6 @@ class StopVerdict:
     forced: bool
     """Whether Seatrial sent SIGKILL."""
     outcome: StopOutcome
-    """``interrupted``: by a ``kill`` fault or the end of the run. ``unknown``: it may have been a crash."""
+    """``interrupted``: by a ``kill``, a planned exit or the end of the run. ``unknown``: possibly a crash."""
     log_line: str = ""
     """The panic that the node logged."""

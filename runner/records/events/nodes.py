@@ -84,12 +84,13 @@ class CrashedEvent(FromHost):
 
 
 class HaltedEvent(Stamped):
-    """A node halted or exited by plan. Until it starts as ``version``, its exits are no crashes."""
+    """A node halted or exited by plan. Until it starts as ``version``, it is expected to exit."""
 
     event: NotRequired[Literal["halted"]]
     node: str
     step: str
     version: str
+    expressions: NotRequired[list[str]]
 
 
 class AmbiguousEvent(FromHost):

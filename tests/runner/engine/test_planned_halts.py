@@ -3,6 +3,7 @@
 import pytest
 
 from runner.judge.judge import judge
+from runner.judge.outcome import UNMET
 from runner.plan.changes import model_at
 from runner.plan.edits import cancel_steps
 from runner.scenario import load
@@ -24,14 +25,14 @@ def step(upon, **keys):
 
 
 def play(monkeypatch, tmp_path, timeline, script):
-    """Run a script of (time, node, "log" or "exit"). Return each node's upgrade time, and the verdict."""
+    """Run a script of (time, node, "log", "exit" or a code). Return the upgrade times and the verdict."""
     expect = [{"always": "no_crash"}, {"after": "up", "within": "2s", "that": "up"}]
     with simulated_run(monkeypatch, tmp_path, network=NETWORK, timeline=timeline, expect=expect) as run:
         hosts, upgraded = run.hosts, {}
 
         def act(node, what):
-            if what == "exit":
-                hosts.emit("exited", node=node, pid=1, code=2, expected=False)
+            if what != "log":
+                hosts.emit("exited", node=node, pid=1, code=2 if what == "exit" else what, expected=False)
             else:
                 since = run.clock.to_monotonic(run.clock.t - 0.05)
                 hosts.emit("line", node=node, pattern=LINE, text=LINE, **{"from": since})
@@ -71,12 +72,32 @@ def test_any_other_exit_is_a_crash(monkeypatch, tmp_path, exit_at):
     assert (crashed(verdict), verdict.verdict) == (["n2"], "violated")
 
 
+@pytest.mark.parametrize("exit_at", [9.1, 9.9], ids=["before the halt is journaled", "after"])
+@pytest.mark.parametrize(("code", "nodes"), [(-11, ["n1"]), (139, ["n1"]), (-6, [])])
+def test_a_segmentation_fault_is_never_a_planned_exit(monkeypatch, tmp_path, exit_at, code, nodes):
+    script = [(9.1, node, "log") for node in NODES] + [(9.2, node, "exit") for node in NODES[1:]]
+    _, verdict = play(monkeypatch, tmp_path, [step("exit")], [*script, (exit_at, "n1", code)])
+    assert crashed(verdict) == nodes
+
+
+def test_a_missing_halt_quotes_the_fatal_line_of_a_running_node(monkeypatch, tmp_path):
+    expect = [{"always": "no_crash"}]
+    with simulated_run(monkeypatch, tmp_path, network=NETWORK, timeline=[step("halt")], expect=expect) as run:
+        monkeypatch.setattr(run.live.driver, "log_of", lambda node: tmp_path / node)
+        run.hosts._crash_line = lambda node, **_: {"text": "wrong AppHash" * (node == "n3")}
+        run.end()
+        verdict = judge(run.live.scenario_to_judge, run.written)
+    assert "wrong AppHash" in verdict.reasons[-1]
+    assert verdict.remedies[0] == UNMET
+
+
 def test_a_missing_exit_ends_the_run_without_a_recovery_window(monkeypatch, tmp_path):
     script = [(9.1, node, "log") for node in NODES] + [(9.2, node, "exit") for node in NODES[:3]]
     upgraded, verdict = play(monkeypatch, tmp_path, [step("exit")], script)
     assert upgraded.keys() == set(NODES[:3])
     assert (verdict.exit_code, verdict.expectations[1].verdict) == (3, "unknown")
     assert "n4" in verdict.reasons[0]
+    assert verdict.remedies == (UNMET,)
 
 
 def test_a_bound_that_was_met_makes_the_next_exit_planned(monkeypatch, tmp_path):

@@ -173,3 +173,24 @@ def test_a_forced_stop_explains_the_writes_that_its_node_lacks_or_acknowledged(w
 
     journal = Load(names(4), until=78.0, stored=stored).write(forced())
     assert result(journal, expect("always", "nothing_lost")) == verdict
+
+
+HALT = {"node": "n2", "step": "up", "version": "v2", "expressions": ["NEEDED"]}
+
+
+@pytest.mark.parametrize(
+    ("ending", "outcome"),
+    [
+        ({"code": -11}, "crashed"),
+        ({"code": 0, "others": [["worker", 139]]}, "crashed"),
+        ({"code": 2, "text": PANIC}, "crashed"),
+        ({"code": 2, "text": "panic: upgrade NEEDED"}, "interrupted"),
+        ({"code": -6}, "interrupted"),
+        ({"code": 1, **ONLY_0}, "interrupted"),
+        ({"code": 0}, "clean"),
+    ],
+    ids=str,
+)
+def test_a_planned_halt_does_not_excuse_a_new_failure_in_the_stop(ending, outcome):
+    verdict = judged(restarted(**ending).add("halted", 9.0, **HALT))
+    assert (verdict.stops[0].outcome, verdict.verdict) == (outcome, VERDICTS[outcome])
