@@ -172,7 +172,7 @@ def _undecided(window: Window, track: Track, evaluation: Evaluation) -> Resoluti
         last_seen = f"; last seen: {samples[-1].finding.reason}" if samples else ""
         return window.incomplete()._replace(reason=window.incomplete().reason + last_seen)
     if recovery.start is not None:
-        return unknown("the run ended before the recovery was seen to last", "lengthen 'within' or 'hold'")
+        return unknown("the window closed before the recovery had lasted", "lengthen 'within' or 'hold'")
     if gaps:
         gap = rules.gap_in(samples, (gaps.overlapping(frame.opens, frame.deadline) or gaps)[-1])
         return unknown(gap.reason, gap.remedy)

@@ -5,14 +5,27 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
+from math import floor
 
 from runner.predicates.workload import MIN_REQUESTS, recent_s
-from runner.workload.history import Baseline, Tally, WorkloadHistory, tally
+from runner.workload.history import (
+    ACKNOWLEDGED,
+    CLIENT_FAILED,
+    UNKNOWN,
+    UNRECORDED,
+    Baseline,
+    Stream,
+    Tally,
+    WorkloadHistory,
+    tally,
+)
 
 BASELINE_LATE_S = 0.05
 """The baseline leaves out the intervals in which the load generator was later than this."""
 MIN_NODE_REQUESTS = 3
 """The fewest requests that describe a single node."""
+ROLE_FACTOR = 1.5
+"""Nodes whose median latencies differ by more than this factor have different roles."""
 _WEIGHT_SCALE = 10**18
 """Keeps weighted counts integers, with a negligible rounding error."""
 
@@ -56,13 +69,10 @@ def node_baselines(baseline: Baseline, recent_by_node: Mapping[str, Tally]) -> l
     if not any(own.acknowledged for own in measured.values()):
         measured = dict.fromkeys(recent_by_node, baseline.requests)
 
-    def rank(requests: Tally) -> tuple[bool, float]:
-        return requests.success_rate < 0.5, requests.median_ms or 0.0
-
-    median = sorted(measured.values(), key=rank)[len(measured) // 2]
+    median = sorted(measured.values(), key=_rank)[len(measured) // 2]
     own = {node: measured.get(node, median) for node in recent_by_node}
-    best_now = sorted(own, key=lambda node: rank(recent_by_node[node]))
-    by_role = dict(zip(best_now, sorted(own.values(), key=rank), strict=True))
+    best_now = sorted(own, key=lambda node: _rank(recent_by_node[node]))
+    swapped = dict(zip(best_now, sorted(own.values(), key=_rank), strict=True))
     return [
         {
             node: replace(
@@ -70,8 +80,45 @@ def node_baselines(baseline: Baseline, recent_by_node: Mapping[str, Tally]) -> l
             )
             for node, usual in pairing.items()
         }
-        for pairing in (own, by_role)
+        for pairing in (own, swapped)
     ]
+
+
+def _rank(requests: Tally) -> tuple[bool, float]:
+    return requests.success_rate < 0.5, requests.median_ms or 0.0
+
+
+def have_roles(baseline: Baseline) -> bool:
+    """Return whether only some nodes accepted requests, or some were clearly faster than others."""
+    ranks = sorted(map(_rank, baseline.by_node.values()))
+    return bool(ranks) and (ranks[0][0] != ranks[-1][0] or ranks[-1][1] > ROLE_FACTOR * ranks[0][1])
+
+
+def by_role(
+    spans: Mapping[str, tuple[Stream, float, float]], baselines: Mapping[str, Baseline]
+) -> dict[str, Stream]:
+    """Return the streams as if no role had moved: in each round, the best baseline gets the best outcome."""
+    nodes = sorted(spans, key=lambda node: _rank(baselines[node].by_node[node]))
+    streams = {
+        node: replace(stream, outcomes=stream.outcomes.copy()) for node, (stream, _, _) in spans.items()
+    }
+    origin = min(stream.first for stream in streams.values())
+    rounds: dict[int, list[tuple[bytearray, int]]] = {}
+    for node in nodes:
+        stream, (_, start, end) = streams[node], spans[node]
+        for number in range(stream.from_(start), min(stream.from_(end), len(stream.outcomes))):
+            if stream.outcomes[number] not in (UNRECORDED, CLIENT_FAILED):
+                index = floor((stream.due(number) - origin) / stream.every + 1e-6)
+                rounds.setdefault(index, []).append((stream.outcomes, number))
+    for places in rounds.values():
+        # A timeout precedes a refusal, so that a leader's timeouts are not passed to a replica.
+        codes = sorted(
+            (outcomes[number] for outcomes, number in places),
+            key=lambda code: (code < ACKNOWLEDGED, code != UNKNOWN, code),
+        )
+        for (outcomes, number), code in zip(places, codes, strict=True):
+            outcomes[number] = code
+    return streams
 
 
 @dataclass(frozen=True)

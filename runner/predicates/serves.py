@@ -21,16 +21,18 @@ from faults.fields import (
     problem,
 )
 from runner.predicates.evidence import Coverage, Evidence, Gap, NodeEvidence, Observed
-from runner.predicates.latency_tail import Tail, fewest_requests
+from runner.predicates.latency_tail import TAIL_REQUESTS, Tail, fewest_requests
 from runner.predicates.request_baseline import (
     MIN_NODE_REQUESTS,
     ExpectedService,
+    by_role,
     expected_service,
+    have_roles,
     measure_baseline,
     node_baselines,
     total,
 )
-from runner.predicates.service_start import failed_after_serving, failing_period, service_start
+from runner.predicates.service_start import end_of_outage, failed_after_serving, failing_period, service_start
 from runner.predicates.share import PercentField, names
 from runner.predicates.targets import refuse_pick
 from runner.predicates.view import View
@@ -148,16 +150,27 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
         if not self.each or isinstance(baseline, Gap):
             return self._examine_pool(load, recipients, baseline, view)
         recent = {node: tally(_recent_spans(load, [node], view).values()) for node in recipients}
-        attempts = []
-        for baselines in node_baselines(baseline, recent):
-            attempts.append(
-                {node: self._examine_pool(load, [node], baselines[node], view) for node in recipients}
-            )
-            if not any(own.counterexample for own in attempts[-1].values()):
+        pairings, attempts = node_baselines(baseline, recent), []
+
+        def attempt(requests: WorkloadHistory, usual: Mapping[str, Baseline]) -> dict[str, Evidence]:
+            return {node: self._examine_pool(requests, [node], usual[node], view) for node in recipients}
+
+        def failures(by_node: Mapping[str, Evidence]) -> int:
+            return sum(bool(own.counterexample) for own in by_node.values())
+
+        for pairing in pairings:
+            attempts.append(attempt(load, pairing))
+            if not failures(attempts[-1]):
                 return _of_each(attempts[-1])
-        return _of_each(
-            min(attempts, key=lambda by_node: sum(bool(e.counterexample) for e in by_node.values()))
-        )
+        # If a role moved during the evaluated period, two nodes each have the requests of both roles.
+        if have_roles(baseline):
+            rounds = TAIL_REQUESTS * fewest_requests(self.percentile) + MIN_REQUESTS
+            spans = _recent_spans(load, recipients, view, last_s=rounds * load.streams[recipients[0]].every)
+            streams = {**load.streams, **by_role(spans, pairings[0])}
+            roles = attempt(replace(load, streams=streams), pairings[0])
+            if not failures(roles):
+                return _of_each(roles)
+        return _of_each(min(attempts, key=failures))
 
     def _examine_pool(
         self, load: WorkloadHistory, recipients: list[str], baseline: Baseline | Gap, view: View
@@ -227,6 +240,8 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
 
         if evidence.summary and self.percentile > 50 and recent.acknowledged and limit_ms < inf:
             evidence = self._with_tail(evidence, load, recipients, limit_ms, view)
+        elif evidence.summary and self.percentile > 50 and self.each and not recent.acknowledged:
+            evidence = replace(evidence, measured_from=None)  # a replica does not date the others' recovery
         elif evidence.counterexample and not self.each:
             note = _failing_nodes_note(recent_by_node)
             evidence = replace(evidence, counterexample=evidence.counterexample + note)
@@ -241,6 +256,10 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
         """Add the check of the percentile, which needs more requests than the median that has ``passed``."""
         is_recovery = view.phase == "after"
         spans = _recent_spans(load, recipients, view, last_s=inf)
+        if len(recipients) == 1:  # the median has shown a whole outage, which must not count again
+            [(node, (stream, start, end))] = spans.items()
+            start = end_of_outage(stream, start, end, limit_ms, recent_s(load, 1))
+            spans = {node: (stream, start, end)}
         tail = Tail.of(self.percentile, spans, limit_ms if is_recovery else None)
         slow = f"{tail.slower_than(limit_ms)} of the last {tail.size} requests took over {_ms(limit_ms)}"
         meets = tail.meets(limit_ms)

@@ -29,6 +29,17 @@ def first_steady_service(stream: Stream, start: float, end: float, limit_ms: flo
     return start
 
 
+def end_of_outage(stream: Stream, start: float, end: float, limit_ms: float, least_s: float) -> float:
+    """Return when a node last ended ``least_s`` or more without serving; ``start`` if it never did."""
+    first = stream.from_(start)
+    served = stream.outcomes[first : stream.from_(end)].translate(
+        bytes(_is_served(outcome, limit_ms) for outcome in range(256))
+    )
+    outage = bytes(round(least_s / stream.every))
+    at = served.rfind(outage)
+    return start if at < 0 else stream.due(first + at + len(outage))
+
+
 def failed_after_serving(spans: Iterable[tuple[Stream, float, float]], limit_ms: float) -> bool:
     """Return whether any node relapsed: it served a request, and then failed a later one.
 

@@ -367,5 +367,7 @@ def _labelled(evidence: Evidence, name: str, several: bool) -> Evidence:
             for item in coverage
         ),
         gaps=tuple(map(label, evidence.gaps)),
+        nodes=evidence.nodes
+        and {node: (seen, text + suffix) for node, (seen, text) in evidence.nodes.items()},
         pending=label(evidence.pending) if evidence.pending else None,
     )

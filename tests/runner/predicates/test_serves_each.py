@@ -62,6 +62,49 @@ def test_another_node_may_take_over_the_role_of_the_leader(follower, leaders, ve
     assert result.verdict == verdict, result.reason
 
 
+@pytest.mark.parametrize("percentile", [50, 95])
+@pytest.mark.parametrize("phase", ["after", "always"])
+@pytest.mark.parametrize("follower", [REFUSED, ("ok", 80.0)])
+@pytest.mark.parametrize(("leader", "verdict"), [(OK, "held"), (SLOW, "violated"), (TIMEOUT, "violated")])
+def test_a_role_may_move_inside_the_window(leader, verdict, follower, phase, percentile):
+    def after(node, t):
+        if t < 8:
+            return OK if node == "n1" else follower
+        return leader if node == "n2" else follower
+
+    result = result_of(
+        after, before=lambda node, t: after(node, 0), phase=phase, each=True, percentile=percentile
+    )
+    assert result.verdict == verdict, result.reason
+    assert (result.recovery_s or 0) < 1
+
+
+def test_the_timeouts_of_a_leader_are_not_passed_to_a_replica():
+    def answer(leader):
+        return lambda node, t: leader(node, t) if node == "n1" else REFUSED
+
+    after, before = answer(every_nth(12, TIMEOUT)), answer(lambda node, t: OK)
+    assert result_of(after, before=before, each=True, share="80%", percentile=95).verdict == "violated"
+
+
+def test_a_replica_does_not_delay_the_recovery_of_a_percentile():
+    def answer(node, t):
+        return OK if node == "n1" else REFUSED
+
+    assert result_of(answer, before=answer, rate=9.0, each=True, percentile=95).recovery_s < 1
+
+
+@pytest.mark.parametrize(("until", "verdict"), [(7, "held"), (14, "violated")])
+def test_a_relapse_does_not_linger_in_the_percentile(until, verdict):
+    result = result_of(
+        lambda node, t: SLOW if node == "n2" and 3 < t < until else OK,
+        each=True,
+        percentile=99,
+        latency="100ms",
+    )
+    assert result.verdict == verdict, result.reason
+
+
 def test_a_distant_node_does_not_lend_its_baseline_to_a_node_that_became_slow():
     result = result_of(
         lambda node, t: OK if node == "n2" else SLOW,
