@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 
 from faults.fields import Bound
 from runner.predicates.fact_history import FactHistory
+from runner.predicates.node_states import State
 from runner.predicates.snapshot import Snapshot
 from runner.predicates.targets import Roster
 
@@ -66,13 +67,15 @@ class Instant:
 
         A node is ``starting`` from the end of a fault until its first response. It normally does not count
         yet. It does count in a ``before`` or ``after`` window (``has_deadline``), because the time limit of
-        such a window already allows for the start. A node that the sample does not list counts as running.
+        such a window already allows for the start, unless a later step has added the node. A node that the
+        sample does not list counts as running.
         """
         node_view = self.now.nodes.get(node)
         if node_view is None:
             return True
         if node_view.status == "starting":
-            return self.has_deadline
+            absent = self.memory.states.spans(node, State.ABSENT) if self.phase == "after" else ()
+            return self.has_deadline and self.since + self.sample_s not in absent
         return node_view.status == "running"
 
     def at(self, t: float) -> str:

@@ -429,7 +429,9 @@ class ProgressReporter:
         }
         if self.run_state.zero is None:  # The timeline starts only with the steady state.
             return self._steady_state_lines(silent)
-        return self._responsiveness_lines(silent)
+        nodes = self.run_state.run.get("nodes", ())
+        waiting = {node["name"] for node in nodes if isinstance(node, Mapping) and node.get("waits")}
+        return self._responsiveness_lines(silent - (waiting - self.run_state.started))
 
     def _steady_state_lines(self, silent: set[str]) -> list[ProgressLine]:
         """Report what the steady state still lacks. ``silent`` nodes are running but not responding."""

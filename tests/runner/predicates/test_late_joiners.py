@@ -3,7 +3,7 @@
 import pytest
 
 from runner.judge.judge import judge
-from tests.builders.journals import expect, scenario
+from tests.builders.journals import Journal, World, chain, expect, scenario
 from tests.runner.predicates.test_workload_coverage import N, recorded
 
 
@@ -48,4 +48,14 @@ def test_a_late_joiner_is_compared_with_the_baseline_of_the_other_nodes(serves_f
         answer=lambda node, due: ("ok", 4.0) if node != "n2" or due > serves_from else ("refused", "refused")
     )
     found = judged(journal, expect("after", {"serves": {"of": "n2"}}, of="split", within="5s"), joins_at=26.0)
+    assert found.expectations[0].verdict == verdict
+
+
+@pytest.mark.parametrize(("joins_at", "verdict"), [(11.0, "held"), (9.0, "violated")])
+def test_a_recovery_does_not_wait_for_a_node_that_a_later_step_starts(joins_at, verdict):
+    def facts(t, node):
+        return "refused" if (node == "n2" and t < 17) or (node == "n1" and 8 < t < 11.5) else chain(t)
+
+    journal = Journal(World(list(N), facts=facts), 30.0).split(8, 10, [N[:1], N[1:]])
+    found = judged(journal, expect("after", "height > 0", of="split", within="3s"), joins_at=joins_at)
     assert found.expectations[0].verdict == verdict

@@ -247,3 +247,12 @@ def test_progress_reports_the_outcome_of_a_storage_fault_but_omits_its_random_se
 def test_progress_reports_that_all_nodes_started_even_if_the_last_node_starts_late(run):
     late = next(e for e in run if e["event"] == "started")
     assert progress_lines([*(e for e in run if e is not late), late])[-1].endswith("all 6 nodes started")
+
+
+def test_a_node_that_waits_for_its_start_is_not_reported_as_unresponsive():
+    events = [event(0.0, "run", scenario={"name": "x"}, seed=1, nodes=[{"name": "j1", "waits": True}])]
+    silent = event(ZERO + 1, "sample", nodes={"j1": {"answers": False, "why": "refused"}})
+    events += [event(ZERO, "steady", zero=ZERO), silent]
+    assert not any("not responding" in line for line in progress_lines(events))
+    events += [event(ZERO + 1, "started", node="j1", pid=7, why="first"), silent]
+    assert any("not responding" in line for line in progress_lines(events))
