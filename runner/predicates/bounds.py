@@ -39,6 +39,7 @@ BY = {"reach": "by reachability", "overlay": "by live connections", "sockets": "
 DEPTH_REMEDY = "query head by $height in 'observe', and poll at least once per block ('every')"
 TYPE_REMEDY = "compare the fact with a value of its own type; 'seatrial probe' shows what the nodes report"
 BASELINE_REMEDY = "exclude nodes that start late with 'but', and check that the others report a number"
+BEFORE_IS_TEXT = "after '==' or '!=', 'before' is a text: write '100% of before', or use 'unchanged'"
 OLD_DEPTH = "depths are lower bounds: the journal is from an earlier version"
 GRAPH_FACTS = ("components", "diameter", "edge_connectivity")
 
@@ -113,6 +114,8 @@ def _examine_each_node(view: View, bound: Bound, nodes: tuple[str, ...], share: 
         distance=max((distance for _, distance in results.values()), default=0.0),
         unit=number.unit if number else "",
     )
+    if bound.value == "before":
+        evidence = replace(evidence, remedy=BEFORE_IS_TEXT, caveats=(*evidence.caveats, BEFORE_IS_TEXT))
     return (
         _with_baselines(view, bound, evidence, {n: before.get(n) for n in nodes}) if is_relative else evidence
     )

@@ -172,7 +172,8 @@ class FactHistory:
         """The last samples before the first fault; None until it has begun."""
         self.has_steps = False
         """Whether the run is known to have a fault."""
-        self.fact_baselines: dict[Hashable, Mapping[str, float]] = {}
+        self.fact_baselines: dict[Hashable, Any] = {}
+        self.recent_samples: Sequence[Snapshot] = ()
         self.logged: Mapping[str, Sequence[Mapping[str, Any]]] = {}
         """Node → the facts of its log lines between the previous and the latest sample."""
         self.skipped_lines: dict[tuple[str, str], float] = {}

@@ -39,7 +39,9 @@ VALUES: Mapping[str, tuple[str, tuple[str, ...]]] = {
         "refuses such a comparison if it knows the fact's type, and otherwise the result is unknown.\n\n"
         "A limit can be relative to the same node's value before the first fault: ``before``, ``150% of "
         "before`` or ``2x before``, optionally plus or minus a number. This baseline is the median of the "
-        "last ``hold``, a level that a fluctuating fact reached twice, or a counter's last value. A node "
+        "last ``hold``, or a counter's last value. A level that a fluctuating fact reached twice in the last "
+        "30 s is the baseline for brief peaks. After ``==`` or ``!=``, write ``100% of before``, because "
+        "``before`` alone is a text there. A node "
         "without one, such as a late joiner, is unknown. Any rise from 0 exceeds every percentage, so "
         "give small values an allowance. A ``before`` expectation cannot use a relative limit.",
         (

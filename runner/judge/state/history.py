@@ -42,7 +42,7 @@ from runner.scenario.windows import HOLD_S
 GAP = 2.5
 """The number of sampling intervals beyond which a gap between samples counts as unobserved."""
 MIN_GAP_S = 1.5
-BASELINE_SAMPLES = 24
+BASELINE_SAMPLES = 60
 CHAIN_FACTS = ("height", "head", "finalized")
 AHEAD = frozenset(
     ["model", "probe", "link", "place", "workload", "load", "found", "read", "sought", "load_control"]
@@ -90,6 +90,7 @@ class History(Timeline):
         """The nodes that could not be observed at the last sample."""
         self._last_sampled: Snapshot | None = None
         self._recent: deque[Snapshot] = deque(maxlen=BASELINE_SAMPLES)
+        self.memory.recent_samples = self._recent
         self._sample_times: deque[float] = deque(maxlen=24)
         self._baselines: list[tuple[GraphBaselines, tuple[str, ...]]] = []
         self._reach: graph_algorithms.Reach | None = None
@@ -159,8 +160,8 @@ class History(Timeline):
             baselines.add_steady_state(t, self.hold_s(), nodes)
 
     def _samples_before(self, t: float) -> list[Snapshot]:
-        """Return the samples of two holds before ``t``, but none from before the steady state's hold."""
-        oldest = max(t - 2 * self.hold_s(), (self.begun or 0.0) - self.hold_s())
+        """Return the latest samples before ``t``, but none from before the steady state's hold."""
+        oldest = (self.begun or 0.0) - self.hold_s()
         earlier = [sample for sample in self._recent if sample.t < t]
         return [sample for sample in earlier if sample.t >= oldest] or earlier[-1:]
 

@@ -70,6 +70,8 @@ def loaded(condition, phase="always", network=NETWORK, **more):
         ("x <= 150% of before", lambda t, node: 1 if t == 7.5 else 10, "held"),
         # A fact that fluctuates, and one that warms up after the steady state.
         ("x <= 150% of before", lambda t, node: 30 if t % 2 == 0 else 10, "held"),
+        ("x <= 150% of before", lambda t, node: 30 if t % 2 == 0 or t > START else 10, "violated"),
+        ("x >= 50% of before", lambda t, node: 1 if t % 2 == 0 or t > START else 10, "violated"),
         ("x <= 150% of before", lambda t, node: 1 if t < 5.5 else 10, "held"),
         ("x <= 150% of before", lambda t, node: None if t < START and node == "n3" else 10, "unknown"),
         ("x <= 150% of before", lambda t, node: True, "unknown"),
@@ -84,6 +86,20 @@ def test_each_node_is_compared_with_its_own_baseline(bound, value, verdict, phas
 def test_the_baseline_of_a_counter_is_its_last_value(fact, halts, verdict):
     run = split(facts=lambda t, node: chain(min(t, 7.5) if halts else t))
     assert result(run, f"{fact} > before").verdict == verdict
+
+
+@pytest.mark.parametrize("start", [24, 26, 29, 31])
+@pytest.mark.parametrize("bound", ["x <= 110% of before", "x >= 90% of before"])
+@pytest.mark.parametrize(("leak", "verdict"), [(0, "held"), (40, "violated")])
+def test_a_sawtooth_holds_wherever_the_fault_begins(leak, verdict, bound, start):
+    change = leak if "<" in bound else -leak
+    run = journal(lambda t, node: 100 + 12 * (t % 8) + change * (t > start), until=60.0)
+    assert result(run.split(start, start + 2, [NODES[:1], NODES[1:]]), bound, "always").verdict == verdict
+
+
+def test_a_result_says_that_before_is_a_text_in_an_equality():
+    assert "100% of before" in result(split(), "x == before").remedy
+    assert result(split(lambda t, node: "a"), "x != before").caveats
 
 
 def test_a_restart_does_not_hide_the_rise_of_a_total():
