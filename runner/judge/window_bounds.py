@@ -285,6 +285,8 @@ def _always(index: JournalIndex) -> Frame:
     if index.begun is None:
         return _not_steady("", index)
     opens, closes = index.begun, index.closed
+    # After an early decision, a crash or a conflict that is still seen counts.
+    is_decided = any(heal.get("why") == "decided" for heal in index.heals)
     return Frame(
         "",
         opens=opens,
@@ -293,6 +295,7 @@ def _always(index: JournalIndex) -> Frame:
         hold_s=0.0,
         fault_began_at=opens,
         spans=((opens, closes),),
+        event_period=(opens, index.observed_until) if is_decided else None,
     )
 
 

@@ -88,6 +88,14 @@ def test_brief_halts_add_up_although_they_miss_only_one_block(halts, verdict, ot
     assert judge(scenario(expectation), journal.events()).expectations[0].verdict == verdict
 
 
+@pytest.mark.parametrize(("why", "counts"), [("decided", True), ("interrupt", False)])
+def test_a_crash_after_an_early_decision_counts(why, counts):
+    journal = Journal(World(N), until=20).add("heal", 18.0, why=why)
+    journal.add("exited", 19.0, node="n2", pid=7, code=2, expected=False)
+    (result,) = judge(scenario(expect("always", "no_crash")), journal.events()).expectations
+    assert (result.verdict == "violated") is counts
+
+
 def test_brief_failures_that_the_steady_state_had_too_do_not_add_up():
     assert after(network(every(3.5, since=1.5))).verdict == "held"
 
