@@ -147,7 +147,10 @@ class Evaluation:
             # A gap that restarts the hold also takes brief failures out of the count.
             return Answer.UNKNOWN if self.gaps and self.is_recurring(best) else Answer.HELD
         is_past_deadline = self.signal.last_sample + self.frame.sample_s > rule.deadline + EPSILON
-        is_missed = best.start is None and is_past_deadline and bool(self.signal.spans(Seen.FAILED))
+        # A later failure says nothing about a window in which there was never a result.
+        was_examined = self.signal.spans(Seen.MET, Seen.FAILED).overlapping(-inf, rule.closes + rule.sample_s)
+        has_failed = bool(was_examined and self.signal.spans(Seen.FAILED))
+        is_missed = best.start is None and is_past_deadline and has_failed
         return (
             Answer.VIOLATED if is_missed or (best.has_lasted and self.is_recurring(best)) else Answer.UNKNOWN
         )

@@ -223,6 +223,10 @@ def test_the_simulation_command_reports_a_failing_seed_and_replays_it(monkeypatc
     assert '"event": "sample"' in capsys.readouterr().out
 
 
+def test_a_failure_after_a_window_without_any_result_misses_no_deadline():
+    assert main(["--replay", "103572"]) == 0
+
+
 def test_the_startup_grace_ends_with_the_first_response():
     """The term changes and changes back while samples are missed, directly after a restart."""
     nodes = ("n1", "n2", "n3")
