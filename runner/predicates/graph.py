@@ -309,7 +309,10 @@ class MatchesModel(GraphPredicate, name="matches_model"):
         for node, text in mismatches.items():
             if node in nodes:
                 nodes[node] = (Observed.MISMATCH, text)
-        return Evidence(nodes=nodes, share=self.share, summary="connectivity matches the model")
+        alone = relations.NO_COMPARISON if len(view.running()) == 1 else None
+        return Evidence(
+            nodes=nodes, share=self.share, summary="connectivity matches the model", pending=alone
+        )
 
     def _by_reach(
         self, view: View, targets: tuple[str, ...], model: graph_algorithms.Reach

@@ -223,8 +223,15 @@ def test_the_simulation_command_reports_a_failing_seed_and_replays_it(monkeypatc
     assert '"event": "sample"' in capsys.readouterr().out
 
 
-def test_a_failure_after_a_window_without_any_result_misses_no_deadline():
-    assert main(["--replay", "103572"]) == 0
+@pytest.mark.parametrize(
+    "seed",
+    [
+        pytest.param("103572", id="a failure after a window without any result"),
+        pytest.param("301229", id="matches_model with one running node"),
+    ],
+)
+def test_a_window_with_nothing_to_compare_is_not_violated(seed):
+    assert main(["--replay", seed]) == 0
 
 
 def test_the_startup_grace_ends_with_the_first_response():
