@@ -23,6 +23,7 @@ def test_fuzzed_scenario_files_violate_no_invariant(rng):
 
 
 @pytest.mark.long
+@pytest.mark.timeout(300)
 @SOME
 @given(st.randoms(use_true_random=False))
 def test_fuzzed_node_responses_violate_no_invariant(rng):

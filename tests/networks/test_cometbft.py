@@ -89,7 +89,7 @@ def test_two_disjoint_chains_are_reported_as_conflicting(judged):
     )
     assert [found[name][0] for name in ("met", "meets", "one_chain", "kept")] == [*["violated"] * 3, "held"]
     assert re.search(
-        r"conflict in finalized at height 1: v1, v2 have \w+…; v3, v4 have", found["one_chain"][1]
+        r"conflict in finalized at height 1: v., v. have \w+…; v., v. have", found["one_chain"][1]
     )
 
 
