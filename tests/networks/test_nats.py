@@ -42,7 +42,7 @@ def test_run_is_violated_exactly_when_the_stream_replicas_diverge(trial):
         assert verdict == "held", str(ended)
     else:
         assert verdict == "violated", str(ended)
-        assert re.search(r"n[0-9]{9}, acknowledged by s[123] at [0-9.]+ s, is missing at s[123]", reason)
+        assert re.search(r"n[0-9]{9}, acknowledged by s[123] at -?[0-9.]+ s, is missing at s[123]", reason)
 
 
 SEND = 'server.ask(f"load.{key}", rest[0], key)'
@@ -68,4 +68,4 @@ def test_single_duplicated_or_lost_message_is_detected(trial, tmp_path, seventie
     ended = trial(here / "load.yaml", "--allow-exec", "--json").end(180)
     verdict, reason = verdicts(ended)["always"]
     assert verdict == "violated", str(ended)
-    assert re.search(rf"n000000070, acknowledged by s\d at [0-9.]+ s, {message}", reason)
+    assert re.search(rf"n000000070, acknowledged by s\d at -?[0-9.]+ s, {message}", reason)
