@@ -114,8 +114,10 @@ def _examine_each_node(view: View, bound: Bound, nodes: tuple[str, ...], share: 
         distance=max((distance for _, distance in results.values()), default=0.0),
         unit=number.unit if number else "",
     )
-    if bound.value == "before":
-        evidence = replace(evidence, remedy=BEFORE_IS_TEXT, caveats=(*evidence.caveats, BEFORE_IS_TEXT))
+    reported = view.memory.texts.get(bound.fact, {}).values() if bound.value == "before" else None
+    if reported is not None and not any("before" in series.values for series in reported):
+        text = f"has never reported the text 'before' as its {bound.fact}"
+        evidence = replace(evidence, nodes=dict.fromkeys(nodes, (Observed.GAP, text)), remedy=BEFORE_IS_TEXT)
     return (
         _with_baselines(view, bound, evidence, {n: before.get(n) for n in nodes}) if is_relative else evidence
     )

@@ -99,7 +99,9 @@ def test_a_sawtooth_holds_wherever_the_fault_begins(leak, verdict, bound, start)
 
 def test_a_result_says_that_before_is_a_text_in_an_equality():
     assert "100% of before" in result(split(), "x == before").remedy
-    assert result(split(lambda t, node: "a"), "x != before").caveats
+    for bound in ("x != before", "x == before"):
+        assert result(split(lambda t, node: "a"), bound).verdict == "unknown"
+    assert result(split(lambda t, node: "before" if t < START else "after"), "x != before").verdict == "held"
 
 
 def test_a_restart_does_not_hide_the_rise_of_a_total():
