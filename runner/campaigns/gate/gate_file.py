@@ -273,9 +273,8 @@ def read_gate(
     params = dict(params or {})
     reader = _Reader(path.parent, fields, document, report, survey, network_path, params, allow_exec)
     series = reader.series()
-    for name in () if report.found else (name for name in params if name not in reader.declared):
-        hint = nearest_or_all(name, reader.declared) if reader.declared else ": declare it in 'parameters'"
-        report.found.append(Problem(f"--param {name}", 0, 0, f"no scenario has this parameter{hint}"))
+    if not report.found:  # a scenario that failed to load may have declared them
+        _check_params(params, reader.declared, report)
     notes = tuple(dict.fromkeys(report.notes))
     _check_never(fields.rules.never, reader.scenarios, report)
     _check_covers(fields.rules.covers, report)
@@ -506,6 +505,13 @@ def _raw_scenario(file: str) -> Mapping[str, Any]:
     raw = read_file(Path(file), file, ignored_problems)
     data = yaml_parser.read(raw, file).data if raw is not None else None
     return data if isinstance(data, dict) else {}
+
+
+def _check_params(params: Mapping[str, str], declared: Sequence[str], report: Report) -> None:
+    for name in params:
+        if name not in declared:
+            hint = nearest_or_all(name, declared) if declared else ": declare it in 'parameters'"
+            report.found.append(Problem(f"--param {name}", 0, 0, f"no scenario has this parameter{hint}"))
 
 
 def _check_never(names: Sequence[str], scenarios: Mapping[str, Scenario], report: Report) -> None:

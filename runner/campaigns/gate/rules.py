@@ -234,8 +234,7 @@ def slower(limit: float, tallies: Sequence[Tally], baseline: Baseline | None) ->
     if not (rule.failures or rule.gaps or rule.support):
         rule.gaps.append("no recovery time to compare with the baseline: add an 'after' expectation")
     if compared := [tally for tally in tallies if tally.comparisons]:
-        changes = _changed_inputs(compared, baseline)
-        rule.notes.append(f"changed since the baseline: {short_list(changes) or 'nothing'}")
+        rule.notes.append(_changed_inputs(compared, baseline))
     return rule
 
 
@@ -248,19 +247,17 @@ def release_notes(gate: Gate, tallies: Sequence[Tally], baseline: Baseline | Non
     ]
     notes = [f"parameters: {', '.join(values)}"] if values else []
     if values and baseline and gate.rules.slower is None:
-        notes.append(
-            f"changed since the baseline: {short_list(_changed_inputs(tallies, baseline)) or 'nothing'}"
-        )
+        notes.append(_changed_inputs(tallies, baseline))
     return notes
 
 
-def _changed_inputs(tallies: Sequence[Tally], baseline: Baseline) -> list[str]:
-    """List how the inputs (``identity``) of these series differ from the baseline's, without duplicates."""
+def _changed_inputs(tallies: Sequence[Tally], baseline: Baseline) -> str:
+    """Describe how the inputs (``identity``) of these series differ from the baseline's."""
     changes: list[str] = []
     for tally in tallies:
         baseline_inputs = baseline.identities.get(tally.series.name, Identity())
         changes += differences(baseline_inputs, tally.identity)
-    return list(dict.fromkeys(changes))
+    return f"changed since the baseline: {short_list(list(dict.fromkeys(changes))) or 'nothing'}"
 
 
 def _compare(tally: Tally, baseline: Baseline, rule: Rule) -> None:
