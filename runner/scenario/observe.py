@@ -271,6 +271,9 @@ def _read_preset_item(
     queries = _preset_queries(use, use_loc, context)
     if queries is None:
         return None
+    if fields.http and not any(query.http or query.rpc or query.prometheus for query in queries):
+        text = f"preset '{use}' takes no URL path: remove 'http', or add your own query as another list item"
+        context.report.add((*loc, "http"), text, key=True)
     for query in queries:
         if query.command:
             _record_program(query, loc, context)
@@ -281,7 +284,7 @@ def _read_preset_item(
 def _check_preset_keys(fields: ObserveFields, loc: Loc, context: Context) -> None:
     """Report the keys that an item with ``use`` cannot have, and its invalid headers."""
     for key in (*QUERY_KINDS, "post", "params", "messages"):
-        if key in fields.model_fields_set:
+        if key in fields.model_fields_set and key != "http":
             text = f"'use' and '{key}' cannot be combined in one query: make 'observe' a list of two items"
             context.report.add((*loc, key), text, key=True)
     for key in ("facts", "graphs", "id", "units"):
@@ -318,6 +321,8 @@ def apply_overrides(query: Observe, preset_queries: Collection[Observe], overrid
     """Return one query of a preset with the scenario's overrides, such as ports and credentials."""
     return replace(
         query,
+        http=_under(overrides.http, query.http) if query.http or query.rpc else None,
+        prometheus=query.prometheus and _under(overrides.http, query.prometheus),
         ports=dict(_overridden_ports(query, preset_queries, overrides.ports)),
         every=_overridden_interval(query.every, overrides.every),
         timeout=overrides.timeout or query.timeout,
@@ -330,6 +335,14 @@ def apply_overrides(query: Observe, preset_queries: Collection[Observe], overrid
         env={**query.env, **overrides.env},
         random=(*query.random, *overrides.random),
     )
+
+
+def _under(base: str | None, path: str | None) -> str | None:
+    """Put a request's path under the path of the API, and keep the query strings of both."""
+    if not base or path in (None, "/"):
+        return base or path
+    prefix, _, parameters = base.partition("?")
+    return f"{prefix.rstrip('/')}{path}" + (parameters and "?&"["?" in str(path)] + parameters)
 
 
 def _overridden_ports(

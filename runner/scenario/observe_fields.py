@@ -148,7 +148,9 @@ class ObserveFields(Values):
     use: str | None = None
     """Name of a preset, or the path of a preset file."""
     http: Annotated[str, Field(pattern=r"^/\S*$")] | None = None
-    """Path of the HTTP request, or of the JSON-RPC endpoint with ``rpc``."""
+    """Path of the HTTP request, or of the JSON-RPC endpoint with ``rpc``. With ``use``, the path under which
+    the preset's requests go, such as ``/ext/bc/C/rpc``.
+    """
     post: Any = None
     """JSON body to send with POST."""
     rpc: Annotated[str, Field(min_length=1)] | None = None

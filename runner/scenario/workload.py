@@ -47,7 +47,7 @@ _REQUESTS: Mapping[str, type[RequestFields]] = {
 }
 """The workload keys that hold a request, with their models."""
 _REGISTER_REQUESTS: Mapping[str, type[RequestFields]] = {"read": RegisterReadFields, "cas": CasFields}
-_OF_PRESETS = frozenset({"use", "ports", "login", "token", "headers", "on", "tls"})
+_OF_PRESETS = frozenset({"use", "http", "ports", "login", "token", "headers", "on", "tls"})
 """The keys of ``send`` that are allowed with a preset."""
 _NAMED = re.compile(r"\$([a-z][a-z0-9_]*)")
 

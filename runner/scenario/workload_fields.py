@@ -174,7 +174,9 @@ class SendFields(RequestFields):
     """
 
     use: str | None = None
-    """Name of a preset. It accepts only ``ports``, ``on``, ``tls``, ``login``, ``token`` and ``headers``."""
+    """Name of a preset. It accepts ``http`` (the path under which its requests go), ``ports``, ``on``,
+    ``tls``, ``login``, ``token`` and ``headers``.
+    """
 
 
 class ReadFields(RequestFields):

@@ -45,6 +45,26 @@ def test_preset_ports_and_polling_interval_can_be_overridden(preset):
     assert [a.every.seconds() for a in changed] == [1, 2]
 
 
+@pytest.mark.parametrize(
+    ("use", "base", "paths"),
+    [
+        ("geth", "/ext/bc/C/rpc", {"/ext/bc/C/rpc"}),
+        ("geth", "/rpc/", {"/rpc/"}),
+        ("unheard", "/chain/", {"/chain/status", "/chain/peers"}),
+        ("unheard", "/?chain=1", {"/status?chain=1", "/peers?chain=1"}),
+    ],
+)
+def test_preset_requests_go_under_the_given_path(request, use, base, paths):
+    if use == "unheard":
+        request.getfixturevalue("preset")
+    assert {query.http for query in asks(f"{{use: {use}, http: '{base}'}}")} == paths
+
+
+@pytest.mark.parametrize("use", ["devnet", "spacemesh-grpc"])
+def test_path_is_rejected_for_a_preset_that_cannot_use_it(use):
+    assert len(load(f"{NETWORK}{{use: {use}, http: /api}}").problems) == 1
+
+
 def test_presets_and_custom_queries_can_be_mixed_in_one_list(preset):
     found = asks("[unheard, {rpc: version, ports: {rpc: 1}, facts: {version: .}}]")
     assert [a.rpc for a in found] == [None, None, "version"]

@@ -37,6 +37,13 @@ def test_overrides_of_the_preset_port_and_login_apply_to_both_write_and_read_bac
     assert (load.find.hash, load.find.behind, str(load.within)) == ("getblockhash", 20, "90s")
 
 
+def test_path_of_a_preset_applies_to_all_its_requests():
+    (load,) = loads("{send: {use: bitcoind, http: /wallet/a}}")
+    assert load.send.ask.http == load.find.ask.http == "/wallet/a"
+    (load,) = loads("{send: {use: consul-register, http: '/a?dc=1'}}")
+    assert load.register.read.ask.http == "/a/v1/kv/$key?consistent&dc=1"
+
+
 def test_preset_that_uses_a_saved_value_requires_the_setup_step():
     text, positions = marked(scenario(more="workload: {send: «geth}\n"))
     (problem,) = load(text).problems
