@@ -10,6 +10,7 @@ from runner.judge.state import failed_commands
 from runner.judge.state.index import JournalIndex
 from runner.records.containers import ContainerFailure
 from runner.records.exit_codes import ABORTED, HELD, INCONCLUSIVE, NOT_HEALED, VIOLATED
+from runner.records.seriousness import failure_rank
 from runner.records.time_format import format_measured
 from runner.records.verdict import ExpectationVerdict, FaultVerdict, Outcome
 
@@ -100,8 +101,8 @@ def _ranked_reasons(
         reasons.append(early_end)
 
     violated = [result for result in expectations if result.verdict == "violated"]
-    always_first = sorted(violated, key=lambda result: result.phase != "always")
-    reasons += [f"{result.name}: {result.reason}" for result in always_first]
+    violated.sort(key=lambda result: (failure_rank(result.causes), result.phase != "always"))
+    reasons += [f"{result.name}: {result.reason}" for result in violated]
 
     # Failures of the infrastructure. Host outages after the end of observation (``closed``) do not count.
     reasons += [failure.text for failure in containers]

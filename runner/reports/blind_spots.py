@@ -40,6 +40,11 @@ class Section(NamedTuple):
     separator: str
 
 
+def incident_label(verdict: Entry) -> str:
+    """Return what to call a run's incidents. In a violated run they are failures, not warnings."""
+    return "incident" if verdict.get("verdict") == "violated" else "warning"
+
+
 def incident_lines(verdict: Entry) -> list[str]:
     """Describe the first crashes and conflicts of a run, and count the others."""
     texts, quoted = [], list(verdict.get("reasons", ()))

@@ -13,7 +13,9 @@ from typing import Any
 
 from runner.predicates.evidence import Coverage
 from runner.predicates.share import names
-from runner.reports.blind_spots import incident_lines, sections
+from runner.records.cause import Cause
+from runner.records.seriousness import failure_rank
+from runner.reports.blind_spots import incident_label, incident_lines, sections
 from runner.reports.formatting import (
     Paint,
     clean,
@@ -98,7 +100,8 @@ def _header(verdict: Verdict, width: int, paint: Paint) -> tuple[list[str], list
     for remedy in verdict.get("remedies", ())[:MAX_REMEDIES]:
         lines += [f"  {part}" for part in wrap(f"to fix: {remedy}", width - 2)]
     for text in incident_lines(verdict):
-        lines += [paint(f"  {part}", "yellow") for part in _wrap_indented(f"warning: {text}", width - 2)]
+        parts = _wrap_indented(f"{incident_label(verdict)}: {text}", width - 2)
+        lines += [paint(f"  {part}", "yellow") for part in parts]
     return lines, reasons[:3]
 
 
@@ -132,7 +135,7 @@ def _expectation_table(
         "",
         paint(f"  {'expectation':<{name_width}}  {'verdict':<8}  {'recovered':>10}  {'within':>8}", "dim"),
     ]
-    ordered = sorted(rows, key=lambda expectation: -_SEVERITY.get(expectation["verdict"], 1))
+    ordered = sorted(rows, key=_worst_first)
     shown = 0
     for row in ordered:
         entry = _expectation_lines(row, name_width, width, paint)
@@ -150,6 +153,10 @@ def _expectation_table(
     if omitted := ordered[shown:]:
         lines.append(f"  … and {len(omitted)} more, {_tally(omitted)} (verdict.json)")
     return lines
+
+
+def _worst_first(row: Mapping[str, Any]) -> tuple[int, int]:
+    return -_SEVERITY.get(row["verdict"], 1), failure_rank(map(Cause.from_json, row.get("causes", ())))
 
 
 def _expectation_lines(row: Mapping[str, Any], name_width: int, width: int, paint: Paint) -> list[str]:
@@ -484,7 +491,7 @@ def _run_notes(verdict: Verdict | None, exit_code: int, message: str) -> list[st
     if exit_code and (reason := _first_reason(verdict, message)):
         directory_prefix = f"{clean(verdict['run'])}: " if verdict and verdict.get("run") else ""
         notes.append(f"{directory_prefix}{reason}")
-    notes += [f"warning: {text}" for text in incident_lines(verdict or {})]
+    notes += [f"{incident_label(verdict or {})}: {text}" for text in incident_lines(verdict or {})]
     return [f"      {part}" for note in notes for part in wrap(note, 74)]  # 80 columns with the indent
 
 

@@ -73,8 +73,9 @@ def render_run_report(
         verdict=verdict,
         **_reasons(verdict, violations),
         incidents=blind_spots.incident_lines(verdict),
+        incident_label=blind_spots.incident_label(verdict),
         blind_spots=blind_spots.sections(verdict),
-        about=_metadata(scenario, journal, verdict, times),
+        about=_metadata(scenario, journal, verdict, index.last_t),
         parameters=parameters(scenario),
         violations=violations,
         logs=merged_logs,
@@ -133,7 +134,7 @@ def _reasons(verdict: Mapping[str, Any], violations: Sequence[Violation]) -> dic
 def _focus(
     verdict: Mapping[str, Any], violations: Sequence[Violation], timeline: Sequence[Mapping[str, Any]]
 ) -> Focus:
-    """Choose where the report opens: at the first violation, else an unknown result, else the first fault.
+    """Choose where the report opens: at the worst violation, else an unknown result, else the first fault.
 
     The result also has the times of the first fault and of the last heal up to that point, the nodes of the
     first violation, and the log lines that violated an expectation (``matches``).
@@ -190,7 +191,7 @@ def _fault_end_times(verdict: Mapping[str, Any]) -> list[float]:
 
 
 def _metadata(
-    scenario: Scenario, journal: Iterable[Event], verdict: Mapping[str, Any], times: Sequence[float]
+    scenario: Scenario, journal: Iterable[Event], verdict: Mapping[str, Any], duration_s: float
 ) -> list[tuple[str, str]]:
     """Return the (label, value) pairs that describe a run in the report's header, without empty ones."""
     header = next(iter(journal), {"event": "run"})  # the journal's first event
@@ -206,7 +207,7 @@ def _metadata(
         "run": verdict.get("run"),
         # The first 19 characters of an ISO timestamp are the date and the time in whole seconds.
         "started": str(header["wall"])[:19].replace("T", " ") + " UTC" if header.get("wall") else "",
-        "duration": format_duration(times[-1] - times[0]) if times else "",
+        "duration": format_duration(duration_s) if duration_s > 0 else "",
         "network": f"{state.census()}, {scenario.network.driver}",
         "seed": verdict.get("seed"),
         "seatrial": verdict.get("seatrial"),

@@ -22,6 +22,7 @@ from runner.judge.state.index import JournalIndex
 from runner.predicates.bounds import GRAPH_FACTS
 from runner.predicates.workload import WorkloadPredicate
 from runner.records.cause import Cause
+from runner.records.seriousness import failure_rank
 from runner.reports.formatting import format_names
 from runner.reports.html.log_reading import printable
 from runner.reports.html.register_anomalies import unordered_operations
@@ -140,9 +141,9 @@ class Explainer:
     """The additional tracks that the charts need."""
 
     def violations(self, scale: Scale) -> list[Violation]:
-        """Return the earliest violations, in order of time."""
+        """Return the most serious violations first, and equally serious ones in order of time."""
         violations = [self._explain(row, scale) for row in _violated(self.verdict)]
-        return sorted(violations, key=lambda violation: violation.at_s)[:MAX_VIOLATIONS]
+        return sorted(violations, key=lambda one: (failure_rank(one.causes), one.at_s))[:MAX_VIOLATIONS]
 
     def _explain(self, row: Mapping[str, Any], scale: Scale) -> Violation:
         """Build the violation for a row of the verdict, with the charts of its failed conditions first."""
@@ -153,15 +154,14 @@ class Explainer:
             if result["verdict"] == "violated"
         }
         conditions = list(_conditions(self.scenario, row))
-        causes = _causes(row)
+        causes = sorted(_causes(row), key=lambda cause: failure_rank([cause]))
         at_s = failure_time(row, max(start, end))
         violation = Violation(row["name"], row["reason"], at_s, nodes, causes=causes)
         failed_first = sorted(conditions, key=lambda condition: violation.rank(condition[0]))
         for leaf, negated in failed_first:
             violation.charts += self._charts(leaf, negated, violation, start)
-        is_unavailable = any(
-            cause.kind == "unresponsive" or cause.condition in _AVAILABILITY for cause in causes
-        )
+        worst = (cause for cause in causes if failure_rank([cause]) == failure_rank(causes))
+        is_unavailable = any(one.kind == "unresponsive" or one.condition in _AVAILABILITY for one in worst)
         if is_unavailable:  # nodes were down or silent, so their states are the most relevant chart
             violation.charts.insert(0, Chart("state"))
         else:

@@ -5,6 +5,7 @@ from html import unescape
 import pytest
 
 from runner.judge.judge import judge
+from runner.reports.formatting import format_duration
 from runner.reports.html.run import render_run_report
 from runner.reports.run_summary import summary
 from tests.builders.journals import Journal, World, chain, expect, names, scenario
@@ -118,6 +119,17 @@ def test_the_charts_do_not_depend_on_the_wording_of_a_reason(journal, conditions
     reworded = violations(lambda row: row.update(reason="reworded"))
     assert reworded == violations(lambda row: None)
     assert reworded[0]["charts"][0]["track"] == track
+
+
+def test_a_report_opens_on_the_most_serious_failure_and_gives_the_duration_of_the_run():
+    journal = forked().add("exited", 10.0, node="n3", pid=1, code=2, expected=False)
+    slow, crash = expect("always", "height < 5", name="slow"), expect("always", "no_crash", name="crash")
+    fork = expect("always", "no_crash", {"no_conflict": "finalized"}, name="fork")
+    page, data, terminal = report(journal, slow, crash, fork)
+    assert [one["charts"][0]["track"] for one in data["violations"]] == ["hash:finalized", "state", "height"]
+    assert terminal.index("- fork:") < terminal.index("- crash:") < terminal.index("- slow:")
+    assert "warning:" not in (terminal + page).lower()
+    assert f"<dt>duration</dt><dd>{format_duration(max(e['t'] for e in journal.events()))}<" in page
 
 
 def test_old_verdict_without_typed_causes_is_explained_from_its_reason_text():
