@@ -23,7 +23,8 @@ from faults.fields import (
     problem,
 )
 from faults.model import NetworkModel, NodeStatus, Status
-from faults.select import amount_to_count, describe, select
+from faults.quorum import threshold
+from faults.select import amount_to_count, counted, describe, select
 
 MAX_EVENTS = 10_000
 """The maximum number of leaves and joins in one step."""
@@ -134,6 +135,8 @@ class Churn(Fault, Targets, kind="churn", short="leave", timed=True):
         # The nodes of a participant leave and join together. Its first node stands for them in the schedule.
         nodes_by_representative = {names[0]: names for names in pool.participants.split(selected)}
         representatives = list(nodes_by_representative)
+        if rate := self.leave or self.join:
+            representatives = counted(rate.amount, representatives, pool)
         # A node is waiting for its first start, present, or departed in an earlier step.
         left_nodes = pool.left or frozenset()
         waiting = [n for n in representatives if n in pool.absent and n not in left_nodes]
@@ -281,12 +284,11 @@ class _ScheduleBuilder:
         participants = self.pool.participants
         departed = frozenset(participants.whole(left))  # with the other nodes of their participants
         # Count each participant once, and omit those that are still waiting for their first start.
-        counted = participants.representatives(
+        voters = participants.representatives(
             n for n in self._stake if n not in self.pool.absent or n in departed
         )
-        self._total_stake = sum((self._stake[n] for n in counted), Fraction(0))
-        self._running_stake = sum((self._stake[n] for n in counted if n not in departed), Fraction(0))
-        self._quorum = Fraction(self.pool.quorum).limit_denominator(1000)  # recovers 2/3 from its float
+        self._total_stake = sum((self._stake[n] for n in voters), Fraction(0))
+        self._running_stake = sum((self._stake[n] for n in voters if n not in departed), Fraction(0))
 
     def touched(self) -> Iterator[str]:
         """Yield the nodes that left or joined."""
@@ -344,7 +346,7 @@ class _ScheduleBuilder:
         """Pick a node that can leave without breaking the quorum, or return None."""
         order = list(self.present)
         self.pool.rng.shuffle(order)
-        quorum_stake = self._total_stake * self._quorum
+        quorum_stake = self._total_stake * threshold(self.pool.quorum)
         for node in order:
             stake_after_leaving = self._running_stake - self._stake[node]
             if stake_after_leaving > quorum_stake:

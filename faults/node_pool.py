@@ -9,6 +9,7 @@ from functools import cached_property
 from typing import Any
 
 from faults.participants import Participants
+from faults.quorum import DEFAULT_QUORUM
 
 Adjacency = Mapping[str, frozenset[str]]
 """The neighbors of each running node."""
@@ -57,7 +58,7 @@ class Pool:
 
     nodes: tuple[NodeInfo, ...]
     rng: random.Random
-    quorum: float = 2 / 3
+    quorum: float = DEFAULT_QUORUM
     facts: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
     hits: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     busy: frozenset[str] = frozenset()
@@ -76,6 +77,11 @@ class Pool:
     def participants(self) -> Participants:
         """The nodes by participant."""
         return Participants(self.nodes)
+
+    @cached_property
+    def non_voters(self) -> frozenset[str]:
+        """The members with ``stake: 0``."""
+        return frozenset(n.name for n in self.nodes if not n.stake and not n.helper)
 
     @property
     def members(self) -> tuple[str, ...]:

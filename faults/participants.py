@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from copy import copy
+from math import fsum
 from typing import Protocol
 
 Links = tuple[frozenset[str], frozenset[str]]
@@ -121,7 +122,7 @@ class Participants:
     def stake(self, names: Iterable[str]) -> float:
         """Sum the stake of the participants that the names belong to."""
         keys = dict.fromkeys(map(self.key, names))
-        return sum(self._stakes.get(key, self.nodes[key].stake) for key in keys)
+        return fsum(self._stakes.get(key, self.nodes[key].stake) for key in keys)
 
     def external_links(self, sources: Iterable[str], targets: Iterable[str]) -> list[Links]:
         """Return the links from ``sources`` to ``targets``, except those inside a participant.

@@ -34,7 +34,15 @@ from faults.fields import (
 )
 from faults.graph_targets import minimum_cut
 from faults.model import NetworkModel
-from faults.select import amount_to_count, by_stake, describe, select, selected_layers, split_proportionally
+from faults.select import (
+    amount_to_count,
+    by_stake,
+    counted,
+    describe,
+    select,
+    selected_layers,
+    split_proportionally,
+)
 
 Shape = Literal["halves", "thirds", "minority", "bridge", "majorities_ring", "random", "zones", "min_cut"]
 LETTERS = "abcdefghijklmnopqrstuvwxyz"
@@ -208,7 +216,7 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
         """Return the nodes that reach both sides: those in ``over``, or one random candidate."""
         if self.over is not None:
             return select(self.over, pool, avoid_busy=False)
-        return (pool.rng.choice(candidates),)
+        return (pool.rng.choice([n for n in candidates if n not in pool.non_voters] or candidates),)
 
     def _split_candidates(self, candidates: Sequence[str], pool: Pool) -> dict[str, list[str]]:
         """Split the candidates by the field ``sides`` or ``shape``. Raises ChoiceError if a side is empty."""
@@ -240,7 +248,14 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
             split_index = pool.rng.randint(1, len(order) - 1) if len(order) > 1 else 0
             return {"a": order[:split_index], "b": order[split_index:]}
         side_count = 3 if self.shape == "thirds" else 2  # ``halves`` and ``bridge`` have two sides
-        parts = split_proportionally(candidates, [Fraction(1, side_count)] * side_count, pool.rng, weights)
+        equal_parts = [Fraction(1, side_count)] * side_count
+        voters = [n for n in candidates if n not in pool.non_voters]
+        parts = split_proportionally(voters, equal_parts, pool.rng, weights)
+        # Nodes without stake are dealt afterwards, so that they cannot unbalance the voters.
+        others = [n for n in candidates if n in pool.non_voters]
+        pool.rng.shuffle(others)
+        for node in others:
+            min(parts, key=len).append(node)
         return dict(zip(LETTERS, parts, strict=False))
 
     def _explicit_sides(self, candidates: Sequence[str], pool: Pool) -> dict[str, list[str]]:
@@ -291,11 +306,13 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
     ) -> list[str]:
         """Draw one side at random from ``remaining``. Its size is ``amount`` of all ``candidates``."""
         infos = {n.name: n for n in pool.nodes}
-        shuffled = list(remaining)
+        candidates = counted(amount, candidates, pool)
+        eligible = set(candidates)
+        shuffled = [n for n in remaining if n in eligible]
         pool.rng.shuffle(shuffled)
         if self.by == "stake" and amount.kind != "count":
             return by_stake(
-                amount, [infos[n] for n in shuffled], sum(infos[n].stake for n in candidates), pool.quorum
+                amount, [infos[n] for n in shuffled], pool.participants.stake(candidates), pool.quorum
             )
         count = amount_to_count(amount, len(candidates), pool.quorum)
         if count > len(shuffled):

@@ -2,7 +2,7 @@
 
 The fields filter in this order: of, zone, host, label, participant, where, but, pick. Unstarted nodes and the
 targets of an overlapping step of the same kind are excluded, unless they are selected by node name or by step
-name. Amounts count participants.
+name. Amounts count participants. Keywords such as ``f`` count and choose only those with stake.
 """
 
 from __future__ import annotations
@@ -19,6 +19,7 @@ from faults.fields import Amount, Bound, Relative, Targets, graph_criterion
 from faults.graph_targets import rank
 from faults.node_pool import ChoiceError, NodeInfo, Pool, Undecided
 from faults.node_references import resolve_node_reference
+from faults.quorum import DEFAULT_QUORUM, exact, threshold, tolerated
 
 
 def select(wanted: Targets, pool: Pool, *, avoid_busy: bool = True) -> tuple[str, ...]:
@@ -96,7 +97,7 @@ def _pick(
     matching = {n.name: n for n in nodes}
     # From here on, one node represents each participant. ``nodes_of`` maps it to all its matching nodes.
     nodes_of = {participants.representatives(names)[0]: names for names in participants.split(matching)}
-    representatives = [matching[name] for name in nodes_of]
+    representatives = [matching[name] for name in counted(selector.pick, list(nodes_of), pool)]
     total = len(representatives)
 
     busy_nodes_of = {name: busy.intersection(names) for name, names in nodes_of.items()}
@@ -107,9 +108,11 @@ def _pick(
     candidates = free + busy_but_named
 
     if selector.by == "stake" and selector.pick.kind != "count":
-        chosen = by_stake(selector.pick, candidates, sum(n.stake for n in representatives), pool.quorum)
+        chosen = by_stake(selector.pick, candidates, math.fsum(n.stake for n in representatives), pool.quorum)
     else:
         chosen = _pick_by_count(selector, candidates, total, pool)
+    if not chosen and selector.by == "stake" and not any(n.stake for n in representatives):
+        raise ChoiceError(f"{describe(selector)}: no matching node has stake: remove 'by: stake'")
     if not chosen:
         raise ChoiceError(f"{describe(selector)}: {selector.pick} of {total} {noun} rounds to zero {noun}")
     if total > 1 and len(chosen) == total:
@@ -157,12 +160,18 @@ def _take(selector: Targets, candidates: Sequence[NodeInfo], count: int | None, 
     return names[:count]
 
 
-def amount_to_count(amount: Amount, size: int, quorum: float = 2 / 3) -> int:
+def counted(amount: Amount, names: Sequence[str], pool: Pool) -> list[str]:
+    """Return the nodes that an amount refers to: for a keyword, those that vote, if any does."""
+    if amount.kind in ("count", "percent", "rest"):
+        return list(names)
+    return [name for name in names if name not in pool.non_voters] or list(names)
+
+
+def amount_to_count(amount: Amount, size: int, quorum: float = DEFAULT_QUORUM) -> int:
     """Convert an amount to a count out of ``size``.
 
     Percentages round half up. ``f`` is the largest number of failures that leaves a quorum.
     """
-    quorum_fraction = _quorum_fraction(quorum)
     if amount.kind == "count":
         return int(amount.value)
     if amount.kind == "percent":
@@ -173,12 +182,12 @@ def amount_to_count(amount: Amount, size: int, quorum: float = 2 / 3) -> int:
         return size // 2 + 1
     if amount.kind == "rest":
         return size
-    # The survivors must be strictly more than the quorum fraction, hence the ceiling minus one.
-    tolerated_failures = max(0, math.ceil(size - size * quorum_fraction) - 1)
-    return tolerated_failures + 1 if amount.kind == "f+1" else tolerated_failures
+    return tolerated(size, quorum) + (amount.kind == "f+1")
 
 
-def by_stake(amount: Amount, order: Sequence[NodeInfo], total: float, quorum: float = 2 / 3) -> list[str]:
+def by_stake(
+    amount: Amount, order: Sequence[NodeInfo], total: float, quorum: float = DEFAULT_QUORUM
+) -> list[str]:
     """Choose nodes that together hold ``amount`` of the ``total`` stake, and return their names.
 
     - A percentage: close to that part of the stake.
@@ -190,12 +199,12 @@ def by_stake(amount: Amount, order: Sequence[NodeInfo], total: float, quorum: fl
     The nodes are taken greedily in the given ``order``, so the result is deterministic but not always the
     best fit.
     """
-    stakes = [(n.name, _exact(n.stake)) for n in order]
-    exact_total, quorum_fraction = _exact(total), _quorum_fraction(quorum)
+    stakes = [(n.name, exact(n.stake)) for n in order if n.stake]
+    exact_total = exact(total)
     if amount.kind == "percent":
         return _nearest_subset(stakes, exact_total * Fraction(str(amount.value)) / 100)
     half = exact_total / 2
-    quorum_breaking_stake = exact_total * (1 - quorum_fraction)
+    quorum_breaking_stake = exact_total * (1 - threshold(quorum))
     if amount.kind == "minority":
         return _subset_below(stakes, half)
     if amount.kind == "f":
@@ -304,12 +313,12 @@ def _split_by_weight(
 ) -> list[list[str]]:
     """Assign each name, heaviest first, to the side that is furthest below its part of the total weight."""
     sides: list[list[str]] = [[] for _ in parts]
-    total = sum(_exact(weights[n]) for n in names)
+    total = sum(exact(weights[n]) for n in names)
     side_weights = [Fraction(0)] * len(parts)
     for name in sorted(names, key=lambda n: -weights[n]):
         furthest_below = max(range(len(parts)), key=lambda side: parts[side] * total - side_weights[side])
         sides[furthest_below].append(name)
-        side_weights[furthest_below] += _exact(weights[name])
+        side_weights[furthest_below] += exact(weights[name])
     return sides
 
 
@@ -421,13 +430,3 @@ def _count_as_bool(value: Any) -> Any:
     """Convert a count to a boolean, so that ``where: peers`` selects the nodes that have peers."""
     count = value[0] if is_point(value) else value
     return count != 0 if isinstance(count, int | float) else value
-
-
-def _exact(number: float) -> Fraction:
-    """Convert a float through its decimal text, so that 0.1 becomes exactly 1/10."""
-    return Fraction(str(number))
-
-
-def _quorum_fraction(quorum: float) -> Fraction:
-    """Recover the exact quorum fraction, such as 2/3, from its float approximation."""
-    return Fraction(quorum).limit_denominator(1000)

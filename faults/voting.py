@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from functools import cached_property
 from itertools import combinations, product
+from math import fsum
 
 from faults.model import NetworkModel
 from faults.participants import Participants
@@ -86,7 +87,7 @@ class Voting:
                 for other, stake in stakes.items()
                 if self._can_send(position, other) and self._can_send(other, position)
             )
-            stake_by_node.update(dict.fromkeys(names, sum(linked_stakes)))
+            stake_by_node.update(dict.fromkeys(names, fsum(linked_stakes)))
         return stake_by_node
 
     def _is_complete(self, running: Sequence[str]) -> bool:

@@ -18,7 +18,7 @@ class BadConfig(ValueError):
 
 @dataclass(frozen=True)
 class Config:
-    """A node's settings. Durations are in seconds, ``genesis`` is Unix time, stakes are positive.
+    """A node's settings. Durations are in seconds, ``genesis`` is Unix time, stakes are 0 or more.
 
     ``version`` is a label that is reported to peers and in the status; all versions are compatible. ``peers``
     holds the bootstrap addresses; others are learned by gossip. ``stakes`` lists every node of the network.
@@ -82,7 +82,7 @@ def read(settings: Mapping[str, Any]) -> Config:
         name, address = str(settings["name"]), str(settings["address"])
         peers = {str(key): str(value) for key, value in dict(settings.get("peers") or {}).items()}
         nodes = settings.get("nodes") or {key: {} for key in [name, *peers]}
-        stakes = {str(key): float(value.get("stake") or 1) for key, value in nodes.items()}
+        stakes = {str(key): float(value.get("stake", 1)) for key, value in nodes.items()}
         config = Config(
             name=name,
             address=address,
@@ -110,6 +110,6 @@ def read(settings: Mapping[str, Any]) -> Config:
         raise BadConfig("'layer' must be at least 0.05 seconds, and 'genesis' must be a Unix timestamp")
     if len(config.version) > 64 or not config.version.isprintable():
         raise BadConfig("'version' must have at most 64 printable characters")
-    if not all(0 < stake < math.inf for stake in stakes.values()):
-        raise BadConfig("every stake must be a positive, finite number")
+    if not all(0 <= stake < math.inf for stake in stakes.values()) or not any(stakes.values()):
+        raise BadConfig("every stake must be a finite number, 0 or more, and one must be positive")
     return config

@@ -57,7 +57,7 @@ class DiscoveredNode(Values):
     """Name of the node."""
     zone: str = ""
     """Zone of the node; empty if it has none."""
-    stake: Annotated[float, Field(gt=0)] = 1.0
+    stake: Annotated[float, Field(ge=0)] = 1.0
     """Voting weight of the node in quorum calculations."""
     host: str = ""
     """Host on which the node runs."""

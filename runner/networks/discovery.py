@@ -59,17 +59,16 @@ def discovered_node(
     """Describe a discovered node, reading its zone and stake from the group's configured sources.
 
     A scenario's ``label: {k: v}`` selects by ``labels``. ``comes_back`` is whether the node is restarted
-    after it goes down. Raises Missing if a configured zone or stake is absent, or the stake is not a positive
-    number.
+    after it goes down. Raises Missing if a configured zone or stake is absent, or the stake is not a number.
     """
     metadata = {"label": labels, "annotation": annotations or {}}
     zone = _metadata_value(group, name, "zone", group.zone_from, metadata)
     stake = _metadata_value(group, name, "stake", group.stake_from, metadata)
-    if stake and (not re.fullmatch(r"\d{1,15}(?:\.\d+)?", stake) or float(stake) <= 0):
+    if stake and not re.fullmatch(r"\d{1,15}(?:\.\d+)?", stake):
         stake_source = " ".join(f"{kind} '{key}'" for kind, key in group.stake_from.items())
         text = (
             f"the {stake_source} of {name} is '{stake[:40]}', which is not a valid stake: "
-            "expected a number above 0"
+            "expected a number, 0 or more"
         )
         raise Missing(text, group=group.name, key="stake")
     return NodeInfo(

@@ -390,7 +390,9 @@ class LocalDriver:
             "port": DEVNET_PORTS["p2p"],
             "status_port": DEVNET_PORTS["status"],
             "peers": {other.name: other.address for other in peers if other.name != node.name},
-            "nodes": {other.name: {"address": other.address, "stake": other.stake} for other in devnet_nodes},
+            "nodes": {
+                n.name: {"address": n.address, "stake": 1 if n.helper else n.stake} for n in devnet_nodes
+            },
             "genesis": self.link.hello["wall_ns"] / 1e9,  # when the agent greeted the runner, as Unix time
             "layer": layer_duration.seconds() if layer_duration is not None else 1.0,
             "version": group.version,

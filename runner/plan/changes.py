@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Iterable, Mapping, Sequence
-from functools import lru_cache
 
 from faults import voting
 from faults.fault import Hit, Unit
 from faults.model import NetworkModel, Status
 from faults.participants import Participants
+from faults.quorum import exact, is_quorum, threshold
 from runner.plan.membership import event_of, healthy_model, participants_at, stake_changes
 from runner.plan.model import Plan, PlannedChange, PlannedOccurrence, PlannedPhase, Span
 from runner.plan.spans import round_time
@@ -211,15 +211,13 @@ def surviving_stake(plan: Plan, model: NetworkModel, at_s: float) -> tuple[float
 
 
 def honest_quorum(plan: Plan) -> bool:
-    """Return whether the participants that have no twin hold a quorum.
-
-    A twin is a second node with a validator's keys. A participant is excluded, with all its nodes, if any of
-    them has a twin.
-    """
+    """Return whether the participants without a twin hold a quorum, and any two quorums share one of them."""
     participants = plan.participants
     duplicated = set(participants.whole(twin_originals(plan).values()))
     honest = participants.stake(name for name in participants.nodes if name not in duplicated)
-    return holds_quorum(honest, participants.stake(participants.nodes), plan)
+    total = participants.stake(participants.nodes)
+    overlap = exact(total) * (2 * threshold(plan.scenario.network.quorum) - 1)
+    return holds_quorum(honest, total, plan) and exact(participants.stake(duplicated)) <= overlap
 
 
 def twin_originals(plan: Plan) -> dict[str, str]:
@@ -232,19 +230,8 @@ def twin_originals(plan: Plan) -> dict[str, str]:
 
 
 def holds_quorum(stake: float, total: float, plan: Plan) -> bool:
-    """Return whether ``stake`` exceeds the quorum fraction of ``total``.
-
-    The comparison is exact, with the quorum rounded to a simple fraction such as 2/3.
-    """
-    return _exceeds_fraction(stake, total, plan.scenario.network.quorum)
-
-
-@lru_cache
-def _exceeds_fraction(stake: float, total: float, fraction: float) -> bool:
-    """Return whether ``stake > total * fraction``, using exact fractions to avoid float error at 2/3."""
-    from fractions import Fraction
-
-    return Fraction(str(stake)) > Fraction(str(total)) * Fraction(fraction).limit_denominator(1000)
+    """Return whether ``stake`` is a quorum of ``total``."""
+    return is_quorum(stake, total, plan.scenario.network.quorum)
 
 
 def active_occurrences(plan: Plan, t: float) -> tuple[str, ...]:

@@ -7,6 +7,12 @@ from typing import Any
 
 from faults.node_pool import NodeInfo
 from faults.participants import Participants
+from faults.quorum import DEFAULT_QUORUM
+
+
+def quorum_of(header: Mapping[str, Any]) -> float:
+    """Return the fraction of the stake that a quorum exceeds, for ``faults.quorum``."""
+    return float(header.get("quorum") or DEFAULT_QUORUM)
 
 
 def participants_of(header: Mapping[str, Any]) -> Participants:

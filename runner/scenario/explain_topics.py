@@ -26,7 +26,8 @@ VALUES: Mapping[str, tuple[str, tuple[str, ...]]] = {
         "A number of nodes: a count, a percentage (rounded to the nearest node) or a keyword. ``minority`` "
         "is the largest number below half, and ``majority`` the smallest above half. ``f`` is the most "
         "nodes that can fail without losing the quorum, and ``f+1`` is one more. A side of a partition can "
-        "also be ``rest``. If the network declares ``participants``, amounts count participants.",
+        "also be ``rest``. If the network declares ``participants``, amounts count participants. "
+        "Keywords count and choose only nodes with stake, unless the selection has none.",
         ("3", "30%", "minority", "majority", "f", "f+1"),
     ),
     "bound": (

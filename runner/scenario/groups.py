@@ -76,7 +76,7 @@ class GroupFields(Values):
     """Restart policy for a process that exits by itself."""
     stake: float | list[float] | dict[str, int] | None = None
     """Voting weight: one value, a list assigned round-robin, or node counts per value (``{40: 1, 10: 3}``).
-    Default: ``1``.
+    ``0`` is for a node that does not vote. Default: ``1``.
     """
     zones: str | list[str] | dict[str, int] | None = None
     """Zones of the nodes: one value, a list assigned round-robin, or node counts per zone."""
@@ -467,10 +467,8 @@ def _assign_stakes(
         stakes = _assign_by_count({float(key): count for key, count in stake.items()}, members, loc, context)
     else:
         stakes = _round_robin(ensure_list(stake), members, loc, context)
-    if stakes is not None and any(not 0 < value < 1e15 for value in stakes):
-        context.report.add(
-            loc, "every stake must be more than 0 and less than 1e15; only their ratios matter"
-        )
+    if stakes is not None and any(not 0 <= value < 1e15 for value in stakes):
+        context.report.add(loc, "every stake must be 0 or more, and less than 1e15; only their ratios matter")
         return None
     return None if stakes is None else tuple(float(value) for value in stakes)
 

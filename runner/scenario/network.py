@@ -12,7 +12,8 @@ from typing import Annotated, Any
 
 from pydantic import Field
 
-from faults.fields import Duration, DurationField, Values
+from faults.fields import Duration, DurationField, Values, format_value
+from faults.quorum import DEFAULT_QUORUM, parse_quorum
 from runner.networks.description import UdpPeering
 from runner.networks.drivers import DRIVERS, driver_keys, group_of
 from runner.predicates.bounds import GRAPH_FACTS
@@ -71,7 +72,7 @@ class ParsedNetwork:
     complete: bool = False
     units: Mapping[str, float] | None = None
     facts: frozenset[str] | None = None
-    quorum: float = 2 / 3
+    quorum: float = DEFAULT_QUORUM
     links: tuple[Links, ...] = ()
 
 
@@ -169,7 +170,10 @@ def _check_setup_applies(raw: Mapping[str, Any], loc: Loc, driver: str | None, c
 def _check_whole_network(
     network: Network, groups: tuple[ParsedGroup, ...], loc: Loc, context: Context, *, all_nodes_known: bool
 ) -> None:
-    """Check the node variables, and report facts that the groups report in different units."""
+    """Check the node variables, the stakes, and the units in which the groups report their facts."""
+    stakes = [stake for group in network.groups if not group.helper for stake in group.stakes]
+    if stakes and not any(stakes):
+        context.report.add((*loc, "nodes"), "no node has stake: give the voters a 'stake' above 0", key=True)
     if all_nodes_known:
         check_node_variables(network, groups, context)
     for text in unit_conflicts(network):
@@ -353,14 +357,15 @@ def _read_udp(raw: Any, loc: Loc, groups: tuple[ParsedGroup, ...], context: Cont
 
 
 def _read_quorum(raw: Mapping[str, Any], loc: Loc, context: Context) -> float:
-    """Return the quorum as a fraction of the stake, and report any value but 2/3 and 1/2."""
-    quorum = raw.get("quorum", "2/3")
-    if quorum not in ("2/3", "1/2"):
+    written = raw.get("quorum", "2/3")
+    quorum = parse_quorum(str(written))
+    if quorum is None:
         context.report.add(
             (*loc, "quorum"),
-            "'quorum' must be 2/3 or 1/2: a decision needs more than this fraction of the stake",
+            f"'quorum' must be a fraction of the stake between 0 and 1, not {format_value(written)}: write "
+            "2/3 or 75% if a decision needs more than that, or 'at least 3/4'",
         )
-    return 1 / 2 if quorum == "1/2" else 2 / 3
+    return quorum or DEFAULT_QUORUM
 
 
 def members(groups: tuple[ParsedGroup, ...]) -> tuple[Group, ...]:

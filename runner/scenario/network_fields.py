@@ -8,7 +8,7 @@ from __future__ import annotations
 import inspect
 from functools import reduce
 from operator import or_
-from typing import Annotated, Any, Literal
+from typing import Annotated, Any
 
 from pydantic import BaseModel, BeforeValidator, Field, create_model
 
@@ -76,8 +76,11 @@ class _Common(Values):
     with the runner's clock. For a fact, the median of the nodes' values counts. The run ends if there is no
     timestamp 10 s after the steady state.
     """
-    quorum: Literal["2/3", "1/2"] = "2/3"
-    """Fraction of the stake that a decision must exceed. It determines the amount ``f``."""
+    quorum: str | float = "2/3"
+    """Fraction of the stake that a decision must *exceed*: ``1/2``, ``3/4``, ``80%``. Write ``at least 3/4``
+    if exactly that fraction is enough. It determines the amount ``f``: of 4 equal nodes, ``3/4`` tolerates no
+    failure, and ``at least 3/4`` tolerates one.
+    """
     links: (
         Annotated[list[Links], BeforeValidator(as_list, json_schema_input_type=Links | list[Links])] | None
     ) = None

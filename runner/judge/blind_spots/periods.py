@@ -11,6 +11,7 @@ from typing import Any, NamedTuple
 
 from faults.bounds import is_point
 from faults.fields import Targets
+from faults.quorum import is_quorum
 from runner.judge.blind_spots.excerpts import Excerpts
 from runner.judge.expressions import leaves, predicates, random_facts, required_facts
 from runner.judge.judge import index_of, view_of
@@ -24,7 +25,7 @@ from runner.predicates.node_states import State
 from runner.predicates.progress import MIN_STALL_S, Progress
 from runner.predicates.spans import Span, Spans
 from runner.records.blind_spots import ALWAYS, Defect
-from runner.records.participants import participants_of
+from runner.records.participants import participants_of, quorum_of
 from runner.scenario.layers import declarations
 from runner.scenario.model import Named, Scenario, That
 from runner.scenario.observe import queries_of
@@ -149,8 +150,8 @@ class Run:
         """Return whether the other participants that can vote at ``t`` have no quorum."""
         participants = participants_of(self.index.header)
         away = [node, *(n for n in self.nodes if t in self.spans(n, *_NO_PROCESS, State.NO_QUORUM))]
-        total = participants.stake(self.nodes)
-        return total - participants.stake(away) <= float(self.index.header.get("quorum") or 2 / 3) * total
+        others = participants.stake(set(self.nodes).difference(participants.whole(away)))
+        return not is_quorum(others, participants.stake(self.nodes), quorum_of(self.index.header))
 
     def _read_facts(self, required: Collection[str]) -> None:
         for t, node in samples.replay(self.events, self.nodes):

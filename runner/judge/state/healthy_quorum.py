@@ -8,6 +8,7 @@ from math import inf, nextafter
 from typing import Any, NamedTuple
 
 from faults.conditions.condition import link_condition_kinds, node_condition_kinds
+from faults.quorum import is_quorum
 from faults.voting import running_stake
 from runner.judge.state.desired_state import AppliedState, ModelTimeline
 from runner.judge.state.membership import Members
@@ -17,7 +18,7 @@ from runner.predicates.node_states import Duty, NodeStates
 from runner.predicates.node_states import State as NodeState
 from runner.predicates.quorum_period import FaultQuorum, QuorumPeriod
 from runner.records.events.run import RunEvent
-from runner.records.participants import participants_of
+from runner.records.participants import participants_of, quorum_of
 
 State = Mapping[str, Any]
 _HARMLESS = ("power_loss", "backup")
@@ -47,7 +48,7 @@ class HealthyQuorums:
         self._participants = participants_of(header)
         self._nodes = [node["name"] for node in header.get("nodes", ()) if not node.get("helper")]
         self._helpers = [node["name"] for node in header.get("nodes", ()) if node.get("helper")]
-        self._quorum = float(header.get("quorum") or 2 / 3)
+        self._quorum = quorum_of(header)
         self._periods: dict[object, QuorumPeriod] = {}
         self._longest: dict[str, tuple[float, FaultQuorum]] = {}
 
@@ -174,9 +175,7 @@ class HealthyQuorums:
             for node in assumption.voter_stakes
         }
         participants = self._participants.with_stakes(stakes)
-        # The stake must exceed the quorum by more than a rounding error.
-        quorum_stake = self._quorum * participants.stake(members) * (1 + 1e-9)
-        return running_stake(participants, clique) > quorum_stake
+        return is_quorum(running_stake(participants, clique), participants.stake(members), self._quorum)
 
     def _without_slowdowns(self, changes: Sequence[AppliedState]) -> AppliedState:
         """Return the last change without the faults under which nodes still run and reach each other."""

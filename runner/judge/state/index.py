@@ -480,7 +480,7 @@ def node_of(data: run.Node) -> NodeInfo:
         index=int(data.get("index") or 0),
         zone=data.get("zone") or "",
         host=data.get("host") or "",
-        stake=0.0 if data.get("helper") else float(data.get("stake") or 1.0),
+        stake=0.0 if data.get("helper") else float(data.get("stake", 1.0)),
         labels=data.get("labels") or {},
         address=data.get("address") or "",
         helper=bool(data.get("helper")),

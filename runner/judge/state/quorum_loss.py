@@ -9,12 +9,13 @@ from math import inf
 from typing import Any
 
 from faults.participants import Participants
+from faults.quorum import is_quorum
 from faults.voting import Reach, Voting, running_stake
 from runner.judge.state.desired_state import AppliedState, ModelTimeline
 from runner.judge.state.membership import Members
 from runner.predicates.spans import NEVER, Span, Spans
 from runner.records.events.run import RunEvent
-from runner.records.participants import participants_of
+from runner.records.participants import participants_of, quorum_of
 
 TOTAL_LOSS = 0.99
 """The packet loss from which a link is as good as cut. Scenarios cannot ask for 100%."""
@@ -23,7 +24,7 @@ TOTAL_LOSS = 0.99
 def without_quorum(line: ModelTimeline, header: RunEvent) -> dict[str, Spans]:
     """Return when each node that has joined is stopped or may lack a quorum, by the commanded states."""
     participants = participants_of(header)
-    quorum = float(header.get("quorum") or 2 / 3)
+    quorum = quorum_of(header)
     joins = line.joins()
     spans: dict[str, list[Span]] = defaultdict(list)
     changes = [AppliedState(-inf, -inf, -inf, {}), *line.changes]
@@ -45,11 +46,11 @@ def without_enough_stake(away: Mapping[str, Spans], header: RunEvent) -> Spans:
     if not away:
         return NEVER
     participants = participants_of(header)
-    needed = float(header.get("quorum") or 2 / 3) * participants.stake(participants.nodes) * (1 + 1e-9)
+    total = participants.stake(participants.nodes)
     spans = []
     for start, end in pairwise(sorted({t for times in away.values() for span in times for t in span})):
         present = (node for node in participants.nodes if (start + end) / 2 not in away.get(node, NEVER))
-        if running_stake(participants, present) <= needed:
+        if not is_quorum(running_stake(participants, present), total, quorum_of(header)):
             spans.append((start, end))
     return Spans(spans)
 
@@ -106,5 +107,4 @@ def _outvoted(
     voting = Voting(participants.with_stakes(members.lowest), running, links, lenient=True)
     reachable = voting.reachable_stake()
     total = participants.with_stakes(members.highest).stake([*joined, *members.highest])
-    needed = quorum * total * (1 + 1e-9)  # a rounding error must not turn a tie into a quorum
-    return {node for node in joined if reachable.get(node, 0.0) <= needed}
+    return {node for node in joined if not is_quorum(reachable.get(node, 0.0), total, quorum)}

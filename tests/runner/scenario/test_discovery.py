@@ -119,7 +119,7 @@ def test_node_with_the_same_name_as_a_group_is_an_error():
         ({"labels": {}, "annotations": {"a/b": "3"}}, "x.yaml:9:70: v1 has no label 'zone'"),
         ({"labels": {"zone": "eu"}}, "x.yaml:9:92: v1 has no annotation 'a/b' to read its stake from"),
         ({"labels": {"zone": "eu"}, "annotations": {"a/b": "much"}}, "is 'much', which is not a valid stake"),
-        ({"labels": {"zone": "eu"}, "annotations": {"a/b": "0"}}, "is '0', which is not a valid stake"),
+        ({"labels": {"zone": "eu"}, "annotations": {"a/b": "-1"}}, "is '-1', which is not a valid stake"),
     ],
 )
 def test_missing_or_invalid_zone_or_stake_metadata_is_an_error(marks, message):

@@ -331,9 +331,13 @@ NETWORKS = {
         TWO + "    - {group: b, names: b, count: 3, use: devnet, zones: «{eu: 1, us: 1}}\n",
         "assigns values to 2",
     ),
-    "stake of nothing": (
-        TWO + "    - {group: b, names: b, count: 3, use: devnet, stake: «0}\n",
-        "more than 0",
+    "no stake at all": (
+        "network: {driver: local, «nodes: {count: 3, use: devnet, stake: 0}}\n",
+        "no node has stake",
+    ),
+    "negative stake": (
+        TWO + "    - {group: b, names: b, count: 3, use: devnet, stake: «-1}\n",
+        "0 or more",
     ),
     "nodes that are found": (
         TWO + "    - {group: b, use: devnet, «find: {netns: x}}\n",
@@ -373,7 +377,7 @@ NETWORKS = {
         "not a known observer",
     ),
     "unknown observer": (NETWORK.replace("}}", "}, observe: «devnt}"), "did you mean 'devnet'?"),
-    "quorum": (NETWORK.replace("}}", "}, quorum: «3/4}"), "2/3 or 1/2"),
+    "quorum": (NETWORK.replace("}}", "}, quorum: «4/3}"), "between 0 and 1"),
     "unit of a unit that is not there": (
         NETWORK.replace("}}", "}, units: {epoch: «4 lairs}}"),
         "no unit 'lairs'",
