@@ -68,6 +68,26 @@ def test_peers_are_matched_by_address_if_the_node_identity_endpoint_fails():
     assert peers == [{"cl2"}, {"cl3"}, {"cl4"}]
 
 
+def test_peers_are_matched_across_execution_clients():
+    """The forms of 'id' follow the sources of geth, Erigon and Nethermind, of Besu, and of Reth 1.0."""
+    forms = [lambda key: "f" + key[:63], lambda key: f"0x{key}", lambda key: f"02{key[:64]}"]
+    keys = [str(n) * 128 for n in range(3)]
+    own, listed = (observer_of(query, Group("nodes", ())) for query in preset("geth").queries[-2:])
+    directory = PeerDirectory(NodeInfo(f"n{n}", "el", n) for n in range(3))
+
+    def entry(form, key):
+        return {"id": form(key), "enode": f"enode://{key}@127.0.0.1:30303?discport=0"}
+
+    for n, form in enumerate(forms):
+        directory.add_id(f"n{n}", own.reading(json.dumps({"result": entry(form, keys[n])})).facts["graph-id"])
+    for form in forms:
+        peers = listed.reading(json.dumps({"result": [entry(form, key) for key in keys]})).facts[
+            "graph:peers"
+        ]
+        assert [directory.resolve(p, ids_complete=True) for p in peers.split()] == [{"n0"}, {"n1"}, {"n2"}]
+    assert listed.reading('{"result": []}').facts == {"graph:peers": ""}
+
+
 def test_probe_accepts_a_geth_response_without_the_total_difficulty_field():
     send_query, client = preset("geth").queries[0], MagicMock()
     query = NodeQuery("el1", "el1", observer_of(send_query, Group("nodes", ())), spec=send_query)

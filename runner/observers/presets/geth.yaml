@@ -38,5 +38,6 @@ observe:
     ports: {http: 8545}
     facts: {finalized: [number, hash]}
   # The graph 'peers' needs 'admin' in --http.api. Without it, only that graph is unknown.
-  - {rpc: admin_nodeInfo, ports: {http: 8545}, every: 5s, id: id}
-  - {rpc: admin_peers, ports: {http: 8545}, every: 1s, graphs: {peers: "[].id"}}
+  # Every client's 'enode' has the public key. Its 'id' is that key, its compressed form, or its hash.
+  - {rpc: admin_nodeInfo, ports: {http: 8545}, every: 5s, id: "[enode, id][?@]"}
+  - {rpc: admin_peers, ports: {http: 8545}, every: 1s, graphs: {peers: "[].[enode || id][]"}}
