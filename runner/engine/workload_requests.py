@@ -196,6 +196,8 @@ class WorkloadRequests:
         if load.find.by_height:
             # Blocks are scanned, with a confirmation depth and the encoding of the keys in them.
             fields |= {"behind": load.find.behind, "coded": load.find.coded}
+            if load.find.ask.rpc == "eth_getBlockByNumber":
+                fields["tip"] = {"jsonrpc": "2.0", "id": 1, "method": "eth_blockNumber", "params": []}
         if load.find.hash is not None:
             # The node serves blocks by hash, so the RPC method ``hash`` first resolves each height.
             fields["hash"] = {"jsonrpc": "2.0", "id": 1, "method": load.find.hash, "params": ["$height"]}

@@ -28,6 +28,7 @@ RECENT_S = 1.0
 """The recent requests are those of at least this many seconds, ..."""
 MIN_REQUESTS = 10
 """... and at least this many."""
+_UNCONFIRMED = "the chain made no blocks without writes, so the last writes count without 'find.behind'"
 
 LoadField = Annotated[str, Field(pattern=r"^[a-z][a-z0-9_-]*$")]
 
@@ -107,6 +108,7 @@ class NothingLost(ReadBackPredicate, name="nothing_lost", short="load"):
         losses, total = missing(load), load.acknowledged
         lost_count = count(losses.lost)
         reported_writes = losses.wrong or losses.lost  # a wrong value is reported first
+        lacks_confirmations = any(n.on_demand and n.unconfirmed for n in load.node_read_backs.values())
         counterexample = ""
         if lost_count:
             problem = "has another value at" if losses.wrong else "is missing at"
@@ -129,7 +131,7 @@ class NothingLost(ReadBackPredicate, name="nothing_lost", short="load"):
                 for reader, lost in losses.lost.items()
                 for stream in lost
             ),
-            caveats=rules.value_caveats(load, "find"),
+            caveats=rules.value_caveats(load, "find") + (_UNCONFIRMED,) * lacks_confirmations,
             distance=float(lost_count),
             unit="requests",
         )

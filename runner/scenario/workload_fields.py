@@ -217,7 +217,9 @@ class LookupFields(ReadFields):
     coded: Literal["base64", "hex"] | None = None
     """Encoding in which blocks are searched for keys, in addition to plain text."""
     behind: Annotated[int, Field(ge=0, le=10_000)] = 0
-    """Confirmation depth: a block counts only once this many blocks are above it."""
+    """Confirmation depth: a block counts only once this many blocks are above it. It is waived, with a
+    caveat, for the last blocks of a chain that makes blocks only for transactions.
+    """
     hash: Annotated[str, Field(min_length=1)] | None = None
     """JSON-RPC method that returns the ``$hash`` of the block at a height, such as ``getblockhash``."""
     counts: bool = False

@@ -253,6 +253,8 @@ class NodeReadBack:
     before_audit: dict[int, Bitset] = field(default_factory=dict)
     """Keys that were in the node's blocks during the run; the final audit replaces ``found``."""
     audited_height: int | None = None
+    on_demand: bool = field(default=False, kw_only=True)
+    """Whether the chain came to rest with the workload. ``found`` then includes ``unconfirmed``."""
     times: list[float] = field(default_factory=list)
     heights: list[int] = field(default_factory=list)
 

@@ -92,6 +92,8 @@ def _pending_writes(
     # A write that was in this node's chain before the audit has disappeared, so it is not pending.
     pending -= read_back.before_audit.get(stream.number, Bitset())
     pending = _without_overdue(pending, load, read_back, stream)
+    if read_back.on_demand and pending and (found := read_back.found.get(stream.number)):
+        pending -= Bitset([(0, max(found))])  # passed over: if still waiting, it would have caused a block
     unconfirmed = missing & read_back.unconfirmed.get(stream.number, Bitset())
     return pending | unconfirmed
 

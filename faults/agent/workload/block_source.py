@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from dataclasses import replace
 from time import monotonic
 from typing import Any, NamedTuple
@@ -17,6 +18,8 @@ from faults.agent.workload.outcomes import ACKED, REFUSED, ResponseClassifier
 
 PRESENT, ABSENT, ERROR, FAILED = "present", "absent", "error", "failed"
 """``ERROR`` is a response that nodes give both for a future height and when they are unhealthy."""
+TIP = -1
+"""Requests the height of the node's last block instead of a block."""
 
 _MAX_BLOCK_BYTES = 64 << 20
 _MAX_NULL_BYTES = 4096
@@ -33,6 +36,8 @@ class Reply(NamedTuple):
     sent: float
     body: bytes = b""
     why: str = ""
+    height: int | None = None
+    """The height that the node reported for ``TIP``."""
 
 
 class BlockSource:
@@ -53,6 +58,8 @@ class BlockSource:
         hash_request = described.get("hash")
         self._hash_entry = Entry({**described, "post": hash_request}) if hash_request is not None else None
         """The request for a block's hash, if blocks are fetched by hash."""
+        self.reports_tip = described.get("tip") is not None
+        self._tip_entry = Entry({**described, "post": described["tip"]}) if self.reports_tip else self._entry
         self.node = self._entry.node
         all_use_height = self._entry.by_height and (self._hash_entry is None or self._hash_entry.by_height)
         if not all_use_height:
@@ -83,7 +90,14 @@ class BlockSource:
                 return
             self._request(self._entry, block_hash, self._classifier, done)
 
-        if self._hash_entry is None:
+        def read_height(reply: Reply) -> None:
+            with suppress(ValueError, LookupError, TypeError):
+                reply = reply._replace(height=int(json.loads(reply.body)["result"], 16))
+            done(reply)
+
+        if height == TIP:
+            self._request(self._tip_entry, 0, self._hash_classifier, read_height)
+        elif self._hash_entry is None:
             self._request(self._entry, f"{height:x}" if self._in_hex else height, self._classifier, done)
         else:
             self._request(self._hash_entry, height, self._hash_classifier, fetch_by_hash)

@@ -18,7 +18,7 @@ from faults.agent.monitor.event_loop import MonitorLoop, MonitorTimer
 from faults.agent.monitor.queries.router import QueryRouter
 from faults.agent.reply import Refused
 from faults.agent.workload import number_ranges
-from faults.agent.workload.block_source import ABSENT, ERROR, FAILED, PRESENT, BlockSource, Reply
+from faults.agent.workload.block_source import ABSENT, ERROR, FAILED, PRESENT, TIP, BlockSource, Reply
 from faults.agent.workload.found_keys import FoundKeys
 from faults.agent.workload.keys import Key, KeyFinder
 from faults.agent.workload.outcomes import signature
@@ -36,6 +36,8 @@ _FAR_FUTURE = 10**9
 _PRUNED_THRESHOLD = 8
 """More missing blocks than this at the start of the chain are taken as pruned, not as empty slots."""
 _BLOCKS_PER_EVENT = 200
+_QUIET_INTERVALS = 4
+"""A chain has come to rest after this many usual block intervals. Random intervals exceed it once in 250."""
 
 
 class _Pause(NamedTuple):
@@ -44,7 +46,7 @@ class _Pause(NamedTuple):
 
 R = TypeVar("R")
 Steps = Generator[Union[int, _Pause], Any, R]
-"""A coroutine that yields a height to receive its ``Reply``, or a pause."""
+"""A coroutine that yields a height or ``TIP`` to receive its ``Reply``, or a pause."""
 
 
 class _Unreadable(Exception):
@@ -73,6 +75,7 @@ class _Audit:
 
     found_keys: FoundKeys
     lowest_served: int | None = None
+    on_demand: bool = False
     unconfirmed: deque[_Block] = field(default_factory=deque)
     timings: list[tuple[_Sighting, dict[str, str]]] = field(default_factory=list)
 
@@ -108,6 +111,10 @@ class ChainReader:
         self._absent_at: dict[int, float] = {}
         """Height → when a request last found no block there."""
         self._probe_distances = cycle(_PROBE_DISTANCES)
+        self._has_empty_slots = False
+        self._grew_at: deque[float] = deque(maxlen=64)
+        """The latest polls that found new blocks."""
+        self._polled_at, self._workload_ended_at = -inf, inf
         self._future_block_error: str | None = None
         """The signature of the node's error for a future height; None until it has been probed."""
         self._failure = ""
@@ -134,13 +141,14 @@ class ChainReader:
         else:
             self._source.fetch(request, self.step)
 
-    def audit(self, wanted: Mapping[int, Sequence[range]], within: float) -> None:
+    def audit(self, wanted: Mapping[int, Sequence[range]], within: float, stopped_at: float = inf) -> None:
         """Schedule the final audit, which reads the whole chain again to find the written keys.
 
         ``wanted`` maps each stream to the numbers of its written keys. Some writes may not be in a block yet,
         so the chain is read in repeated passes, until a pass finds all keys or ``within`` seconds are over.
-        This method returns at once; poll ``result`` for the outcome.
+        ``stopped_at`` is when the workload stopped sending. Poll ``result`` for the outcome.
         """
+        self._workload_ended_at = stopped_at
         self._expected_keys, self._deadline = wanted, monotonic() + within
         # The last pass starts at the deadline, and needs time of its own.
         self._give_up_at = self._deadline + max(within, _AUDIT_S)
@@ -165,9 +173,9 @@ class ChainReader:
         events = [{name: value for name, value in update.items() if name != "twice"}] if update else []
         audit, self._audit = self._audit, None
         if audit is not None:
-            # These keys are in the newest blocks, which have not reached the confirmation depth yet.
             unconfirmed = number_ranges.by_stream(key for block in audit.unconfirmed for key in block.keys)
-            events.append({**(audit.found_keys.report() or {}), "audit": True, "unconfirmed": unconfirmed})
+            fields = {"audit": True, "unconfirmed": unconfirmed, "on_demand": audit.on_demand}
+            events.append({**(audit.found_keys.report() or {}), **fields})
             events += self._block_time_events(audit, now)
         return events
 
@@ -230,7 +238,7 @@ class ChainReader:
         be recognized as a missing block. For any other reply, "" is stored. Once a value is stored, this
         method does nothing. Raises _Unreadable if the node returns a block.
         """
-        if self._future_block_error is None:
+        if self._future_block_error is None and (self._sightings or not self._source.reports_tip):
             reply = yield self._first_height + _FAR_FUTURE
             if reply.state == PRESENT:
                 raise _Unreadable("the node returns a block for any height; add 'ok' to 'find'")
@@ -241,31 +249,55 @@ class ChainReader:
     def _follow(self, *, thorough: bool) -> Steps[None]:
         """Read the new blocks up to the tip, and record the keys of those that are deep enough to count.
 
-        A missing block means either the end of the chain or an empty slot. To tell which, heights further
-        ahead are probed. To save requests, each search probes only the next height and one greater distance,
-        taken in rotation. With ``thorough``, all distances are probed while expected keys are missing.
-
-        Raises _Unreadable if the node has never returned a block.
+        Some nodes log every request for a block that they lack, so the node's own report of its tip ends the
+        search, unless it is ``thorough``. Raises _Unreadable if the node has never returned a block.
         """
-        while True:
-            distances: tuple[int, ...]
-            if thorough and not self._found_keys.has(self._expected_keys or {}):
-                distances = _PROBE_DISTANCES
-            else:
-                distances = (next(self._probe_distances),)
-            block = yield from self._next_block(self._tip + 1, (1, *distances))
+        former_tip, self._polled_at = self._tip, monotonic()
+        reported_tip = (yield TIP).height if self._source.reports_tip and not thorough else None
+        while reported_tip is None or self._tip < reported_tip:
+            distances = self._distances(thorough=thorough, is_due=reported_tip is not None)
+            block = yield from self._next_block(self._tip + 1, distances)
             if block is None:
                 break
-            crossed_empty_slots = block.height != self._tip + 1
-            if crossed_empty_slots:  # the search succeeded, so go back to one probing distance at a time
-                thorough = False
+            if block.height != self._tip + 1:
+                self._has_empty_slots, thorough = True, False
+            if self._tip == former_tip:
+                self._grew_at.append(monotonic())
             self._tip = block.height
             yield from self._record_confirmed_keys(block)
+        else:
+            self._absent_at[self._tip + 1] = self._polled_at
         if not self._sightings:
             problem = (
                 f"the node returned no block at or above height {self._first_height}, where read-back starts"
             )
             raise _Unreadable(problem + (f": {self._failure}" if self._failure else ""))
+
+    def _distances(self, *, thorough: bool, is_due: bool) -> tuple[int, ...]:
+        """Return how far to look beyond a missing block, which is the end of the chain or an empty slot.
+
+        To save requests, that is the next height and one greater distance, taken in rotation. A chain that
+        has never had an empty slot is searched only once a block is due.
+        """
+        if thorough and not self._found_keys.has(self._expected_keys or {}):
+            return 1, *_PROBE_DISTANCES
+        interval_s = self._usual_interval_s()
+        is_due = is_due or interval_s is None or monotonic() - self._grew_at[-1] > interval_s + _POLL_S / 2
+        return (1, next(self._probe_distances)) if is_due or thorough or self._has_empty_slots else ()
+
+    def _usual_interval_s(self) -> float | None:
+        """Return the upper quartile of the times between new blocks, which a few halts do not affect."""
+        times = list(self._grew_at)
+        intervals = sorted(later - earlier for earlier, later in zip(times, times[1:]))
+        return max(_POLL_S, intervals[3 * (len(intervals) - 1) // 4]) if len(intervals) > 1 else None
+
+    def _is_at_rest(self) -> bool:
+        """Return whether the chain stopped growing together with the workload; an earlier stop is a halt."""
+        interval_s = self._usual_interval_s()
+        if interval_s is None:
+            return False
+        quiet_s = _QUIET_INTERVALS * interval_s
+        return self._workload_ended_at - quiet_s <= self._grew_at[-1] <= self._polled_at - quiet_s
 
     def _record_confirmed_keys(self, block: _Block) -> Steps[None]:
         """Record the keys of each height that reaches the confirmation depth with the new tip, ``block``."""
@@ -313,8 +345,8 @@ class ChainReader:
 
         Return the keys that were found, and the times at which their blocks appeared.
         """
-        audit = _Audit(FoundKeys(self.node))
-        last_height = self._first_height - 1
+        audit, is_at_rest = _Audit(FoundKeys(self.node)), self._is_at_rest()
+        last_height, last_with_keys = self._first_height - 1, -2
         while last_height < self._tip:
             # Probing as far as the known tip bridges a run of empty slots of any length.
             distance_to_tip = max(1, self._tip - last_height - 1)
@@ -330,7 +362,13 @@ class ChainReader:
             while audit.unconfirmed and audit.unconfirmed[0].height <= confirmed_height:
                 _record_keys(audit.found_keys, audit.unconfirmed.popleft())
             if block.keys:
+                last_with_keys = last_height
                 audit.timings.append((self._sightings[last_height], number_ranges.by_stream(block.keys)))
+        # One empty block may follow the last write, as in CometBFT.
+        audit.on_demand = is_at_rest and last_with_keys >= self._tip - 1
+        if audit.on_demand:  # nothing will cause further confirmations
+            for block in audit.unconfirmed:
+                _record_keys(audit.found_keys, block)
         audit.found_keys.height = last_height - self._confirmation_depth
         return audit
 

@@ -63,6 +63,7 @@ class Workload:
         self._transports = TransportFactory(loop, nodes, words, self._prefix, most)
         self._streams: list[Stream] = []
         self._chain_readers: list[ChainReader] = []
+        self._stopped_at = float("inf")
         self._key_read_backs: list[KeyReadBack] = []
         self._found_keys: list[FoundKeys] = []
         self._timers: list[MonitorTimer] = []
@@ -293,6 +294,7 @@ class Workload:
     def stop(self, done: Callable[[dict[str, Any]], None]) -> None:
         """Stop sending; call ``done`` with the request counts once every outcome is reported."""
         self._scheduler.remove({stream.send for stream in self._streams})
+        self._stopped_at = monotonic()
 
         def on_settled() -> None:
             self.report()
@@ -321,7 +323,7 @@ class Workload:
         reads_blocks = not lookup_specs
         if reads_blocks:
             for chain_reader in self._chain_readers:
-                chain_reader.audit(written_keys, within)
+                chain_reader.audit(written_keys, within, self._stopped_at)
 
         def collect_results() -> None:
             """Collect finished block audits, and call ``done`` once every node has a result."""

@@ -110,7 +110,7 @@ def record_found(loads: WorkloadHistories, event: FoundEvent) -> None:
     if event.get("audit"):
         # The final audit reads everything again, so set the earlier results aside and start afresh.
         read_back.before_audit = read_back.found
-        read_back.audited_height = height
+        read_back.audited_height, read_back.on_demand = height, bool(event.get("on_demand"))
         read_back.found, read_back.twice, read_back.wrong = {}, {}, {}
     elif load.scans_blocks:
         _note_waits(load, read_back, event)

@@ -99,6 +99,7 @@ class FoundEvent(Stamped):
     mismatch: NotRequired[Mismatch]
     missing: NotRequired[Ranges]
     unconfirmed: NotRequired[Ranges]
+    on_demand: NotRequired[bool]
     height: NotRequired[int | None]
     audit: NotRequired[bool]
     blocks: NotRequired[Sequence[tuple[float | None, float, Ranges]]]

@@ -19,8 +19,9 @@ END = 30.0
 class Chain:
     """The event loop and the node. ``block(t, height)`` returns key numbers or an HTTP status."""
 
-    def __init__(self, block):
-        self.block, self.now, self.timers, self.order = block, 0.5, [], count()
+    def __init__(self, block, tip):
+        self.block, self.tip, self.now, self.timers, self.order = block, tip, 0.5, [], count()
+        self.future_requests = 0
 
     def at(self, when, call):
         timer = MonitorTimer(call)
@@ -28,8 +29,12 @@ class Chain:
         return timer
 
     def ask(self, question, timeout, done):
+        if b"eth_blockNumber" in question.data:
+            done(QueryResult(self.now, 200, json.dumps({"result": hex(self.tip(self.now))}).encode()))
+            return SimpleNamespace(done=None)
         height = int(question.data.split()[1][1:])
-        block = self.block(self.now, height) if height <= self.now else 404
+        self.future_requests += height > self.tip(self.now)
+        block = self.block(self.now, height) if height <= self.tip(self.now) else 404
         if isinstance(block, int):
             done(QueryResult(self.now, block, b"{}"))
         else:
@@ -48,23 +53,24 @@ class Chain:
                 timer.call()
 
 
-@pytest.fixture
-def audited(monkeypatch):
+@pytest.fixture(params=[None, {"method": "eth_blockNumber"}], ids=["probing", "reported-tip"])
+def audited(monkeypatch, request):
     """Return the audit's result and event, and the interval in which each key's block appeared."""
 
-    def run(block, behind=0):
-        chain = Chain(block)
+    def run(block, behind=0, tip=int):
+        run.chain = chain = Chain(block, tip)
         for module in (chain_reader, block_source):
             monkeypatch.setattr(module, "monotonic", lambda: chain.now)
-        described = {"node": "n1", "port": 1, "path": "/$height", "behind": behind}
+        described = {"node": "n1", "port": 1, "path": "/$height", "behind": behind, "tip": request.param}
         reader = chain_reader.ChainReader(chain, chain, KeyFinder("st0"), described, 5.0)
         chain.at(0.0, reader.step)
-        chain.at(END, lambda: reader.audit({0: [range(2)]}, 10.0))
+        chain.at(END, lambda: reader.audit({0: [range(2)]}, 10.0, END))
         chain.run()
         events = reader.report(0.0)
         times = {keys["0"]: (a and -a, -b) for event in events for a, b, keys in event.get("blocks", ())}
         return reader.result(), next((event for event in events if event.get("audit")), None), times
 
+    run.reports_tip = bool(request.param)
     return run
 
 
@@ -111,3 +117,24 @@ def test_server_errors_and_pruned_blocks_fail_the_audit_instead_of_counting_as_e
     result, audit, _ = audited(block)
     assert why in result
     assert audit is None
+
+
+def test_a_node_is_rarely_asked_for_blocks_that_it_cannot_have(audited):
+    assert audited(healthy)[2] == {"0": (2.5, 3.5), "1": (20.5, 21.5)}
+    assert audited.chain.future_requests <= (1 if audited.reports_tip else 1.5 * END)
+
+
+@pytest.mark.parametrize(
+    ("last_write", "tip", "confirmed"),
+    [
+        (30, lambda t: min(int(t), 30), True),
+        (29, lambda t: min(int(t), 30), True),
+        (27, lambda t: min(int(t), 30), False),  # it made empty blocks
+        (20, lambda t: min(int(t), 20), False),  # it halted under load
+        (6, lambda t: min(int(t / 5), 6), False),  # its next block is hardly late
+    ],
+)
+def test_confirmations_are_awaited_unless_only_writes_cause_blocks(audited, last_write, tip, confirmed):
+    result, audit, _ = audited(lambda t, height: {1: [0], last_write: [1]}.get(height, []), 4, tip)
+    assert (result, audit["of"], audit["on_demand"]) == (True, {"0": "0-1" if confirmed else "0"}, confirmed)
+    assert (audited.chain.now < END + 10) is confirmed

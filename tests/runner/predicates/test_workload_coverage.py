@@ -150,6 +150,20 @@ def test_nothing_lost_predicate_prefers_the_final_audit_to_blocks_that_were_read
     assert always(journal, "nothing_lost").verdict == verdict
 
 
+@pytest.mark.parametrize(
+    ("found", "on_demand", "verdict"),
+    [("0-429,431", True, "violated"), ("0-429,431", False, "unknown"), ("0-430", True, "unknown")],
+)
+def test_a_recent_write_is_lost_if_a_chain_passed_it_over_and_came_to_rest(found, on_demand, verdict):
+    journal = recorded(walks=True, looks_s=8.0, stored=lambda reader, node, n, due: n < 430 and due + 0.1)
+    keys = {**dict.fromkeys("123", "0-430"), "0": found}
+    for node in N:
+        journal.add(
+            "found", 47.2, load="payments", node=node, audit=True, height=40, of=keys, on_demand=on_demand
+        )
+    assert always(journal, "nothing_lost").verdict == verdict
+
+
 def test_latency_baseline_excludes_the_start_up_of_the_client():
     journal = recorded(answer=lambda node, due: ("ok", 400.0 if due < 12 or 15 <= due < 25 else 4.0))
     journal.add("load_control", 12.5, load="payments", request="send")
