@@ -24,7 +24,8 @@ network:
     ready: {port: 2379}
 timeline:
   # The period is no multiple of the polling interval or of the heartbeat, so the crashes meet both at every phase.
-  - {at: 500ms, for: 2100ms, kill: {where: leader}, name: crash, repeat: {times: $crashes, every: 2807ms, redraw: true}}
+  # It leaves a second after each restart: a member that loses its leader sooner serves no client for 5 s.
+  - {at: 500ms, for: 2100ms, kill: {where: leader}, name: crash, repeat: {times: $crashes, every: 3107ms, redraw: true}}
 # https://etcd.io/docs/v3.4/op-guide/failures/ ("Leader failure")
 expect:
   - {before: faults, hold: 1s, that: [up, {is: leader, share: exactly 1}]}
