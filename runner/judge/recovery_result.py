@@ -63,9 +63,7 @@ def _unproved(window: Window, track: Track, recovery: Recovery) -> Resolution | 
         if t > frame.deadline and exceeds_resolution(min(end, frame.excused_from) - start, frame.sample_s):
             text = f"no request was served in time for {end - start:.1f} s, from {_when(frame, start)}"
             return unknown(f"{text}, but too few were sent to decide", "increase the workload's 'rate'")
-    if nodes := sorted(
-        node for node, t in window.stopped_unrecovered.items() if t <= (recovery.start or 0.0)
-    ):
+    if nodes := track.hidden.stopped_by(recovery.start or 0.0):
         text = f"a later fault stopped {names(nodes)} before recovery was seen there"
         return unknown(text, "start that fault later, shorten 'within', or exclude its targets with 'but'")
     return None

@@ -30,6 +30,7 @@ from runner.judge.expressions import (
     unchecked,
 )
 from runner.judge.frame import Frame as Frame
+from runner.judge.hidden_recoveries import HiddenRecoveries
 from runner.judge.node_results import NodeResults
 from runner.judge.sample_results import EPSILON, Resolution, SampleResult, unknown
 from runner.judge.signals import Signal
@@ -72,6 +73,7 @@ class Track:
     """The fraction of the samples before the first fault in which it failed, if that was looked up."""
     damaged: list[tuple[float, float]] = field(default_factory=list)
     """The periods of failure that a forced stop explains."""
+    hidden: HiddenRecoveries = field(default_factory=HiddenRecoveries)
 
     @property
     def awaits_witness(self) -> bool:
@@ -131,9 +133,6 @@ class Window:
         self.nodes: dict[str, NodeResults] = {}
         self.failing_at_deadline: dict[str, str] | None = None
         """Node → why it did not comply at the deadline; None until the deadline has passed."""
-        self.stopped_unrecovered: dict[str, float] = {}
-        """Node → when another fault stopped it, if it was not seen to comply before or since."""
-        self._failing_since: dict[str, float] = {}
         self._never_sampled: list[str] = []
         self.last_snapshot: Snapshot | None = None
         self.memory = FactHistory()
@@ -269,18 +268,20 @@ class Window:
         if not self._sampled:
             return
         findings = [track.evaluate(view) for track in self._sampled]
-        parts = applicable(findings)
-        follows_nodes = self.phase == "after" and not self._timing_only
+        by_node, follows_nodes = findings, self.phase == "after" and not self._timing_only
         if follows_nodes:
             # An unknown result applies to all running nodes. With a 'where', its nodes are not known either.
             nodes_if_unknown = () if any(track.has_where for track in self._sampled) else view.running()
-            parts = [_per_node(part, view, nodes_if_unknown) for part in parts]
-        finding = conjunction(parts)
+            by_node = [_per_node(part, view, nodes_if_unknown) for part in findings]
+        finding = conjunction(applicable(by_node))
         if len(self._sampled) > 1:
             rules.append(self.joint_track.sample_results, t, finding)
         self._feed_signals(t, findings, finding)
         if follows_nodes and self.frame.others.overlap:
-            self._follow_failing_nodes(view, finding)
+            for track, part in (
+                dict(zip(self._sampled, by_node, strict=True)) | {self.joint_track: finding}
+            ).items():
+                track.hidden.feed(view, part, self.frame.excused_from)
         if follows_nodes and self.failing_at_deadline is None and t > self.frame.deadline + EPSILON:
             self.failing_at_deadline = {
                 node: results.reason
@@ -288,24 +289,6 @@ class Window:
                 if results.answer is Answer.VIOLATED
             }
         self._record_nodes(t, finding)
-
-    def _follow_failing_nodes(self, view: View, finding: Finding) -> None:
-        """Note when another fault stops a node that fails the condition."""
-        for node, (answer, _) in finding.nodes.items():
-            if answer is Answer.HELD:
-                self._failing_since.pop(node, None)
-                self.stopped_unrecovered.pop(node, None)
-            elif answer is Answer.VIOLATED:
-                self._failing_since[node] = min(view.now.t, self._failing_since.get(node, inf))
-        for node, since in self._failing_since.items():
-            if view.is_running(node):
-                if finding.answer is Answer.HELD:  # ``share`` or ``where`` does without this node
-                    self._failing_since[node] = inf
-            else:
-                # A failure that no fault excuses is in question even if the network had recovered before it.
-                self.stopped_unrecovered.setdefault(
-                    node, -inf if since < self.frame.excused_from else view.now.t
-                )
 
     def finish(self, view: View) -> None:
         """Give the conditions their final results. The ``_edge_tracks`` get theirs at a second call."""
@@ -334,9 +317,8 @@ class Window:
         that, frame = self.expectation.that, self.frame
         if not self._timing_only:
             self.progress_limits = progress_limits(that, view, frame.tolerate_s)
-            for node in frame.others.stopped and frame.others.stopped & required_nodes(that, view):
-                if node not in self.nodes or Answer.HELD not in self.nodes[node].first:
-                    self.stopped_unrecovered.setdefault(node, -inf)
+            for track in self.tracks() if frame.others.stopped else ():
+                track.hidden.require(frame.others.stopped & required_nodes(track.that, view))
         if self.phase == "always" and view.memory.down:
             due_by_node = progress_due(that, view, frame.tolerate_s)
             self.restarted_late = [node for node, due_at in due_by_node.items() if due_at > view.now.t]

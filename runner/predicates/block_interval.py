@@ -221,14 +221,19 @@ def _count_early_gaps(gaps: Sequence[Gap], sample_s: float, *, mean_s: float, us
     Each gap is (seconds since the previous rise, height gained). The height usually rises by ``usual_gain``
     every ``mean_s`` seconds. A gap's length may be wrong by the sampling interval, ``sample_s``.
     """
-    early_count = 0
+    early_count, typical_s = 0, min(mean_s, median_low(length for length, _ in gaps))
     backlog = 0.0  # the rises that the last halt skipped, and that are not made up yet
+    streak: deque[float] = deque(maxlen=3)
     for length, gain in gaps:
         actual_rises = gain / usual_gain
         # A gap is early if it is at least 30% shorter than its rises (at most four) usually take.
         is_early = length + sample_s <= 0.7 * mean_s * min(actual_rises, 4)
-        if is_early and backlog <= 0:
-            early_count += 1
+        # So are three in a row. Their sum has the error of one, which matters if polls are nearly as slow.
+        streak.append(length)
+        is_early |= len(streak) == 3 and sum(streak) + sample_s <= 0.7 * 3 * typical_s
+        if is_early:
+            streak.clear()
+            early_count += backlog <= 0
         expected_rises = length / mean_s
         missed_rises = expected_rises - actual_rises  # negative while the chain catches up
         if missed_rises > INTERVALS:  # this gap is a halt

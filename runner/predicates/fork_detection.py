@@ -96,7 +96,8 @@ def _merge_at_height(height: int, branches: list[Branch], nodes: Mapping[str, Re
     """
     result: list[Branch] = []
     by_hash: dict[str, list[Branch]] = {}
-    for branch in branches:
+    # A node that is still below a fork is on both sides of it, and must count for the larger one.
+    for branch in sorted(branches, key=lambda branch: -len(branch.nodes)):
         # The branch's hash is that of its first node that reported this height.
         hashes = (nodes[node].at(height) for node in branch.nodes)
         digest = next((reported for reported in hashes if reported is not None), None)

@@ -228,9 +228,12 @@ def test_the_simulation_command_reports_a_failing_seed_and_replays_it(monkeypatc
     [
         pytest.param("103572", id="a failure after a window without any result"),
         pytest.param("301229", id="matches_model with one running node"),
+        pytest.param("306210", id="a member of a list does not vouch for another"),
+        pytest.param("303113", id="a node below a fork counts for the larger side"),
+        pytest.param("302175", id="an irregular chain that is hardly slower than the polls"),
     ],
 )
-def test_a_window_with_nothing_to_compare_is_not_violated(seed):
+def test_a_run_that_was_once_misjudged(seed):
     assert main(["--replay", seed]) == 0
 
 

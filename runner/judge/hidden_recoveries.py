@@ -1,0 +1,44 @@
+"""The nodes that another fault stopped before they were seen to recover."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+from math import inf
+
+from runner.predicates.finding import Answer, Finding
+from runner.predicates.view import View
+
+
+@dataclass
+class HiddenRecoveries:
+    """Follows one condition, so that another member of its list cannot vouch for a node."""
+
+    _stopped_at: dict[str, float] = field(default_factory=dict)
+    _failing_since: dict[str, float] = field(default_factory=dict)
+    _complied: set[str] = field(default_factory=set)
+
+    def feed(self, view: View, finding: Finding, excused_from: float) -> None:
+        """Take the condition's next result. From ``excused_from`` on, a fault may explain a failure."""
+        for node, (answer, _) in finding.nodes.items():
+            if answer is Answer.HELD:
+                self._complied.add(node)
+                self._failing_since.pop(node, None)
+                self._stopped_at.pop(node, None)
+            elif answer is Answer.VIOLATED:
+                self._failing_since[node] = min(view.now.t, self._failing_since.get(node, inf))
+        for node, since in self._failing_since.items():
+            if not view.is_running(node):
+                # A failure that no fault excuses is in question even if the network had recovered before it.
+                self._stopped_at.setdefault(node, -inf if since < excused_from else view.now.t)
+            elif finding.answer is Answer.HELD:  # ``share`` or ``where`` does without this node
+                self._failing_since[node] = inf
+
+    def require(self, stopped: Iterable[str]) -> None:
+        """Add those of the stopped nodes that never complied."""
+        for node in set(stopped) - self._complied:
+            self._stopped_at.setdefault(node, -inf)
+
+    def stopped_by(self, t: float) -> list[str]:
+        """Return the nodes that had been stopped by ``t``, and were not seen to comply since."""
+        return sorted(node for node, stopped_at in self._stopped_at.items() if stopped_at <= t)
