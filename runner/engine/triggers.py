@@ -30,7 +30,7 @@ from runner.scenario.windows import wait_deadline
 REDRAW_S = 0.6
 """Targets are redrawn at the last sample before an occurrence, so that it starts on time."""
 GRAPH_WAIT_S = 10.0
-"""Maximum delay of a step whose targets depend on a graph that is unknown."""
+"""Maximum delay of a step whose targets depend on a graph or a response that is still unknown."""
 SETTLE_S = 1.0
 """Minimum delay before a roll's next batch is decided, so that stale responses have expired."""
 
@@ -62,8 +62,8 @@ class Triggers:
         """Step → the reason why it can never start."""
         self._recoveries: dict[str, RecoveryWait] = {}
         """Step → its wait for the network to recover from the earlier steps."""
-        self._graph_unknown_since: dict[str, float] = {}
-        """Step → the time since which it has waited for the graph that selects its targets."""
+        self._selecting_since: dict[str, float] = {}
+        """Step → the time since which it has waited for the observations that select its targets."""
         self._recovered_at: dict[str, float] = {}
         """Step → the time at which its wait for recovery succeeded."""
         self._halt_waits: dict[str, HaltWait] = {}
@@ -90,7 +90,7 @@ class Triggers:
         self._given_up = {name: reason for name, reason in self._given_up.items() if name not in steps}
         for step in steps:
             self._recoveries.pop(step, None)
-            self._graph_unknown_since.pop(step, None)
+            self._selecting_since.pop(step, None)
             self._recovered_at.pop(step, None)
             self._halt_waits.pop(step, None)
 
@@ -199,17 +199,14 @@ class Triggers:
         return boundary_s
 
     def _start_on_time(self, plan: Plan, step: Step, due_s: float, now: float) -> tuple[Plan, str]:
-        """Schedule a step at ``due_s``, or later if the agents could not receive it by then.
-
-        Return the resulting plan, and the reason if scheduling failed (otherwise an empty string). If the
-        step selects its targets from a peer graph that is not known yet, the plan is unchanged, and a later
-        call retries.
-        """
+        """Schedule a step at ``due_s``, or later if the agents could not receive it by then."""
         if self._awaits_graph(step, now):
             return plan, ""
         earliest_s = now + LEAD_S
-        self._record_postponement(step, due_s, earliest_s)
-        return self._activate(plan, step, max(earliest_s, due_s))
+        new_plan, unmet = self._activate(plan, step, max(earliest_s, due_s))
+        if new_plan is not plan:
+            self._record_postponement(step, due_s, earliest_s)
+        return new_plan, unmet
 
     def _start_if_condition_met(
         self, plan: Plan, step: Step, condition: That, opens_s: float, now: float
@@ -220,10 +217,12 @@ class Triggers:
         """
         finding = self._watch.evaluate(condition, since=opens_s)
         if finding.answer is Answer.HELD:
-            if self._awaits_graph(step, now):  # the graph that selects its targets is not known yet
+            if self._awaits_graph(step, now):
                 return plan, ""
-            emit(self._write, TriggerEvent, step=step.name, when=finding.reason, met=True)
-            return self._activate(plan, step, now + LEAD_S)
+            new_plan, unmet = self._activate(plan, step, now + LEAD_S)
+            if unmet or new_plan is not plan:
+                emit(self._write, TriggerEvent, step=step.name, when=finding.reason, met=True)
+            return new_plan, unmet
         if now > wait_deadline(step.within, plan.scenario.network.units, opens_s):
             emit(self._write, TriggerEvent, step=step.name, when=finding.reason, met=False)
             return (
@@ -310,12 +309,17 @@ class Triggers:
             for name in step.fault.graphs_needed():
                 self._watch.graph(name)
         except ChoiceError:
-            return now < self._graph_unknown_since.setdefault(step.name, now) + GRAPH_WAIT_S
-        self._graph_unknown_since.pop(step.name, None)
+            return self._may_wait(step, now)
         return False
 
+    def _may_wait(self, step: Step, now: float) -> bool:
+        return now < self._selecting_since.setdefault(step.name, now) + GRAPH_WAIT_S
+
     def _activate(self, plan: Plan, step: Step, at_s: float) -> tuple[Plan, str]:
-        """Schedule a step at ``at_s``; return the new plan, or the old plan and an error."""
+        """Schedule a step at ``at_s``; return the new plan, or the old plan and an error.
+
+        There is no error yet if a node that has still to respond may be the missing target.
+        """
         try:
             activated = planning.activate(
                 plan, step.name, at_s, facts=self._watch.facts(), graphs=self._watch.graph
@@ -330,8 +334,15 @@ class Triggers:
                 }
                 plan_with_targets = replace(plan, choices={**plan.choices, **chosen})
                 activated = planning.activate(plan_with_targets, step.name, earliest)
+            self._selecting_since.pop(step.name, None)
             return activated, ""
         except PlanError as error:
+            snapshot = self._watch.history.snapshot
+            is_response_due = snapshot and any(
+                node.status == "running" and node.answers is None for node in snapshot.nodes.values()
+            )
+            if is_response_due and self._may_wait(step, self._clock.timeline()):
+                return plan, ""
             return plan, f"a step could not be scheduled: {error}"
 
     def _end_if_condition_met(self, plan: Plan, step: Step, now: float) -> Plan:

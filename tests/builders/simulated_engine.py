@@ -78,6 +78,8 @@ class Hosts:
         """Request → what it is answered."""
         self.silent: frozenset[str] = frozenset()
         """Nodes that do not respond."""
+        self.late: frozenset[str] = frozenset()
+        """Nodes whose response is outstanding."""
         self.blind = False
         self.hello = {"now": clock.to_monotonic(0.0), "pid": 1}
         self.capabilities = {"here": dict.fromkeys(CAN, True)}
@@ -155,11 +157,11 @@ class Hosts:
         body = json.dumps(
             {"height": height, "head": point, "finalized": point, "recent": [point], "clock": now}
         )
-        answers = {n: "refused" if n in self.silent else True for n in self.names}
+        answers = {n: "refused" if n in self.silent else True for n in self.names if n not in self.late}
         self.emit(
             "sample",
             answers=answers,
-            bodies={n: body for n in self.names if n not in self.silent},
+            bodies={n: body for n in self.names if n not in self.silent | self.late},
             stamps=dict.fromkeys(self.names, now),
             sockets={"edges": [[a, b, 1, 1] for a in self.names for b in self.names if a < b]},
             reach=self.state.get("cuts") or {"blocks": [list(self.names)], "cut": []},

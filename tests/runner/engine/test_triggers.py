@@ -44,6 +44,16 @@ def test_fault_ends_as_soon_as_its_until_condition_is_observed(monkeypatch, tmp_
         assert "until: " in run.events("trigger")[0]["when"]
 
 
+@pytest.mark.parametrize(("responds_at", "why"), [(6.0, "plan"), (60.0, "abort")])
+def test_a_step_waits_for_the_response_that_may_select_its_target(monkeypatch, tmp_path, responds_at, why):
+    step = {"at": "4s", "for": "1s", "isolate": {"of": "n2", "where": "height >= 1"}}
+    with simulated_run(monkeypatch, tmp_path, timeline=[step]) as run:
+        run.clock.at(1.0, lambda: setattr(run.hosts, "late", frozenset({"n2"})))
+        run.clock.at(responds_at, lambda: setattr(run.hosts, "late", frozenset()))
+        assert run.end()[0] == why
+        assert len(run.events("postponed")) == len(run.events("step")) == (why == "plan")
+
+
 ROLL = {"name": "rolling", "at": "1s", "for": "1s", "isolate": {"of": "nodes"}}
 
 
