@@ -7,6 +7,8 @@ and no old one survived.
 
 from __future__ import annotations
 
+from math import inf, nextafter
+
 from runner.judge.claims.result import TOLERANCE_S
 from runner.judge.state.index import JournalIndex
 from runner.judge.state.process_samples import ProcessSample
@@ -39,9 +41,8 @@ def verify_new_processes(
 
 def first_sample_after(index: JournalIndex, node: str, t: float) -> ProcessSample | None:
     """Return the node's first process sample more than the tolerance after ``t``."""
-    return next(
-        (sample for sample in index.sampled_processes.get(node, ()) if sample.t > t + TOLERANCE_S), None
-    )
+    samples = index.sampled_processes.get(node)
+    return next(samples.between(nextafter(t + TOLERANCE_S, inf), inf), None) if samples else None
 
 
 def _ended(index: JournalIndex, node: str, start: float, end: float) -> bool:

@@ -232,7 +232,8 @@ def _check_samples(
     interval of a flapping fault can be too short to be sampled.
     """
     samples: list[tuple[float, str]] = []
-    for sample in index.process_samples(node):
+    until = max([end, *(inf if interval.end is None else interval.end for interval in occurrence.intervals)])
+    for sample in index.process_samples(node, min(start, occurrence.start), until):
         # A sample close to the start or end of the fault could show either state, so it is not used.
         planned_before = index.model_timeline.status(sample.t - TOLERANCE_S, node)
         planned_after = index.model_timeline.status(sample.t + TOLERANCE_S, node)

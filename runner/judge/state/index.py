@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Container, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property, partial
+from math import inf
 from typing import Any, cast, get_args, get_origin, get_type_hints
 
 from faults.fault import NodeInfo
@@ -124,11 +125,11 @@ class JournalIndex(Timeline):
         """The states of the nodes."""
         return NodeTimeline(self.model_timeline)
 
-    def process_samples(self, node: str) -> list[ProcessSample]:
+    def process_samples(self, node: str, since: float = -inf, until: float = inf) -> list[ProcessSample]:
         """Return a node's process samples in time order, including those between regular samples."""
-        return sorted(
-            [*self.sampled_processes.get(node, ()), *self._extra_samples.get(node, ())], key=lambda s: s.t
-        )
+        regular = self.sampled_processes[node].between(since, until) if node in self.sampled_processes else ()
+        extra = (sample for sample in self._extra_samples.get(node, ()) if since <= sample.t <= until)
+        return sorted([*regular, *extra], key=lambda sample: sample.t)
 
     def settle(self) -> None:
         """Complete the index after the last event, with the results that need the whole journal."""

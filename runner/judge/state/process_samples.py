@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from bisect import bisect_left, bisect_right
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
+from math import inf
 from typing import NamedTuple
 
 
@@ -24,7 +26,7 @@ class ProcessSamples:
     """One node's process samples. All nodes on a host share ``times``, the host's sample times."""
 
     times: Sequence[float]
-    until: float = float("inf")
+    until: float = inf
     """The time from which samples are invalid."""
     _changes: list[tuple[int, ProcessSample]] = field(default_factory=list)
     """Each change, with the index into ``times`` at which it was first seen."""
@@ -44,9 +46,13 @@ class ProcessSamples:
         return self._changes[-1][1].born if self._changes else None
 
     def __iter__(self) -> Iterator[ProcessSample]:
+        return self.between(-inf, inf)
+
+    def between(self, since: float, until: float) -> Iterator[ProcessSample]:
         """Yield a sample for each of the host's sample times, repeating each change until the next one."""
+        first, last = bisect_left(self.times, since), bisect_right(self.times, until)
         ends = [index for index, _ in self._changes[1:]] + [len(self.times)]
         for (start, sample), end in zip(self._changes, ends, strict=True):
-            for t in self.times[start:end]:
+            for t in self.times[max(start, first) : min(end, last)]:
                 if t < self.until:
                     yield sample._replace(t=t)
