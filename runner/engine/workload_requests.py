@@ -6,12 +6,16 @@
 from __future__ import annotations
 
 import json
+import os
+import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
+from importlib.util import find_spec
 from math import ceil
 from pathlib import Path
 from typing import Any
 
+import runner.workload
 from faults.agent.workload.keys import DOLLAR, MAX_FANOUT
 from faults.fault import NodeInfo
 from runner.engine.credentials import CredentialUnavailable, Substitute, credential_fields, resolve_credential
@@ -20,12 +24,42 @@ from runner.engine.observe.polling import node_substitutions
 from runner.networks.base import Driver, NetworkError, group_of
 from runner.networks.discovery import with_node_ports
 from runner.records.events.workloads import WorkloadEvent
-from runner.workload.config import REQUEST_VARIABLES, RequestTemplate, Workload
+from runner.workload.config import EVM_KEY, REQUEST_VARIABLES, RequestTemplate, Workload
 
 PAIR_EVERY_S = 0.5
 """Each writer-reader pair is read this often, as far as the rate and ``MAX_FANOUT`` allow."""
 RELAY_S = 1.0
 """The interval at which agents report acknowledgements, which the runner relays to other hosts."""
+_SIGNER = Path(runner.workload.__file__).with_name("evm_signer.py")
+_SIGNER_MODULES = ("eth_keys", "rlp", "Crypto")
+_CURVE_ORDER = 0xFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFEBAAEDCE6AF48A03BBFD25E8CD0364141
+
+
+def signing_problems(load: Workload, folder: Path) -> list[str]:
+    """Return what keeps a workload from signing, as far as that is known before set-up has run."""
+    if not load.send.signs:
+        return []
+    if not all(map(find_spec, _SIGNER_MODULES)):
+        return [f"workload '{load.name}' signs transactions: install Seatrial with its extra, seatrial[evm]"]
+    try:
+        _private_key(load.send, folder, str)
+    except CredentialUnavailable:  # set-up may write the file
+        pass
+    except ValueError as error:
+        source = load.send.ask.env[EVM_KEY]
+        if "file" in source or source["env"] in os.environ:  # an unset variable has its own message
+            return [f"'workload': {error}"]
+    return []
+
+
+def _private_key(request: RequestTemplate, folder: Path, substitute: Substitute) -> str:
+    """Read the key that funds signed transactions. Raises CredentialUnavailable, ValueError."""
+    source = request.ask.env[EVM_KEY]
+    key = resolve_credential(source, folder, substitute)
+    if not re.fullmatch(r"(0x)?[0-9a-fA-F]{64}", key) or not 0 < int(key, 16) < _CURVE_ORDER:
+        name = source.get("env") or source["file"]
+        raise ValueError(f"{name} does not hold a private key for 'key': expected 64 hexadecimal digits")
+    return key
 
 
 @dataclass
@@ -153,7 +187,7 @@ class WorkloadRequests:
                     "stream": sending.senders.index(name),
                     "phase": sending.phase(name),
                     "number": of.get(name, 0),
-                    **self.send_request(load, name),
+                    **self.send_request(load, name, len(sending.senders)),
                 }
                 for name in senders
             ],
@@ -173,13 +207,15 @@ class WorkloadRequests:
         """Return a node's request headers with its current credentials. Raises NetworkError."""
         return [self.build(request, node).get("headers") for request in load.requests]
 
-    def send_request(self, load: Workload, node: str) -> dict[str, Any]:
+    def send_request(self, load: Workload, node: str, streams: int = 1) -> dict[str, Any]:
         """Return the fields that tell an agent how to send a workload's writes to a node.
 
         A ``register`` workload also reads its keys, and may update them by compare-and-swap (``cas``). Those
-        requests are included. Raises NetworkError.
+        requests are included. ``streams`` is the number of nodes that get writes. Raises NetworkError.
         """
         fields, register = self.build(load.send, node), load.register
+        if load.send.signs:
+            fields["evm"] |= {"streams": streams, "behind": load.find.behind if load.find else 0}
         if register is not None:
             paths = {"value_path": list(register.value), "revision_path": list(register.revision)}
             fields["register"] = {
@@ -212,6 +248,9 @@ class WorkloadRequests:
         """
         try:
             fields = self._transport_fields(request, self._nodes[name], self._substitutions[name])
+            if request.signs:
+                key = _private_key(request, self._folder, self._substitutions[name])
+                fields["evm"] = {"env": {EVM_KEY: key, "EVM_SIGNER": _SIGNER.read_text()}}
         except (CredentialUnavailable, ValueError) as error:
             raise NetworkError(f"'workload': {error}") from None
         # The JSON path (``place``) at which a lookup returns the value, and the text expected there.

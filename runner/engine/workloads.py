@@ -19,7 +19,7 @@ from faults.select import select
 from runner.engine.credentials import missing_variables
 from runner.engine.interfaces import EventLoop
 from runner.engine.observe.polling import AUTH_FAILURES
-from runner.engine.workload_requests import RunningWorkload, WorkloadRequests
+from runner.engine.workload_requests import RunningWorkload, WorkloadRequests, signing_problems
 from runner.engine.workload_warm_up import WarmUp
 from runner.networks.agents.clock_offsets import DRIFT
 from runner.networks.agents.link import LinkError
@@ -88,9 +88,12 @@ class WorkloadController:
         """Receives the events of workloads that were started elsewhere, as by ``seatrial probe``."""
 
     def check(self) -> list[str]:
-        """Return a problem for each unset environment variable that the workloads need."""
+        """Return a problem for each environment variable, key or package that the workloads lack."""
         requests = [request for load in self._loads for request in load.requests]
-        return missing_variables((request.ask for request in requests), "workload")
+        problems = missing_variables((request.ask for request in requests), "workload")
+        return problems + [
+            problem for load in self._loads for problem in signing_problems(load, self._folder)
+        ]
 
     def on_sample(self, nodes: Mapping[str, Any]) -> None:
         """Do the workloads' periodic work after a sample. Raises LinkError.

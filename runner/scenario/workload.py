@@ -35,10 +35,12 @@ from runner.scenario.workload_fields import (
 )
 from runner.scenario.workload_register import parse_register, reject_register_variables
 from runner.scenario.workload_request import REQUEST_KINDS, parse_request, request_text
-from runner.workload.config import REQUEST_VARIABLES, Register, RequestTemplate, Workload
+from runner.workload.config import EVM_KEY, REQUEST_VARIABLES, Register, RequestTemplate, Workload
 
 PRESETS = Path(runner.workload.__file__).parent / "presets"
 DEFAULT_RATE_HZ = 10.0
+_BLOCK_TIMEOUT = Duration(30)
+"""The default timeout of signed transactions, which are acknowledged only in a block."""
 _RUNTIME_FIELDS = ("where", "pick", "by")
 _REQUESTS: Mapping[str, type[RequestFields]] = {
     "send": SendFields,
@@ -47,7 +49,7 @@ _REQUESTS: Mapping[str, type[RequestFields]] = {
 }
 """The workload keys that hold a request, with their models."""
 _REGISTER_REQUESTS: Mapping[str, type[RequestFields]] = {"read": RegisterReadFields, "cas": CasFields}
-_OF_PRESETS = frozenset({"use", "http", "ports", "login", "token", "headers", "on", "tls"})
+_OF_PRESETS = frozenset({"use", "http", "ports", "login", "token", "headers", "on", "tls", "key"})
 """The keys of ``send`` that are allowed with a preset."""
 _NAMED = re.compile(r"\$([a-z][a-z0-9_]*)")
 
@@ -163,6 +165,10 @@ def _read_custom_send(fields: SendFields, raw: Any, loc: Loc, context: Context) 
     send = parse_request(fields, raw, loc, context)
     if send is not None and "$height" in str(send.ask):  # ``ask`` is the request's query
         context.report.add(loc, "'$height' reads a block, so it is allowed in 'find' but not in 'send'")
+    if fields.key or (send is not None and send.signs):
+        context.report.add(
+            loc, "only the preset 'evm' signs transactions: write {use: evm, key: {env: NAME}}"
+        )
     return send
 
 
@@ -189,7 +195,7 @@ def _build_workload(
         send=send,
         find=find,
         rate_hz=fields.rate or DEFAULT_RATE_HZ,
-        timeout=fields.timeout,
+        timeout=_BLOCK_TIMEOUT if send.signs and "timeout" not in fields.model_fields_set else fields.timeout,
         to=fields.to or Targets(),
         at=fields.find.at if fields.find and fields.find.at else Targets(),
         within=fields.find.within if fields.find else Duration(30),
@@ -220,6 +226,15 @@ def _preset_with_overrides(
     for name in sorted(_variables_of(preset) - available_variables):
         text = f"preset '{use}' needs '${name}' for each node: add a network 'setup' step with 'save: {name}'"
         context.report.add(send_loc, text)
+    key = None if isinstance(send, str) else send.key
+    if preset.send.signs and key is None and not context.report.found_within((*loc, "send")):
+        text = f"preset '{use}' needs the private key of a funded account"
+        context.report.add(send_loc, f"{text}: write send: {{use: {use}, key: {{env: NAME}}}}")
+    elif key is not None and not preset.send.signs:
+        context.report.add(send_loc, f"preset '{use}' signs nothing: remove 'key', or use the preset 'evm'")
+    elif key is not None:
+        query = replace(preset.send.ask, env={EVM_KEY: key.model_dump(exclude_none=True)})
+        preset = replace(preset, send=replace(preset.send, ask=query))
     return preset if isinstance(send, str) else _override_requests(preset, send)
 
 

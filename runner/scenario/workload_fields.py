@@ -96,6 +96,12 @@ def _rate(value: Any) -> Any:
     return rate
 
 
+def _key_source(value: Any) -> Any:
+    if not isinstance(value, dict):
+        raise problem("secret", "'key' would be stored with the scenario: write {env: NAME} or {file: PATH}")
+    return value
+
+
 def _schema(pattern: str, example: str) -> Any:
     """Return a field annotation whose JSON Schema is a string with this pattern and example."""
     return Field(json_schema_extra={"type": "string", "pattern": f"^{pattern}$", "examples": [example]})
@@ -177,6 +183,8 @@ class SendFields(RequestFields):
     """Name of a preset. It accepts ``http`` (the path under which its requests go), ``ports``, ``on``,
     ``tls``, ``login``, ``token`` and ``headers``.
     """
+    key: Annotated[SecretFields | None, BeforeValidator(_key_source)] = None
+    """Source of a funded account's private key, in hexadecimal. Required by the preset ``evm``."""
 
 
 class ReadFields(RequestFields):
@@ -287,8 +295,8 @@ class WorkloadFields(Values):
 
     short: ClassVar[str | None] = "send"
     send: str | SendFields
-    """Write request, or a preset: ``transactions``, ``bitcoind``, ``cometbft``, ``etcd``, ``geth``,
-    ``etcd-register`` or ``consul-register``.
+    """Write request, or a preset: ``transactions``, ``bitcoind``, ``cometbft``, ``etcd``, ``evm``,
+    ``geth``, ``etcd-register`` or ``consul-register``.
     """
     find: LookupFields | None = None
     """Request that reads acknowledged writes back at the end. A preset has its own, of which ``at``,
@@ -303,7 +311,9 @@ class WorkloadFields(Values):
     to: SetField | None = None
     """Nodes that receive the requests, round-robin. Default: all nodes."""
     timeout: DurationField = Duration(5)
-    """Request timeout. After a timeout the outcome is unknown: the write may have been applied."""
+    """Request timeout. After a timeout the outcome is unknown: the write may have been applied. With the
+    preset ``evm``, the default is 30 s.
+    """
     name: NameField | None = None
     """Name by which predicates refer to the workload. Default: the preset's name, otherwise ``load``."""
 

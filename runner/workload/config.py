@@ -21,6 +21,8 @@ REQUEST_VARIABLES = (
     *register_operations.VARIABLES,
 )
 """Per-request variables, substituted at send time in addition to the per-node variables."""
+EVM_KEY = "EVM_KEY"
+"""The name under which the ``env`` of a request that ``signs`` has the source of the private key."""
 
 
 @dataclass(frozen=True)
@@ -77,6 +79,11 @@ class RequestTemplate:
         """Whether the request fetches blocks in sequence instead of individual keys."""
         request_parts: Any = (self.ask.http, self.ask.sent, self.ask.params, self.ask.command, self.body)
         return "$height" in str(request_parts) or "$hash" in str(request_parts)
+
+    @property
+    def signs(self) -> bool:
+        """Whether Seatrial supplies the request's parameter, a signed EVM transaction."""
+        return self.ask.rpc == "eth_sendRawTransaction" and not self.ask.params
 
     @property
     def about(self) -> str:

@@ -9,8 +9,6 @@ genesis: genesis_time
 nodes:
   - group: el
     find: {labels: {ethereum-package.client-type: execution}}
-    # Only transactions.yaml reads this folder: the keystore of a funded account, and its password.
-    data: accounts/$participant
     ready: {port: 8545, within: 3m}
     observe: {use: geth, every: 1s, timeout: 3s}
   - group: cl

@@ -8,10 +8,9 @@ setup:
   - {run: [openssl, rand, -hex, -out, $run/jwt, 32]}
   - {of: el, run: [python3, ./keys.py, execution, $data], save: enode}
   - {of: cl, run: [python3, ./keys.py, consensus, $data], save: peer}
-  - {run: [python3, ./keys.py, fund, $run]}
   - {run: [date, +%s, --date, 30 seconds], save: begin}
   - run: [prysmctl, testnet, generate-genesis, --fork, deneb, --num-validators, 16, --genesis-time, $begin, --chain-config-file, chain.conf,
-      --geth-genesis-json-in, $run/funded.json, --geth-genesis-json-out, $run/genesis.json, --output-ssz, $run/genesis.ssz]
+      --geth-genesis-json-in, genesis.json, --geth-genesis-json-out, $run/genesis.json, --output-ssz, $run/genesis.ssz]
   - {of: el, run: [geth, --datadir, $data, init, $run/genesis.json]}
 nodes:
   - group: el

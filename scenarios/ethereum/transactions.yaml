@@ -3,10 +3,11 @@ name: ethereum-transactions
 about: Send transactions while an execution client restarts and the participants are partitioned. Each acknowledged transaction must be in the chain exactly once.
 network: network.yaml
 workload:
-  send: {program: [python3, ../geth/raw_client.py, $data/account.json, $data/password]}
-  find: {rpc: eth_getBlockByNumber, params: [0x$height, true], ports: {http: 8545}, coded: hex, behind: 2, value: $key, at: el, within: 3 epochs}
+  send: {use: evm, key: {file: test.key}}
+  find: {behind: 2, at: el, within: 3 epochs}
   to: el
   rate: 1/s
+  timeout: 2 epochs
 timeline:
   - {at: next epoch + 2s, for: 4 slots, kill: {of: el, pick: 1, signal: term}, name: stop}
   - {at: end of stop + 12 slots, for: 1 epoch, partition: halves, name: split}

@@ -74,7 +74,7 @@ FULL_ONLY = (
     "runner/workload/test_linearizability.py::test_linearizability_checker_agrees_with_porcupine*[many]",
     "networks/test_tls_and_grpc.py::test_blocks_are_compared",
     "networks/test_geth.py::test_shipped",
-    "networks/test_geth.py::test_signed_raw",
+    "networks/test_geth.py::test_unlocked_accounts",
     "networks/test_geth.py::test_accepted_transactions_are_included_once_unless_the_chain_is_stuck",
     "networks/test_geth.py::test_every_preset_fact_tracks_changes_in_the_network",
     "networks/test_litecoin.py::test_shipped_scenario_holds",

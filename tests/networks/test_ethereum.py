@@ -131,10 +131,6 @@ def test_the_derived_peer_id_equals_the_one_that_prysm_reported():
     assert KEYS["peer_id"](bytes.fromhex(x + y)) == "16Uiu2HAm98ticArjGAep6eHWaeVdUZHZV5gQyVdj51d9BHc2xv9z"
 
 
-def test_every_generated_account_gets_a_genesis_balance(tmp_path):
-    for address in ("aa", "bb"):
-        (tmp_path / "data" / address).mkdir(parents=True)
-        (tmp_path / "data" / address / "account.json").write_text(json.dumps({"address": address}))
-    KEYS["fund_accounts"](tmp_path)
-    accounts = json.loads((tmp_path / "funded.json").read_text())["alloc"]
-    assert {address for address, account in accounts.items() if int(account["balance"], 16)} == {"aa", "bb"}
+def test_genesis_funds_the_workloads_key():
+    address = PrivateKey(bytes.fromhex((EXAMPLE / "test.key").read_text())).public_key.to_address()
+    assert int(json.loads((EXAMPLE / "genesis.json").read_text())["alloc"][address]["balance"], 16)

@@ -5,7 +5,6 @@ The nodes' logs determine which verdict is correct.
 
 import re
 import shutil
-import sys
 from collections.abc import Iterator
 from datetime import datetime
 from itertools import pairwise
@@ -113,14 +112,12 @@ def test_every_preset_fact_tracks_changes_in_the_network(trial, tmp_path):
     assert found | {"beacon_parent"} == promised("geth")  # neither chain has beacon nodes
 
 
-def test_signed_raw_transactions_are_included(trial, tmp_path):
+def test_unlocked_accounts_send_transactions_that_are_included(trial, tmp_path):
     folder = shutil.copytree(SCENARIOS, tmp_path / "geth")
-    workload = (folder / "README.md").read_text().rpartition("```yaml\n")[2].partition("```")[0]
-    (folder / "raw.yaml").write_text(
-        "seatrial: 1\nnetwork: network.yaml\n"
-        + workload.replace("python3", sys.executable)
-        + "timeline: [{at: 1s, for: 4s, clock: {of: g1, offset: +200ms}}]\n"
-        + "expect: [{always: [nothing_lost, nothing_twice]}]\n"
+    (folder / "unlocked.yaml").write_text(
+        "seatrial: 1\nnetwork: network.yaml\nworkload: {send: geth, rate: 4/s}\n"
+        "timeline: [{at: 1s, for: 4s, clock: {of: g1, offset: +200ms}}]\n"
+        "expect: [{always: [nothing_lost, nothing_twice]}]\n"
     )
-    ended = trial(folder / "raw.yaml", "--json", "--allow-exec").end(290)
+    ended = trial(folder / "unlocked.yaml", "--json").end(290)
     assert ended.code == 0, str(ended)

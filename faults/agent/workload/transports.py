@@ -12,6 +12,7 @@ from faults.agent.monitor.event_loop import MonitorLoop
 from faults.agent.monitor.node_registry import WatchedNodes
 from faults.agent.workload.command_transport import CommandTransport
 from faults.agent.workload.connection_pool import Pool
+from faults.agent.workload.evm_transport import EvmTransport
 from faults.agent.workload.keys import Key, key_text
 from faults.agent.workload.outcomes import DONE, UNKNOWN, UNSENT, Outcome, ResponseClassifier, value_of
 from faults.agent.workload.program_transport import ProgramTransport
@@ -56,7 +57,7 @@ class TransportFactory:
         return substitute(text, key_text(self.prefix, key), key[1], self.words.of(*key))
 
     def create(self, described: Mapping[str, Any], done: Done, *, finding: bool = False) -> Transport:
-        """Create the program, command or HTTP transport that the settings ``described`` specify.
+        """Create the transport that the settings ``described`` specify.
 
         ``done`` receives each outcome. ``finding`` means that the requests are lookups. Raises Refused.
         """
@@ -66,6 +67,8 @@ class TransportFactory:
             """Check a program's output against the expected ``value``, if the settings specify one."""
             return DONE if value is None else value.compare(output, partial(self.fill, key))
 
+        if described.get("evm") is not None:
+            return EvmTransport(self.loop, self.nodes, self.prefix, described, done)
         if described.get("program") is not None:
             return ProgramTransport(
                 self.loop, self.nodes, self.words, described, done, compare if finding else None

@@ -147,7 +147,7 @@ class WorkloadProbe:
         numbers, failures = count(), {}
         for _ in range(_SEND_ROUNDS):
             for node, number in zip(senders, numbers, strict=False):
-                request = {"node": node, **self._requests.build(self._load.send, node)}
+                request = {"node": node, **self._requests.send_request(self._load, node)}
                 exchange, (kind, reason) = self._send("send", request, number)
                 if kind == ACKED:
                     return number, [replace(exchange, outcome="acknowledged")]
@@ -217,7 +217,7 @@ class WorkloadProbe:
         """
         role = f"{self._load.name} {step}"
         is_write = step == "send"
-        if "program" in request:
+        if "program" in request or "evm" in request:
             if is_write:
                 outcome = self._send_with_generator(request, number)
             else:

@@ -2,6 +2,7 @@
 
 import pytest
 
+from runner.engine import credentials, workload_requests
 from runner.scenario import load
 from runner.scenario.workload import load_preset, presets
 from runner.scenario.workload_fields import SendFields
@@ -208,3 +209,37 @@ def test_invalid_expected_value_of_a_read_back_gives_one_error_with_its_line_and
 def test_a_success_condition_is_shown_as_written(value):
     condition = f"result.code == {value}"
     assert str(SendFields(ok=condition).ok) == condition
+
+
+def test_signing_preset_waits_for_a_block_unless_the_workload_has_a_timeout():
+    send = "{use: evm, key: {env: K}}"
+    signed, hurried = loads(f"[{{send: {send}}}, {{send: {send}, timeout: 5s}}]")
+    assert (signed.send.signs, str(signed.timeout), str(hurried.timeout)) == (True, "30s", "5s")
+
+
+@pytest.mark.parametrize(
+    "send",
+    [
+        "evm",
+        f"{{use: evm, key: {'c5' * 32}}}",
+        f"{{use: evm, key: '0x{'c5' * 32}'}}",
+        "{use: etcd, key: {env: K}}",
+        "{rpc: eth_sendRawTransaction, ports: {http: 1}}",
+        "{http: /$key, ports: {http: 1}, key: {env: K}}",
+    ],
+)
+def test_private_key_is_required_exactly_for_signing_and_is_never_quoted(send):
+    (problem,) = load(scenario(more=f"workload: {{send: {send}}}\n")).problems
+    assert "key" in problem.message
+    assert "c5c5" not in str(problem)
+
+
+@pytest.mark.parametrize(("key", "is_valid"), [("c5" * 32, True), ("c5" * 20, False), ("f" * 64, False)])
+def test_key_and_extra_are_checked_before_the_run(tmp_path, monkeypatch, key, is_valid):
+    monkeypatch.setattr(credentials, "register", str)
+    (tmp_path / "key").write_text(f"0x{key}\n")
+    (signed,) = loads("{send: {use: evm, key: {file: key}}}")
+    problems = workload_requests.signing_problems(signed, tmp_path)
+    assert (not problems, key[:8] in str(problems)) == (is_valid, False)
+    monkeypatch.setattr(workload_requests, "find_spec", lambda _: None)
+    assert "seatrial[evm]" in workload_requests.signing_problems(signed, tmp_path)[0]

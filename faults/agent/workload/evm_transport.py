@@ -1,0 +1,395 @@
+"""Sends each write to an EVM node as a signed transaction, and acknowledges it once it is in a block.
+
+These rules keep the client from causing or hiding a failure:
+
+- A sender's nonce only ever carries one key. So the sender's transaction count proves inclusion without
+  receipts, which depend on the node's index, and no write can be included twice or displace another.
+- A transaction is resent, and its fees are raised, until it is confirmed, but never afterwards: that would
+  repair a loss. If the node lacks a confirmed transaction, a new sender takes over, because the old one's
+  later transactions would wait behind the gap.
+- Nonce n of the funding account always pays sender n, which belongs to stream n modulo the number of streams.
+  So clients fund themselves without coordination, and all sides of a fork pay the same senders.
+"""
+
+from __future__ import annotations
+
+import json
+import sys
+from collections import deque
+from collections.abc import Callable, Generator, Mapping
+from dataclasses import dataclass, field
+from itertools import count
+from time import monotonic
+from typing import Any, NamedTuple, TypeVar
+
+from faults.agent.monitor.event_loop import MonitorLoop
+from faults.agent.monitor.node_registry import WatchedNodes
+from faults.agent.monitor.queries.model import QueryResult, read_request
+from faults.agent.monitor.queries.router import QueryRouter
+from faults.agent.workload.keys import Key
+from faults.agent.workload.outcomes import (
+    ACKED,
+    DONE,
+    UNKNOWN,
+    UNSENT,
+    ClientFailure,
+    Outcome,
+    ResponseClassifier,
+)
+from faults.agent.workload.program_transport import ProgramTransport
+from faults.agent.workload.request_template import RandomWords
+
+_POLL_S = 0.2
+_CHECK_S = 1.0
+"""The interval at which fees and the node's transaction pool are checked, and transactions are resent."""
+_CALL_TIMEOUT_S = 10.0
+_GAS = 30_000
+_BATCH = 16
+"""The most transactions of one account that are sent at once."""
+_FUNDS, _RESERVE = 20_000, 50
+"""A sender's funds, and the balance at which it retires, in transactions at the highest price."""
+_RUN_SIGNER = "import os; exec(os.environ['EVM_SIGNER'])"
+
+R = TypeVar("R")
+Resume = Callable[[Any], None]
+Steps = Generator[Callable[[Resume], object], Any, R]
+"""A coroutine that yields the start of an operation, and is resumed with its result."""
+
+
+class _Failure(Exception):
+    """A call to the node or the signer has failed."""
+
+    def __init__(self, reason: str) -> None:
+        self.reason = reason
+
+
+class _Fees(NamedTuple):
+    price: int
+    """The gas price, or with a ``tip`` (EIP-1559) its upper limit."""
+    tip: int | None
+
+
+@dataclass
+class _Transaction:
+    to: str
+    value: int
+    data: str
+    fees: _Fees
+    request: Key | None = None
+    """The request that awaits its outcome, until ``deadline``."""
+    deadline: float = 0.0
+    signed: str = ""
+    resend_at: float = 0.0
+    failure: str = "timeout"
+    """The reason to report at the deadline."""
+
+
+@dataclass
+class _Account:
+    name: str
+    address: str = ""
+    confirmed: int = 0
+    """The highest transaction count that was seen at the confirmation depth."""
+    next_nonce: int = 0
+    unconfirmed: dict[int, _Transaction] = field(default_factory=dict)
+
+
+class _Signer(ProgramTransport):
+    def call(self, number: int, request: Any) -> None:
+        line = b"%d %b\n" % (number, json.dumps(request).encode())
+        self._submit((0, number), b"%d" % number, line, monotonic() + _CALL_TIMEOUT_S)
+
+
+class EvmTransport:
+    """The transport of one stream. ``described`` has the HTTP endpoint, and ``evm``: the other settings."""
+
+    def __init__(
+        self,
+        loop: MonitorLoop,
+        nodes: WatchedNodes,
+        prefix: str,
+        described: Mapping[str, Any],
+        done: Callable[[Key, float, Outcome], None],
+    ) -> None:
+        self._loop, self._prefix, self._described, self._done = loop, prefix, described, done
+        self._node, settings = str(described["node"]), described["evm"]
+        read_request(self._node, described, most=None)  # raises Refused
+        self._streams, self._depth = int(settings["streams"]), int(settings["behind"])
+        self._router, self._classifier = QueryRouter(loop, nodes), ResponseClassifier({"rpc": True})
+        self._signatures: dict[int, Resume] = {}
+        self._numbers = count()
+        self._signer = _Signer(
+            loop,
+            nodes,
+            RandomWords(0),
+            {
+                "node": self._node,
+                "program": [sys.executable, "-c", _RUN_SIGNER],
+                "env": settings["env"],
+                "cwd": "/",
+            },
+            done=lambda key, _, outcome: self._signatures.pop(key[1])(outcome),
+            compare=lambda _, text: (ACKED, text.decode()),
+        )
+        self._chain, self._fees, self._lowest_price = 0, _Fees(0, None), 0
+        self._funder = _Account("")
+        self._index = int(described["stream"])
+        """The number of the current sender, or of the next one while there is none."""
+        self._sender: _Account | None = None
+        self._accounts: list[_Account] = []
+        """The sender, and the retired senders for which requests still wait."""
+        self._queue: deque[tuple[Key, str, float]] = deque()
+        self._is_ready = self._has_spare = self._is_closed = False
+        self._obstacle: str = ClientFailure("the signer was not ready")
+        """Why queued requests are not sent."""
+        self._start(self._run())
+
+    def ask(self, asked: Key, key: bytes, until: float) -> None:
+        """Send a write, or queue it until the node responds and has a funded sender."""
+        self._queue.append((asked, key.decode(), until))
+        if self._is_ready and len(self._queue) == 1:
+            self._send_queued()
+
+    def look(self, now: float) -> None:
+        """Fail the requests whose deadline has passed. Their transactions keep their nonces."""
+        self._signer.look(now)
+        while self._queue and self._queue[0][2] <= now:
+            self._done(self._queue.popleft()[0], now, (UNSENT, self._obstacle))
+        for account in self._accounts:
+            for transaction in account.unconfirmed.values():
+                if transaction.deadline <= now:
+                    self._settle(transaction, (UNKNOWN, transaction.failure))
+
+    def reset(self, why: str) -> None:
+        """Do nothing: the HTTP client reconnects by itself, and the signer needs no network."""
+
+    def close(self) -> None:
+        """Stop sending, and kill the signer."""
+        self._is_closed = True
+        self._signer.close()
+        self._router.close()
+
+    def _settle(self, transaction: _Transaction, outcome: Outcome) -> None:
+        request, transaction.request = transaction.request, None
+        if request is not None:
+            self._done(request, monotonic(), outcome)
+
+    def _run(self) -> Steps[None]:
+        """Poll the node until the transport is closed."""
+        check_at = 0.0
+        while True:
+            try:
+                self._funder.address = self._funder.address or (yield from self._sign(""))
+                self._obstacle = "timeout"
+                is_behind = yield from self._confirm()
+                if is_behind or not self._is_ready or monotonic() >= check_at:
+                    yield from self._check()
+                    check_at = monotonic() + _CHECK_S
+                self._is_ready = self._sender is not None
+                if self._is_ready:
+                    self._send_queued()
+                else:
+                    self._obstacle = "timeout: the transaction that funds the sender is in no block"
+            except _Failure as failure:
+                self._is_ready, self._obstacle = False, failure.reason
+                while self._queue and failure.reason != "timeout":
+                    self._done(self._queue.popleft()[0], monotonic(), (UNSENT, failure.reason))
+            yield from self._pause()
+
+    def _confirm(self) -> Steps[bool]:
+        """Acknowledge the confirmed writes. Return whether the node lacks one that it had confirmed."""
+        block, is_behind = "latest", False
+        if self._depth:
+            block = hex(max(0, (yield from self._quantity("eth_blockNumber")) - self._depth))
+        for account in self._accounts[:]:
+            included = yield from self._count(account, block)
+            is_behind |= account is self._sender and included < account.confirmed
+            while account.confirmed < min(included, account.next_nonce):
+                self._settle(account.unconfirmed.pop(account.confirmed), DONE)
+                account.confirmed += 1
+            if account is not self._sender and not any(t.request for t in account.unconfirmed.values()):
+                self._accounts.remove(account)
+        return is_behind
+
+    def _check(self) -> Steps[None]:
+        """Read the fees, resend what the node's pool lacks, and replace a sender that cannot continue."""
+        yield from self._read_fees()
+        if self._sender is not None and not (yield from self._can_continue(self._sender)):
+            self._sender, self._is_ready, self._has_spare = None, False, False
+            self._index += self._streams
+        for account in self._accounts:
+            yield from self._resend(account)
+        if not self._has_spare or self._sender is None:
+            yield from self._fund()
+
+    def _read_fees(self) -> Steps[None]:
+        self._chain = self._chain or (yield from self._quantity("eth_chainId"))
+        price = yield from self._quantity("eth_gasPrice")
+        block = yield from self._call("eth_getBlockByNumber", "latest", False)
+        if not isinstance(block, dict) or block.get("baseFeePerGas") is None:
+            self._fees, self._lowest_price = _Fees(price, None), price
+            return
+        base_fee = _integer(block["baseFeePerGas"], "baseFeePerGas")
+        try:
+            tip = yield from self._quantity("eth_maxPriorityFeePerGas")
+        except _Failure:
+            tip = max(0, price - base_fee)
+        self._fees, self._lowest_price = _Fees(4 * max(base_fee, price) + tip, tip), base_fee + tip
+
+    def _cost(self, transactions: int) -> int:
+        return transactions * _GAS * max(1, self._fees.price)
+
+    def _can_continue(self, sender: _Account) -> Steps[bool]:
+        if (yield from self._count(sender, "pending")) < sender.confirmed:
+            self._is_ready = False
+            yield from self._pause()  # after a reorg, transactions take a moment to return to the pool
+            if (yield from self._count(sender, "pending")) < sender.confirmed:
+                return False
+        return (yield from self._balance(sender)) >= self._cost(len(sender.unconfirmed) + _RESERVE)
+
+    def _fund(self) -> Steps[None]:
+        """Take the next funded sender if there is none, and pay all senders up to the one after it."""
+        funder, streams = self._funder, self._streams
+        paid = yield from self._count(funder, "latest")
+        while self._sender is None and self._index < paid:
+            # On a chain with a history, the earlier nonces have paid others.
+            self._index += max(0, (paid - self._index) // streams - 2) * streams
+            name = self._name(self._index)
+            account = _Account(name, (yield from self._sign(name)))
+            is_funded = (yield from self._balance(account)) >= self._cost(2 * _RESERVE)
+            if is_funded and not (yield from self._count(account, "pending")):
+                self._sender = account
+                self._accounts.append(account)
+            else:
+                self._index += streams
+        nonces = range(paid, self._index + streams + 1)
+        self._has_spare = not nonces
+        if not nonces:
+            return
+        balance = yield from self._balance(funder)
+        value = min(self._cost(_FUNDS), balance // (8 * streams))
+        if value >= self._cost(4 * _RESERVE):
+            funder.unconfirmed = {
+                nonce: funder.unconfirmed.get(nonce) or _Transaction(self._name(nonce), value, "", self._fees)
+                for nonce in nonces
+            }
+            yield from self._resend(funder)
+        elif self._sender is None:
+            needed = 8 * streams * self._cost(4 * _RESERVE)
+            raise _Failure(ClientFailure(f"fund {funder.address}: 'key' needs {needed} wei, not {balance}"))
+
+    def _name(self, index: int) -> str:
+        """Name a sender. A stream that continues another cannot know which nonces that one has used."""
+        is_own = index % self._streams == self._described["stream"]
+        return f"{self._prefix} {index} {self._described.get('number', 0) if is_own else 0}"
+
+    def _send_queued(self) -> None:
+        sender = self._sender
+        assert sender is not None
+        for _ in range(min(_BATCH, len(self._queue))):
+            request, key, deadline = self._queue.popleft()
+            nonce = sender.next_nonce
+            sender.next_nonce += 1
+            sender.unconfirmed[nonce] = _Transaction(sender.name, 0, key, self._fees, request, deadline)
+            self._start(self._send(sender, nonce))
+        if self._queue:
+            self._loop.at(monotonic() + 0.02, lambda: self._send_queued() if self._is_ready else None)
+
+    def _resend(self, account: _Account) -> Steps[None]:
+        """Send the first transactions that the node's pool lacks, or whose fees have become too low."""
+        if not account.unconfirmed:
+            return
+        included = yield from self._count(account, "latest")
+        pooled = yield from self._count(account, "pending")
+        due = [(n, t) for n, t in account.unconfirmed.items() if n >= included and t.resend_at <= monotonic()]
+        lacking = [(n, t) for n, t in due if n >= pooled or self._is_underpriced(t.fees)]
+        for nonce, transaction in lacking[: 4 * _BATCH]:
+            if self._is_underpriced(transaction.fees):
+                # Nodes accept a replacement only if both fees are at least 10% higher.
+                (old_price, old_tip), (price, tip) = transaction.fees, self._fees
+                tip = None if tip is None else max(tip, (old_tip or 0) * 9 // 8 + 1)
+                transaction.fees, transaction.signed = _Fees(max(price, old_price * 9 // 8 + 1), tip), ""
+            yield from self._send(account, nonce)
+
+    def _is_underpriced(self, fees: _Fees) -> bool:
+        return fees.price < self._lowest_price or (fees.tip is not None and fees.tip < (self._fees.tip or 0))
+
+    def _send(self, account: _Account, nonce: int) -> Steps[None]:
+        transaction = account.unconfirmed[nonce]
+        transaction.resend_at = monotonic() + _CALL_TIMEOUT_S
+        fields = {"from": account.name, "nonce": nonce, "chain": self._chain, "gas": _GAS}
+        fields |= {"to": transaction.to, "value": transaction.value, "data": transaction.data}
+        try:
+            transaction.signed = transaction.signed or (
+                yield from self._sign(fields | transaction.fees._asdict())
+            )
+            yield from self._call("eth_sendRawTransaction", transaction.signed)
+            transaction.failure = "timeout"
+        except _Failure as failure:
+            transaction.failure = failure.reason
+        transaction.resend_at = monotonic() + _CHECK_S
+
+    def _count(self, account: _Account, block: str) -> Steps[int]:
+        return self._quantity("eth_getTransactionCount", account.address, block)
+
+    def _balance(self, account: _Account) -> Steps[int]:
+        return self._quantity("eth_getBalance", account.address, "latest")
+
+    def _quantity(self, method: str, *params: Any) -> Steps[int]:
+        return _integer((yield from self._call(method, *params)), method)
+
+    def _call(self, method: str, *params: Any) -> Steps[Any]:
+        """Return the result of a JSON-RPC call. Raises _Failure."""
+        post = {"jsonrpc": "2.0", "id": 1, "method": method, "params": params}
+        query = read_request(self._node, {**self._described, "post": post}, most=None)
+
+        def start(resume: Resume) -> None:
+            self._loop.at(monotonic() + _CALL_TIMEOUT_S, self._router.ask(query, 0, resume).expire)
+
+        result: QueryResult = yield start
+        kind, reason = (
+            self._classifier.judge(result.status, result.body) if result.status else ("", result.why)
+        )
+        if kind != ACKED:
+            raise _Failure(reason)
+        try:
+            return json.loads(result.body)["result"]
+        except (ValueError, LookupError, TypeError):
+            raise _Failure(f"{method} has no result") from None
+
+    def _sign(self, request: Any) -> Steps[str]:
+        """Return the signer's response. Raises _Failure."""
+        number = next(self._numbers)
+
+        def start(resume: Resume) -> None:
+            self._signatures[number] = resume
+            self._signer.call(number, request)
+
+        kind, text = yield start
+        if kind != ACKED:
+            raise _Failure(ClientFailure(f"the signer failed: {text}"))
+        return str(text)
+
+    def _pause(self) -> Steps[None]:
+        yield lambda resume: self._loop.at(monotonic() + _POLL_S, lambda: resume(None))
+
+    def _start(self, steps: Steps[None], result: Any = None) -> None:
+        """Run a coroutine up to its next operation. The event loop resumes it."""
+        if self._is_closed:
+            return
+        try:
+            operation = steps.send(result)
+        except StopIteration:
+            return
+
+        def resume(value: Any) -> None:
+            self._loop.at(0.0, lambda: self._start(steps, value))
+
+        operation(resume)
+
+
+def _integer(quantity: Any, source: str) -> int:
+    try:
+        return int(quantity, 16)
+    except (TypeError, ValueError):
+        raise _Failure(f"{source} is not a hexadecimal number") from None

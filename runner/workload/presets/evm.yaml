@@ -1,0 +1,9 @@
+about: >-
+  Signs transactions for any EVM chain, with the write's key as data. Requires the extra 'seatrial[evm]', and the
+  private key of a funded account: 'send: {use: evm, key: {env: NAME}}'. A write is acknowledged once the node has
+  it in a block, with 'find.behind' blocks above it. The default 'timeout' is 30 s.
+source: https://ethereum.github.io/execution-apis
+tried: live
+ran_against: go-ethereum 1.13.15
+send: {rpc: eth_sendRawTransaction, ports: {http: 8545}}
+find: {rpc: eth_getBlockByNumber, params: [0x$height, true], ports: {http: 8545}, coded: hex, value: $key}

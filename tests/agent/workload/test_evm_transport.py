@@ -1,0 +1,220 @@
+"""Nonces, fees and funding of the EVM client, against a simulated chain in simulated time."""
+
+import heapq
+import json
+from itertools import count
+from types import SimpleNamespace
+
+import pytest
+
+from faults.agent.monitor.event_loop import MonitorTimer
+from faults.agent.monitor.queries.model import Exchange, QueryResult
+from faults.agent.workload import evm_transport
+from faults.agent.workload.outcomes import ACKED, UNKNOWN, UNSENT, ClientFailure
+from tests.builders.evm_chain import Chain, Transaction
+
+pytestmark = pytest.mark.quick
+TIMEOUT_S = 5.0
+
+
+def decode(raw):
+    fields = json.loads(raw)
+    sender, to = f"@{fields['from']}", f"@{fields['to']}"
+    return Transaction(sender, fields["nonce"], fields["price"], to, fields["value"], fields["data"])
+
+
+class Signer:
+    def __init__(self, *_, done, compare):
+        self.done = done
+
+    def call(self, number, request):
+        self.done((0, number), 0, (ACKED, f"@{request}" if isinstance(request, str) else json.dumps(request)))
+
+    look = close = lambda *_: None
+
+
+class World:
+    """Is the clients' event loop and HTTP client. Node i serves ``chains[i]``, or is down if that is None."""
+
+    def __init__(self, monkeypatch):
+        self.now, self.timers, self.order, self.outcomes = 0.0, [], count(), {}
+        self.loses = lambda method: ""
+        monkeypatch.setattr(evm_transport, "monotonic", lambda: self.now)
+        monkeypatch.setattr(evm_transport, "_Signer", Signer)
+        monkeypatch.setattr(
+            evm_transport, "QueryRouter", lambda *_: SimpleNamespace(ask=self.ask, close=lambda: None)
+        )
+
+    def start(self, *chains, behind=0):
+        self.chains, self.behind = list(chains), behind
+        self.clients = [self.client(stream) for stream in range(len(chains))]
+        return self.run(3)
+
+    def client(self, stream, **more):
+        settings = {"streams": len(self.chains), "behind": self.behind, "env": {}}
+        described = {"node": str(stream), "port": 1, "stream": stream, "evm": settings, **more}
+        return evm_transport.EvmTransport(self, None, "st", described, self.done)
+
+    def done(self, request, _at, outcome):
+        assert str(request) not in self.outcomes
+        self.outcomes[str(request)] = outcome
+
+    def at(self, when, call):
+        heapq.heappush(self.timers, (when, next(self.order), timer := MonitorTimer(call)))
+        return timer
+
+    def ask(self, query, _timeout, done):
+        exchange, chain = Exchange(query, done), self.chains[int(query.node)]
+        call = json.loads(query.data.partition(b"\r\n\r\n")[2])
+        lost = self.loses(call["method"])
+        if chain is None or lost == "request":
+            exchange.settle(QueryResult(0, why="refused"))
+        else:
+            response = QueryResult(0, 200, json.dumps(chain.respond(call)).encode())
+            exchange.settle(QueryResult(0, why="reset") if lost else response)
+        return exchange
+
+    def run(self, seconds, *, send=True, seal=True):
+        """Send two writes a second to each node, and seal as often. Return the requests."""
+        sent = []
+        for _ in range(int(2 * seconds)):
+            for stream, client in enumerate(self.clients):
+                if send:
+                    request = (stream, next(self.order))
+                    sent.append(str(request))
+                    client.ask(request, str(request).encode(), self.now + TIMEOUT_S)
+                client.look(self.now)
+            end = self.now + 0.5
+            while self.timers[0][0] <= end:
+                when, _, timer = heapq.heappop(self.timers)
+                self.now = max(self.now, when)
+                timer.call()
+            self.now = end
+            for chain in filter(None, dict.fromkeys(self.chains) if seal else ()):
+                chain.seal()
+        return sent
+
+    def kinds(self, requests):
+        self.run(TIMEOUT_S + 1, send=False)
+        return {self.outcomes[request][0] for request in requests}
+
+    @property
+    def acknowledged(self):
+        return {request for request, (kind, _) in self.outcomes.items() if kind == ACKED}
+
+
+@pytest.fixture
+def world(monkeypatch):
+    return World(monkeypatch)
+
+
+@pytest.fixture(params=[True, False], ids=["eip-1559", "legacy"])
+def chain(request):
+    chain = Chain("@", decode, london=request.param)
+    yield chain
+    assert len(set(chain.keys)) == len(chain.keys)
+    uses = {(tx.sender, tx.nonce, tx.to, tx.data) for tx in chain.received if tx.data}
+    assert len({use[:2] for use in uses}) == len(uses), "a nonce carries one key"
+
+
+def test_all_senders_are_funded_in_one_block_and_every_write_is_included(world, chain):
+    sent = world.start(chain, chain, chain)
+    assert world.kinds(sent) == {ACKED}
+    assert sorted(chain.keys) == sorted(sent)
+    assert len(chain.blocks[1]) == chain.state()[0]["@"] == 6
+
+
+def test_funding_needs_no_other_node_and_no_unused_key(world, chain):
+    chain.blocks.append([Transaction("@", nonce, 1, "other", 1, "") for nonce in range(50)])
+    sent = world.start(None, None, chain)
+    assert world.kinds(sent[2::3]) == {ACKED}
+    assert world.kinds(sent[0::3]) == {UNSENT}
+
+
+def test_key_without_funds_is_the_clients_failure(world):
+    sent = world.start(Chain("other", decode))
+    assert world.kinds(sent) == {UNSENT}
+    assert all(isinstance(reason, ClientFailure) for _, reason in world.outcomes.values())
+
+
+def test_halted_chain_acknowledges_nothing_and_is_blamed(world, chain):
+    world.start(chain)
+    sent = world.run(8, seal=False)
+    assert world.outcomes[sent[0]] == (UNKNOWN, "timeout")
+    assert not world.acknowledged & set(sent)
+    assert world.kinds(world.run(1)) == {ACKED}
+
+
+def test_dropped_pool_is_refilled(world, chain):
+    world.start(chain)
+    sent = world.run(1, seal=False)
+    chain.pool.clear()
+    assert world.kinds(sent + world.run(1)) == {ACKED}
+
+
+@pytest.mark.parametrize("lost", ["request", "response"])
+def test_unanswered_transaction_leaves_no_nonce_gap(world, chain, lost):
+    world.start(chain)
+    world.loses = lambda method: lost if method == "eth_sendRawTransaction" else ""
+    world.run(7)
+    world.loses = lambda method: ""
+    assert world.kinds(world.run(2)) == {ACKED}
+
+
+def test_fees_of_waiting_transactions_follow_the_market(world, chain):
+    world.start(chain)
+    sent = world.run(1, seal=False)
+    chain.price *= 10
+    assert world.kinds(sent + world.run(1)) == {ACKED}
+
+
+@pytest.mark.parametrize("kept_blocks", [1, 3], ids=["wipe", "rollback"])
+def test_lost_writes_stay_lost_and_do_not_block_later_ones(world, chain, kept_blocks):
+    assert world.kinds(world.start(chain, chain)) == {ACKED}
+    del chain.blocks[kept_blocks:]
+    lost = world.acknowledged - set(chain.keys)
+    world.run(0.5, send=False)
+    assert world.kinds(world.run(2)) == {ACKED}
+    assert world.acknowledged - set(chain.keys) == lost != set()
+
+
+def test_reorg_that_returns_transactions_to_the_pool_loses_nothing(world, chain):
+    world.start(chain)
+    chain.pool |= {tx[:2]: tx for _ in range(2) for tx in chain.blocks.pop()}
+    assert world.kinds(world.run(1.5, seal=False)) == {ACKED}
+    assert world.acknowledged <= set(chain.keys)
+
+
+def test_node_that_resynchronises_displaces_no_transaction(world, chain):
+    world.start(chain, chain)
+    world.chains[0] = wiped = Chain("@", decode)
+    sent = world.run(2, seal=False)
+    chain.received += wiped.received
+    world.chains[0] = chain
+    assert world.kinds(sent[4:]) == {ACKED}
+    assert world.acknowledged <= set(chain.keys)
+
+
+def test_both_sides_of_a_fork_fund_the_same_senders(world):
+    sides = Chain("@", decode), Chain("@", decode)
+    world.start(*sides)
+    left, right = ([tx for tx in side.blocks[1] if tx.nonce < 3] for side in sides)
+    assert left == right != []
+
+
+def test_write_is_acknowledged_only_at_the_confirmation_depth(world, chain):
+    world.start(chain, behind=2)
+    world.run(1, send=False, seal=False)
+    assert world.acknowledged == {tx.data for block in chain.blocks[:-2] for tx in block if tx.data} != set()
+    del chain.blocks[-2:]
+    world.run(4)
+    assert world.acknowledged <= set(chain.keys)
+
+
+def test_stream_that_continues_on_another_host_reuses_no_nonce(world, chain):
+    world.start(chain)
+    world.clients[0].close()
+    del chain.blocks[2:]
+    chain.pool.clear()
+    world.clients[0] = world.client(0, number=6)
+    assert world.kinds(world.run(2)) == {ACKED}
