@@ -58,7 +58,7 @@ class SteadyStateWait:
         """The time spent waiting for workloads, which does not count against the network's deadline."""
         self._warming_since: float | None = None
         """The time of the previous check, if it was waiting for workloads."""
-        self._notices = WaitNotices(repeat=False)
+        self._notices = WaitNotices()
         self._has_announced = False
 
     def check(self) -> None:

@@ -12,7 +12,7 @@ from dataclasses import replace
 from math import inf
 from typing import Any
 
-from runner.engine.wait_notices import WaitNotices
+from runner.engine.wait_notices import ANNOUNCE_AFTER_S, REPEAT_S
 from runner.judge.expressions import awaits_witness, conjuncts, is_cumulative, leaves
 from runner.judge.live import ExpectationStatus as Pending
 from runner.judge.live import LiveJudge
@@ -58,7 +58,11 @@ class ExpectationStatus:
         node_count = sum(len(group.members) for group in scenario.network.groups)
         self._every_s = EVERY_S if node_count > SMALL_NETWORK else 0
         self._evaluated_at = -inf
-        self._waits = WaitNotices()
+        self._waiting_since: dict[str, float] = {}
+        self._awaited: dict[str, Pending] = {}
+        """The windows that the current evaluation has found waiting."""
+        self._reminded_at = -inf
+        self._relapsed_at: dict[str, float] = {}
         # By display name: the last announced status, and the start time of the current failure.
         self._announced: dict[str, str] = {}
         self._failing_since: dict[str, float] = {}
@@ -80,10 +84,12 @@ class ExpectationStatus:
         # Leave out windows that have not opened yet, and ``during`` windows that have closed.
         pending = [window for window in self._judge.pending(now) if window.state != "waits"]
         pending = [window for window in pending if (window.phase, window.state) != ("during", "closed")]
+        self._awaited = {}
+        notices = [notice for window in pending for notice in self._notices(window, now)]
         return {
             "t": now,
             "event": "standing",
-            "notices": [notice for window in pending for notice in self._notices(window, now)],
+            "notices": [*notices, *self._reminder(now)],
             "expectations": [self._row(window, now) for window in pending],
             "until": self._timeline_end(),
         }
@@ -145,7 +151,7 @@ class ExpectationStatus:
         elif pending.phase == "before" or name in self._announced:  # a violation is announced only once
             return
         elif _can_still_occur(part.that):  # the condition awaits an event, so it has not failed yet
-            yield from self._waiting_notices(name, pending, now)
+            self._note_wait(name, pending, now)
         elif pending.answer is not Answer.VIOLATED or not self._is_faulted(pending, now):
             # There is no violation, or the fault of a ``during`` window is not in effect.
             self._failing_since.pop(name, None)
@@ -208,22 +214,33 @@ class ExpectationStatus:
                 yield f"{name} is met so far{suffix}", "good"
         elif announced == "met":
             # As in the verdict, a brief failure such as a block in transit is no relapse.
-            if now - self._failing_since.setdefault(name, now) >= RESOLUTION_S:
-                self._announced[name] = "relapsed"
+            has_relapsed = now - self._failing_since.setdefault(name, now) >= RESOLUTION_S
+            # A condition that fails at every block is not announced each time.
+            if has_relapsed and now - self._relapsed_at.get(name, -inf) >= REPEAT_S:
+                self._announced[name], self._relapsed_at[name] = "relapsed", now
                 yield f"{name} is no longer met: {pending.reason}", "bad"
         elif announced is None and pending.state == "open":
-            yield from self._waiting_notices(name, pending, now)
+            self._note_wait(name, pending, now)
         elif announced is None:  # the window closed before the expectation was met
             is_unknown = pending.answer is Answer.UNKNOWN
             self._announced[name] = "unknown" if is_unknown else "missed"
             reason = "it was met too late or too briefly" if pending.answer is Answer.HELD else pending.reason
             yield f"{name} was not confirmed in time: {reason}", "warn" if is_unknown else "bad"
 
-    def _waiting_notices(self, name: str, pending: Pending, now: float) -> Iterator[Notice]:
-        """Yield a reminder that an expectation is not met yet, if one is due."""
-        if pending.answer is not Answer.HELD and self._waits.is_due(name, pending.reason, now):
-            time_left = f" ({format_duration(pending.left_s)} left)" if pending.left_s else ""
-            yield f"waiting for '{name}'{time_left}: {pending.reason}", ""
+    def _note_wait(self, name: str, pending: Pending, now: float) -> None:
+        if pending.answer is Answer.HELD:
+            return
+        if now - self._waiting_since.setdefault(name, now) >= ANNOUNCE_AFTER_S:
+            self._awaited[name] = pending
+
+    def _reminder(self, now: float) -> Iterator[Notice]:
+        """Yield one line for all awaited expectations, if due, with the reason of the first to close."""
+        if self._awaited and now - self._reminded_at >= REPEAT_S:
+            self._reminded_at = now
+            name, first = min(self._awaited.items(), key=lambda item: item[1].left_s or inf)
+            time_left = f" ({format_duration(first.left_s)} left)" if first.left_s else ""
+            others = f" and {len(self._awaited) - 1} more" if len(self._awaited) > 1 else ""
+            yield f"waiting for '{name}'{time_left}{others}: {first.reason}", ""
 
 
 def _live_parts(expectation: Expectation) -> Iterator[Expectation]:

@@ -1,6 +1,7 @@
 """Progress lines say what is awaited and what fails, and never anticipate a held verdict."""
 
 from dataclasses import replace
+from itertools import pairwise
 
 from faults.fields import Duration
 from runner.engine.wait_notices import WaitNotices
@@ -51,7 +52,17 @@ def test_tolerated_failure_or_pending_progress_is_not_announced_as_violated():
     assert not any("violated" in line for line in notices(gain, lambda t: False))
 
 
-def test_waiting_notice_repeats_for_a_different_node_but_not_for_a_different_value():
+def test_a_wait_is_announced_every_15_s_however_its_reason_changes():
     waits = WaitNotices()
-    reasons = {0: "n1 has 4", 3: "n1 has 5", 7: "n1 has ab12", 8: "n12 has 6", 9: "n3 has 6", 23: "n12 has 9"}
-    assert [t for t, reason in reasons.items() if waits.is_due("w", reason, t)] == [3, 8, 23]
+    assert [t for t in range(40) if waits.is_due("w", f"n{t % 3} is behind", t)] == [3, 18, 33]
+
+
+def test_a_long_wait_for_several_expectations_prints_one_line_every_15_s():
+    world = World(names(4), lambda t, node: chain(t) | {"synced": t < 10 or node != f"n{int(t / 4) % 4 + 1}"})
+    journal = Journal(world, until=80).split(10, 20, [["n1", "n2"], ["n3", "n4"]])
+    status = ExpectationStatus(
+        scenario(*(expect("after", "synced", of="split", within="90s", name=n) for n in "abc"))
+    )
+    events = filter(None, map(status.feed, journal.events()))
+    times = [event["t"] for event in events for _ in event["notices"]]
+    assert [round(later - earlier) for earlier, later in pairwise(times)] == [15, 15, 15]
