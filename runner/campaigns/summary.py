@@ -13,6 +13,7 @@ from runner.campaigns.input_variants import Variant, assign
 from runner.campaigns.measurements import estimate, measure, measurement_to_json
 from runner.campaigns.run_discovery import FoundRuns, RunRecord, fingerprint
 from runner.campaigns.statistics import wilson_interval
+from runner.campaigns.suggested_deadlines import suggest
 from runner.reports.parameter_values import varied_factors
 
 SCHEMA = 0
@@ -195,6 +196,7 @@ def _summarize_group(records: Sequence[RunRecord], values: Mapping[str, str]) ->
             if quantity["quantity"] == "recovery"
         },
         "quantities": quantities,
+        "suggested_within": suggest([r.verdict for r in records if _has_figures(r) and not r.undisturbed]),
     }
 
 

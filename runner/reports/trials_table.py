@@ -24,6 +24,7 @@ HEADING = ("trials", "held", "pass rate", "expectation", "recovered after", "mis
 MAX_OCCURRENCES = 5
 """A step that is repeated more often gets only its pooled row."""
 MAX_SKIPPED = 8
+MAX_SUGGESTIONS = 12
 
 
 def render_text(
@@ -223,6 +224,25 @@ def notes(summary: Mapping[str, Any], *, quantities: Sequence[str] = ()) -> list
         lines.append(f"incomplete: {empty_groups} of {len(groups)} combinations had no conclusive trial")
     if inconclusive:
         lines.append(f"inconclusive: {count(inconclusive, 'trial')}, shown as +N and left out of all figures")
+    return lines + _suggestions(groups)
+
+
+def _suggestions(groups: Sequence[Mapping[str, Any]]) -> list[str]:
+    """Describe the suggested ``within`` of each group's expectations, and the trials that support it."""
+    varied_names = [factor.name for factor in varied_factors(group["values"] for group in groups)]
+    one_scenario = len({group["scenario"] for group in groups}) == 1
+    lines = []
+    for group in groups:
+        prefix = f"{label(group, varied_names, alone=one_scenario)}: " if len(groups) > 1 else ""
+        for name, one in group.get("suggested_within", {}).items():
+            trials = count(one["trials"], "trial")
+            if one["within_s"] is None:
+                text = f"none, because {one['not_recovered']} of {trials} showed no recovery"
+            else:
+                text = f"{one['within_s']}s (slowest of {trials}: {one['slowest_s']:.1f} s)"
+            lines.append(f"suggested within for {prefix}{clean(name)}: {text}")
+    if omitted := lines[MAX_SUGGESTIONS:]:
+        lines[MAX_SUGGESTIONS:] = [f"… and {count(len(omitted), 'more suggestion')}; use --json to list all"]
     return lines
 
 
