@@ -34,7 +34,7 @@ def path(file: File) -> Path:
     return Path(os.path.expanduser(file))
 
 
-def integer(name: str, value: object, maximum: int | None = None) -> int | None:
+def integer(name: str, value: object, maximum: int | None = None, alternative: str = "") -> int | None:
     """Return an optional integer. With ``maximum``, it must be between 1 and that limit."""
     number = to_json(value)
     if number is None:
@@ -43,7 +43,7 @@ def integer(name: str, value: object, maximum: int | None = None) -> int | None:
     if type(number) is int and (maximum is None or 1 <= number <= maximum):
         return number
     allowed_range = f" from 1 to {maximum}" if maximum else ""
-    raise InputError(f"{name}: expected an integer{allowed_range}, got {value!r}")
+    raise InputError(f"{name}: expected an integer{allowed_range}{alternative}, got {value!r}")
 
 
 def text(value: object) -> str:

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, TypedDict, TypeVar
+from typing import TYPE_CHECKING, Any, Literal, TypedDict, TypeVar
 
 from runner.api import arguments, output
 from runner.api.errors import CampaignInterrupt, RunError
@@ -14,13 +14,18 @@ from runner.api.export_targets import event_callback, open_exports, validate_tar
 from runner.api.loading import campaign_errors, wall_seconds
 from runner.api.stored_campaign import Campaign
 from runner.campaigns import scheduler
+from runner.campaigns.auto_jobs import AutoJobs
 from runner.campaigns.gate.folder import GateFolderError, create_folder
+from runner.campaigns.gate.gate_file import shared_network
 from runner.engine.run import RunOptions
 from runner.limits import MAX_JOBS
 from runner.records.exit_codes import HELD
+from runner.reports.formatting import count
 
 if TYPE_CHECKING:
     from runner.exporters.dispatcher import Exports
+    from runner.networks.description import Network
+    from runner.scenario.model import Scenario
 
 Outcome = TypeVar("Outcome")
 
@@ -30,7 +35,7 @@ class CampaignOptions(TypedDict, total=False):
 
     network: arguments.File | None
     out: arguments.File
-    jobs: int | None
+    jobs: int | Literal["auto"] | None
     export: Sequence[str]
     allow_exec: bool
     progress: bool
@@ -68,7 +73,10 @@ class Session:
         arguments.require_linux()
         self.network = arguments.path(network) if (network := options.get("network")) else None
         self.out = arguments.path(options.get("out", "runs"))
-        self.jobs = arguments.integer("jobs", options.get("jobs"), MAX_JOBS)
+        jobs = options.get("jobs")
+        self._is_auto = isinstance(jobs, str) and jobs == "auto"
+        self.jobs = None if self._is_auto else arguments.integer("jobs", jobs, MAX_JOBS, ", or 'auto'")
+        self._auto: AutoJobs | None = None
         self.allow_exec = options.get("allow_exec") is True
         self.quiet = not options.get("progress", True)
         export = options.get("export", ())
@@ -76,6 +84,25 @@ class Session:
         validate_targets(self._export)
         self.exports: Exports | None = None
         self._processes: list[scheduler.TrialProcesses] = []
+
+    def parallel(
+        self, scenarios: Iterable[tuple[str, Scenario | None]], default: int = 1, *, in_cluster: bool = False
+    ) -> int:
+        """Return the most trials that may run at once. ``scenarios`` has each series' name and scenario."""
+        if not self._is_auto:
+            return self.jobs or default
+        by_series = {name: scenario for name, scenario in scenarios if scenario}
+        networks = [scenario.network for scenario in by_series.values()]
+        if in_cluster or not all(map(_runs_here, networks)):
+            self.note(
+                f"--jobs auto: {count(default, 'trial')} at a time, "
+                "because the trials do not start their own nodes on this machine"
+            )
+            return default
+        kinds = {name: repr((one.network, one.workload)) for name, one in by_series.items()}
+        containers = any(network.driver == "docker" for network in networks)
+        self._auto = AutoJobs(kinds, containers=containers, note=self.note)
+        return self._auto.ceiling
 
     def trial_options(self, *, keep_failed: bool = False, seed: int | None = None) -> RunOptions:
         """Return the options that all trials share."""
@@ -106,7 +133,7 @@ class Session:
         """
         if remote is None:
             remote = scheduler.TrialProcesses(event_callback(self.exports), side_by_side=parallel > 1)
-        remote.cancel = self._stop
+        remote.cancel, remote.auto = self._stop, self._auto
         self._processes.append(remote)
         return remote
 
@@ -115,6 +142,12 @@ class Session:
         if any(processes.is_signalled for processes in self._processes):
             raise CampaignInterrupt(outcome)
         return outcome
+
+
+def _runs_here(network: Network) -> bool:
+    """Return whether each trial has its own nodes, on this machine, where they can be measured."""
+    is_local_docker = network.driver == "docker" and not network.place.get("agent")
+    return (network.driver == "local" or is_local_docker) and not shared_network(network)
 
 
 def parse_budget(budget: int | str | None) -> tuple[int | None, float | None]:

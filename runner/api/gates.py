@@ -102,7 +102,9 @@ def gate(
         definition, chosen_baseline = choose_baseline(
             str(baseline or ""), loaded_gate.gate, session.out, resumed_gate, stored, note=output.warn
         )
-        parallel = session.jobs or definition.parallel
+        parallel = session.parallel(
+            loaded_gate.scenarios.items(), definition.parallel, in_cluster=bool(in_cluster)
+        )
         pods = _pod_settings(loaded_gate, in_cluster, parallel) if in_cluster else None
         folder = GateFolder(resumed_gate or session.create_folder(definition.name))
         if pods:

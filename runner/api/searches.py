@@ -95,7 +95,7 @@ def explore(
     if reset and not is_shared:
         output.note("--reset is ignored, because each trial starts its own network")
 
-    jobs = 1 if is_shared else session.jobs or 1
+    jobs = 1 if is_shared else session.parallel([("", loaded)])
     # This set of processes runs no trial. It handles the signals that arrive between two batches of trials.
     between_batches = session.processes(jobs)
 

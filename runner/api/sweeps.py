@@ -14,7 +14,7 @@ from runner.api.campaign_session import CampaignOptions, CampaignResult, Session
 from runner.api.errors import InputError
 from runner.campaigns import sweep_setup
 from runner.campaigns.chart_pins import ChartPins
-from runner.campaigns.gate.gate_file import shared_network
+from runner.campaigns.gate.gate_file import scenario_of, shared_network
 from runner.campaigns.gate.tally import short_list
 from runner.campaigns.model import Gate, Result
 from runner.campaigns.scheduler import TIME_LIMIT_REACHED, CampaignScheduler
@@ -62,7 +62,7 @@ def sweep(
             definition, earlier_results = sweep_setup.load_resumed(path, times)
     gate = definition.gate()
     folder = SweepFolder(path, definition)
-    jobs = session.jobs or 1
+    jobs = session.parallel((series.name, scenario_of(series)) for series in gate.series)
     session.note(f"{_describe_size(definition, len(gate.series))}; {path}")
     with session.running():
         gate = ChartPins(path).apply(gate, path)

@@ -178,6 +178,7 @@ def _with_recorded_exit(result: Result, ending: TrialExit) -> Result:
         may_have_crashed=result.may_have_crashed or (journal_is_lost and "no_crash" in result.unchecked),
         is_unreadable=result.is_unreadable or journal_is_lost,
         broken=tuple(sorted({*result.broken, *ending.broken})),
+        starved=bool(ending.starved_among) and ending.outcome == result.outcome == "inconclusive",
     )
 
 

@@ -175,6 +175,13 @@ class Result:
     """Whether an inconclusive trial's journal is damaged or was lost, so that it may hide a violation."""
     crashed_at_start: bool = field(default=False, compare=False)
     """Whether a node of an inconclusive trial exited during the start-up or deployment."""
+    starved: bool = False
+    """Whether the trial is inconclusive because ``--jobs auto`` ran too many at once."""
+
+    @property
+    def uses_allowance(self) -> bool:
+        """Whether the trial counts against the gate's limit on inconclusive trials."""
+        return not (self.counts or self.unhealthy or self.starved)
 
     @property
     def counts(self) -> bool:

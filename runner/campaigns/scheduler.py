@@ -147,9 +147,10 @@ class CampaignScheduler:
         pool = self._pool
         with resume.locked(self._folder.path, pool.note) as lock:
             self._prepare()
+            pool.processes = self._open_processes()
             pool.recover(self._earlier_results)
             self._update_decision()
-            with self._open_processes() as pool.processes:
+            with pool.processes:
                 # Trials inherit the lock, so that a resume waits for any that outlive this process.
                 pool.processes.inherited = (lock,)
                 while self._step(pool.processes):
@@ -197,7 +198,7 @@ class CampaignScheduler:
         pool = self._pool
         for trial in waiting:
             network = self._series[trial.series].network_key  # trials that share a network run in turn
-            if pool.has_room(network):
+            if pool.has_room(network, trial.series):
                 pool.offer(trial, self._request(trial), network)
         self.ended_by = pool.failure  # empty unless the pool cannot continue, as after a failed reset
         if any(trial not in pool.running for trial in waiting):

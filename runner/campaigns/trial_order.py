@@ -30,15 +30,14 @@ def remaining_trials(
 
     A series that has already passed may stop early. With ``whole``, it still gets its remaining trials.
     """
-    # A result ``counts`` if it is conclusive. Trials that found the network unhealthy are ignored.
-    inconclusive_count = sum(not result.counts and not result.unhealthy for result in results)
+    inconclusive_count = sum(result.uses_allowance for result in results)
     replaces_inconclusive = inconclusive_count <= gate.rules.allowed_inconclusive(gate.trials())
     # An entry is (sort key, position of the series in the gate, trial).
     ordered: list[tuple[float, int, GateTrial]] = []
     for position, tally in enumerate(tallies):
         name = tally.series.name
         series_results = [
-            result for result in results if result.trial.series == name and not result.unhealthy
+            one for one in results if one.trial.series == name and not (one.unhealthy or one.starved)
         ]
         if _is_abandoned(series_results):
             continue

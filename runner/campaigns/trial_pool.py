@@ -78,16 +78,21 @@ class TrialPool:
         self._started = [entry.attempt for entry in self.history.entries.values()]
         self._used_networks = {attempt.network for attempt in self._started}
         trial_records.create(self.folder, self._started)
+        for attempt in self._started:
+            if self.processes.auto and attempt.ending and attempt.ending.starved_among:
+                self.processes.auto.back_off(attempt.ending.starved_among)
         last_by_network = {entry.attempt.network: entry for entry in self.history.entries.values()}
         for entry in last_by_network.values():
             # A trial without a recorded end may still hold the lease.
             if entry.attempt.ending is None and not entry.result.ended:
                 self._mark_network_locked(entry.attempt.trial, entry.attempt.network)
 
-    def has_room(self, network: str = "") -> bool:
-        """Return whether a trial may start now. ``network`` identifies its existing network, if any."""
+    def has_room(self, network: str = "", series: str = "") -> bool:
+        """Return whether a trial of ``series`` may start now. ``network`` is its existing network, if any."""
         busy_networks = [*self._resetting, *(trial_network for _, trial_network in self.running.values())]
         if len(busy_networks) >= self.parallel or self.failure or self.processes.stopped:
+            return False
+        if self.processes.auto and not self.processes.auto.admits(series):
             return False
         return not network or (
             network not in busy_networks and time.monotonic() >= self._locked_until.get(network, 0)
@@ -100,7 +105,7 @@ class TrialPool:
         reset, start the reset instead; the trial must be offered again. If the campaign's input files
         (``sources``) have changed, set ``failure``, which stops the pool.
         """
-        if not self.has_room(network):
+        if not self.has_room(network, trial.series):
             return False
         # Records imported from earlier versions name no network, so any network may have been used.
         is_used = network and (network in self._used_networks or any(a.imported for a in self._started))
@@ -115,6 +120,8 @@ class TrialPool:
     def wait(self, within_s: float = POLL_INTERVAL_S) -> list[ProcessExit[GateTrial]]:
         """Return the trials that have exited, waiting up to ``within_s``. Raises DirectoryError."""
         trials = []
+        if self.processes.auto:
+            self.processes.auto.measure()
         for ended in self.processes.wait(within_s):
             if isinstance(ended.key, str):  # a reset is keyed by its network
                 self._end_reset(ended, cancelled=bool(self.processes.stopped))
@@ -152,6 +159,8 @@ class TrialPool:
         except OSError as error:
             self._end_trial(ProcessExit(trial, ABORTED, out="", err=str(error)), cancelled=True)
             raise DirectoryError(f"{trial} cannot be started: {error}") from None
+        if self.processes.auto and self.folder:
+            self.processes.auto.begin(trial, self.processes.pid(trial), self.folder / TRIALS / attempt.run)
 
     def _record(self, trial: GateTrial, name: str, network: str) -> Attempt:
         """Create the record of a trial that is about to start, and mark its network as used.
@@ -210,15 +219,20 @@ class TrialPool:
             # must have left nodes missing.
             is_rejected_after_reset = code == BAD_INPUT and attempt.after_reset
             nodes_missing = is_rejected_after_reset and not edited and self._has_run(attempt.trial.series)
-            is_conclusive = result.counts
+            outcome = "violated" if ended.is_violated else result.outcome
+            starved_among = 0
+            if auto := self.processes.auto:
+                exited = replace(result, outcome=outcome, exit_code=code)
+                starved_among = auto.end(exited, cancelled=cancelled)
             ending = TrialExit(
                 exit_code=code,
-                outcome="violated" if ended.is_violated else result.outcome,
-                message="" if is_conclusive else ended.error_message,
+                outcome=outcome,
+                message="" if result.counts else ended.error_message,
                 cancelled=cancelled,
                 broken=result.broken,  # the violated predicates of ``never``
                 edited=edited,
                 nodes_missing=nodes_missing,
+                starved_among=starved_among,
             )
             self._close(attempt, ending)
         if killed_by_signal and not cancelled:  # the trial could not release its lease

@@ -21,7 +21,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
 from types import FrameType, TracebackType
-from typing import IO, Any, Generic, Self, TypeVar
+from typing import IO, TYPE_CHECKING, Any, Generic, Self, TypeVar
 
 from faults.agent.kernel import syscalls
 from runner.campaigns.model import GateTrial, Series
@@ -31,6 +31,9 @@ from runner.engine.trial_request import CHILD, TrialRequest, flags_of
 from runner.exporters.event_pipe import EventPipeReader
 from runner.exporters.exporter import RUN_KEY, Event
 from runner.records.exit_codes import ABORTED, BAD_INPUT, HELD, VIOLATED
+
+if TYPE_CHECKING:
+    from runner.campaigns.auto_jobs import AutoJobs
 
 POLL_INTERVAL_S = 0.2
 
@@ -126,6 +129,8 @@ class Processes(Generic[Key]):
         self.outer: Processes[Any] | None = None
         """An instance whose block encloses this one's. A signal to either stops both."""
         self.is_signalled = False
+        self.auto: AutoJobs | None = None
+        """With ``--jobs auto``, what a pool asks before it starts a trial here."""
 
     def __enter__(self) -> Self:
         # Only the main thread can install signal handlers.
@@ -151,6 +156,10 @@ class Processes(Generic[Key]):
 
     def __len__(self) -> int:
         return len(self._running)
+
+    def pid(self, key: Key) -> int:
+        """Return the ID of a running process, or 0."""
+        return next((child.process.pid for child in self._running.values() if child.key == key), 0)
 
     def submit(
         self: Processes[Any], trial: GateTrial, request: TrialRequest, words: Sequence[str] = ()

@@ -36,6 +36,8 @@ class TrialExit:
     """Source files that changed while the trial ran."""
     nodes_missing: bool = False
     """Whether the trial was refused after a reset, although the same scenario had run before."""
+    starved_among: int = 0
+    """If ``--jobs auto`` made the trial inconclusive, the number of trials that it ran at once."""
 
 
 @dataclass(frozen=True)

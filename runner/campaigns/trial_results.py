@@ -291,6 +291,7 @@ def to_json(result: Result) -> dict[str, Any]:
         "seed": result.seed,
         "sampled_s": result.sampled_s,
         "took_s": result.took_s,
+        **({"starved": True} if result.starved else {}),
     }
 
 
@@ -316,4 +317,5 @@ def from_json(data: Mapping[str, Any]) -> Result:
         sampled_s=float(data["sampled_s"]),
         took_s=float(data["took_s"]),
         unchecked=tuple(data.get("unchecked", ())),
+        starved=bool(data.get("starved")),
     )

@@ -12,8 +12,18 @@ from runner.api.arguments import Pairs
 from runner.api.errors import CampaignInterrupt
 from runner.api.export_targets import validate_targets
 from runner.cli.shared import console, inputs
-from runner.cli.shared.options import AllowExec, Export, JsonFlag, NetworkFile, Params, Quiet, Seed, Sets
-from runner.limits import MAX_JOBS
+from runner.cli.shared.options import (
+    AllowExec,
+    Export,
+    Jobs,
+    JsonFlag,
+    NetworkFile,
+    Params,
+    Quiet,
+    Seed,
+    Sets,
+    parse_jobs,
+)
 
 EPILOG = (
     "\b\nExamples:\n"
@@ -62,10 +72,7 @@ def explore(
     steps: Annotated[
         int, typer.Option("--steps", metavar="N", min=1, max=8, help="Maximum number of steps per schedule.")
     ] = 4,
-    jobs: Annotated[
-        int,
-        typer.Option("--jobs", metavar="N", min=1, max=MAX_JOBS, help="Number of trials to run in parallel."),
-    ] = 1,
+    jobs: Jobs = None,
     per_network: Annotated[
         int | None,
         typer.Option(
@@ -132,7 +139,7 @@ def explore(
                 overrides=Pairs(sets),
                 network=network,
                 out=out,
-                jobs=jobs,
+                jobs=parse_jobs(jobs),
                 export=export,
                 allow_exec=allow_exec,
                 progress=not quiet,

@@ -20,6 +20,7 @@ from runner.cli.shared.options import (
     AllowExec,
     Export,
     Image,
+    Jobs,
     JsonFlag,
     KeepFailed,
     NetworkFile,
@@ -29,8 +30,8 @@ from runner.cli.shared.options import (
     PodTimeout,
     Quiet,
     Sign,
+    parse_jobs,
 )
-from runner.limits import MAX_JOBS
 
 EPILOG = (
     "\b\nExamples:\n"
@@ -66,17 +67,7 @@ def gate(
     out: Annotated[
         Path, typer.Option("--out", metavar="DIR", help="Directory in which to create the gate's folder.")
     ] = Path("runs"),
-    jobs: Annotated[
-        int | None,
-        typer.Option(
-            "--jobs",
-            metavar="N",
-            min=1,
-            max=MAX_JOBS,
-            help="Number of trials to run in parallel.",
-            show_default=False,
-        ),
-    ] = None,
+    jobs: Jobs = None,
     whole: Annotated[
         bool, typer.Option("--all", help="Run every trial, even after the decision is certain.")
     ] = False,
@@ -126,8 +117,8 @@ def gate(
         try:
             result = gates.gate(
                 file, baseline=baseline, run_all=whole, sign=sign, keep_failed=keep_failed, out=out,
-                in_cluster=cluster, network=network, jobs=jobs, export=export, allow_exec=allow_exec,
-                progress=not quiet, params=Pairs(param),
+                in_cluster=cluster, network=network, jobs=parse_jobs(jobs), export=export,
+                allow_exec=allow_exec, progress=not quiet, params=Pairs(param),
             )  # fmt: skip
         except CampaignInterrupt as interrupt:
             result = interrupt.result

@@ -15,6 +15,7 @@ from runner.cli.shared.options import (
     AllowExec,
     Csv,
     Export,
+    Jobs,
     JsonFlag,
     KeepFailed,
     Markdown,
@@ -25,9 +26,10 @@ from runner.cli.shared.options import (
     Quiet,
     Seed,
     Sets,
+    parse_jobs,
 )
 from runner.cli.shared.summary_output import print_summary, write_summary_files
-from runner.limits import MAX_JOBS, MAX_TRIALS
+from runner.limits import MAX_TRIALS
 from runner.reports.formatting import clean
 
 EPILOG = (
@@ -87,10 +89,7 @@ def sweep(
     out: Annotated[
         Path, typer.Option("--out", metavar="DIR", help="Directory in which to create the sweep's folder.")
     ] = Path("runs"),
-    jobs: Annotated[
-        int,
-        typer.Option("--jobs", metavar="N", min=1, max=MAX_JOBS, help="Number of trials to run in parallel."),
-    ] = 1,
+    jobs: Jobs = None,
     brief: Annotated[
         bool, typer.Option("--brief", help="End each trial once all recovery expectations have held.")
     ] = False,
@@ -133,7 +132,7 @@ def sweep(
                 keep_failed=keep_failed,
                 network=network,
                 out=out,
-                jobs=jobs,
+                jobs=parse_jobs(jobs),
                 export=export,
                 allow_exec=allow_exec,
                 progress=not quiet,

@@ -28,7 +28,7 @@ jobs:
             case $tag in *-*) continue;; esac
             if git notes --ref=gate show "$tag^{commit}" >previous-gate.json 2>/dev/null; then BASELINE=previous-gate.json; break; fi
           done
-          /tmp/venv/bin/seatrial gate scenarios/gates/launch.yaml --baseline "$BASELINE" --junit runs/junit.xml --markdown "$GITHUB_STEP_SUMMARY"
+          /tmp/venv/bin/seatrial gate scenarios/gates/launch.yaml --baseline "$BASELINE" --jobs auto --junit runs/junit.xml --markdown "$GITHUB_STEP_SUMMARY"
       - name: Store the release's baseline
         if: github.ref_type == 'tag'
         run: |

@@ -18,7 +18,7 @@ gate:
         case $tag in *-*) continue;; esac
         if git notes --ref=gate show "$tag^{commit}" >previous-gate.json 2>/dev/null; then BASELINE=previous-gate.json; break; fi
       done
-      /tmp/venv/bin/seatrial gate scenarios/gates/launch.yaml --baseline "$BASELINE" --junit runs/junit.xml
+      /tmp/venv/bin/seatrial gate scenarios/gates/launch.yaml --baseline "$BASELINE" --jobs auto --junit runs/junit.xml
     - |
       if [ -n "$CI_COMMIT_TAG" ]; then
         git fetch -q origin '+refs/notes/gate*:refs/notes/gate*'

@@ -70,7 +70,7 @@ class KernelDelays:
         that is less. The result is at least 1, so that the delays from a smaller quota count as a CPU
         shortage of the host.
         """
-        quotas = filter(None, map(_quota, self._own_cgroups))
+        quotas = filter(None, map(cpu_quota, self._own_cgroups))
         return max(1.0, min([float(self._cpus), *quotas]))
 
     def host(self) -> HostDelays:
@@ -155,7 +155,7 @@ class KernelDelays:
         return folders
 
 
-def _quota(cgroup: str) -> float | None:
+def cpu_quota(cgroup: str) -> float | None:
     """Return a cgroup's CPU limit in cores, if it has one."""
     # The cgroup may use ``quota`` microseconds of CPU time in each ``period``.
     cgroup_v2_limit = read(cgroup + "/cpu.max").split()

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import hashlib
 import math
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import combinations
 from typing import Literal
@@ -18,6 +19,7 @@ from runner.reports.formatting import count, format_sampled
 
 Status = Literal["passed", "failed", "not evaluated", "not applicable"]
 INPUTS, RECORDS, SLOWER = "inputs", "records", "slower"
+MAX_FILES = 6
 TEST = "one-sided Mann–Whitney U test"
 NO_BASELINE = "no baseline: recovery times were NOT compared, so 'slower' was not applied"
 
@@ -163,17 +165,18 @@ def _possible_crashes(results: Sequence[Result], unchecked_series: Sequence[str]
 def inconclusive(gate: Gate, results: Sequence[Result]) -> Rule:
     """Check that no more trials were inconclusive than the gate allows.
 
-    Too many are a gap rather than a failure, because they show no defect of the release. Trials whose network
-    was ``unhealthy`` before the first fault are left out. A result ``counts`` if it is conclusive.
+    Too many are a gap rather than a failure, because they show no defect of the release.
     """
-    inconclusive_results = [result for result in results if not result.counts and not result.unhealthy]
+    inconclusive_results = [result for result in results if result.uses_allowance]
     allowed = gate.rules.allowed_inconclusive(gate.trials())
     text = f"{count(len(inconclusive_results), 'trial was', 'trials were')} inconclusive, {allowed} allowed"
+    starved = [str(result.trial) for result in results if result.starved]
+    notes = [f"not counted, because --jobs auto starved them: {short_list(starved)}"] if starved else []
     if len(inconclusive_results) <= allowed:
-        return Rule("inconclusive", support=[text])
+        return Rule("inconclusive", support=[text], notes=notes)
     first = inconclusive_results[0]
     first_reason = first.reasons[0] if first.reasons else ""
-    return Rule("inconclusive", gaps=[f"{text}; {first.trial}: {first_reason}"])
+    return Rule("inconclusive", gaps=[f"{text}; {first.trial}: {first_reason}"], notes=notes)
 
 
 def containers(results: Sequence[Result], interrupted: Sequence[Result]) -> Rule:
@@ -322,7 +325,33 @@ def inputs(tallies: Sequence[Tally], results: Sequence[Result]) -> Rule:
         programs = sorted({str(program) for identity in reference.values() for program in identity.programs})
         release = ", ".join(programs) or "programs not recorded"
         rule.support.append(f"unchanged in {count(len(counted), 'trial')}: {release}")
+    if counted:
+        rule.notes += _hashed_files(reference.values())
     return rule
+
+
+def _hashed_files(identities: Collection[Identity]) -> list[str]:
+    """Describe the input files other than node programs, so that gates on different files read differently.
+
+    The nodes' own files come first, and of those the nearest to the scenario. The rest share one hash.
+    """
+    programs = {program.sha256 for identity in identities for program in identity.programs}
+    files = sorted({
+        (not file.release, name.count("/"), name, file.digest)
+        for identity in identities
+        for name, file in (identity.files or {}).items()
+        if not file.is_output and file.digest not in programs
+    })  # fmt: skip
+    texts = [f"{name} {digest[:7]}" for _, _, name, digest in files[:MAX_FILES]]
+    if rest := files[MAX_FILES:]:
+        texts.append(f"{len(rest)} more {_short_hash(rest)}")
+    if settings := [sorted(identity.settings.items()) for identity in identities if identity.settings]:
+        texts.append(f"scenarios {_short_hash(settings)}")
+    return [f"files: {', '.join(texts)}"] if texts else []
+
+
+def _short_hash(items: Sequence[object]) -> str:
+    return hashlib.sha256(ascii(items).encode()).hexdigest()[:7]
 
 
 def _without_programs(results: Sequence[Result]) -> list[str]:

@@ -67,7 +67,7 @@ def tally(gate: Gate, series: Series, own: Sequence[Result], baseline: Baseline 
         series=series,
         held=held,
         violated=violated,
-        inconclusive=sum(not result.counts and not result.unhealthy for result in faulted),
+        inconclusive=sum(result.uses_allowance for result in faulted),
         unhealthy=sum(result.unhealthy for result in own),
         wanted=series.times,
         passes=_passes(gate, required_trials=series.times, held=held, violated=violated),

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import Annotated
+from typing import Annotated, Literal
 
 import typer
 
 from runner.cli.shared import control_client
+from runner.limits import MAX_JOBS
 
 
 def _complete(incomplete: str) -> list[str]:
@@ -25,6 +26,27 @@ def _complete(incomplete: str) -> list[str]:
     return [name for name in names if name.startswith(incomplete)]
 
 
+def parse_jobs(text: str | None) -> int | Literal["auto"] | None:
+    """Convert the value of ``--jobs``. Raises BadParameter."""
+    if text is None:
+        return None
+    if text == "auto":
+        return "auto"
+    if text.isdecimal() and 1 <= int(text) <= MAX_JOBS:
+        return int(text)
+    raise typer.BadParameter(f"expected 1 to {MAX_JOBS} or 'auto', got {text!r}", param_hint="'--jobs'")
+
+
+Jobs = Annotated[
+    str | None,
+    typer.Option(
+        "--jobs",
+        metavar="N|auto",
+        help=f"Number of trials to run in parallel (at most {MAX_JOBS}), or 'auto' for as many as fit on "
+        "this machine. Default: 1, or a gate's 'limits.parallel'.",
+        show_default=False,
+    ),
+]
 Files = Annotated[
     list[Path],
     typer.Argument(metavar="FILE...", help="Scenario files.", autocompletion=_complete, show_default=False),

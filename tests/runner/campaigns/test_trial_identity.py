@@ -77,6 +77,9 @@ def test_editing_an_input_file_changes_the_trial_identity(project, file, old, ne
     after = trial(project)
     assert changes_since(before, scenario(project)) == differences(before, after) != []
     assert (not differences(before, after, ignore_release=True)) == release
+    decisions = (decide(gate("a"), results("a", "+", identity=identity)) for identity in (before, after))
+    first, second = (next(r.evidence for r in one.rules if r.name == "inputs") for one in decisions)
+    assert first != second
 
 
 def test_trial_identity_ignores_outputs_labels_and_the_checkout_folder(project):
