@@ -9,7 +9,7 @@ from math import inf
 
 from runner.judge.sample_results import EPSILON, SampleResult
 from runner.predicates.finding import Answer, Finding
-from runner.predicates.spans import Span, Spans
+from runner.predicates.spans import NEVER, Span, Spans
 from runner.predicates.visibility import exceeds_resolution
 
 
@@ -142,11 +142,26 @@ class Signal:
         return self.spans(Seen.MET, Seen.FAILED, Seen.EARLY, Seen.IDLE)
 
     def gaps(self, window: Spans) -> Spans:
-        """Return the times of a window without a due result for longer than the resolution."""
+        """Return the times of a window without a due result for longer than the resolution.
+
+        A gap at the end of one flap of a fault goes on in the next. A flap that had several samples, but no
+        result, is a gap however short it is.
+        """
+        known = self.known
+        gaps: list[list[Span]] = [[]]
+        unknown = self.spans(Seen.GAP) if len(window) > 1 else NEVER
+        blind = {span for span in window if unknown.clip(*span).total and not known.overlapping(*span)}
+        for span in window:
+            first, *others = _between(known, [span])
+            gaps[-1].append(first)
+            gaps += ([other] for other in others)
         return Spans(
             (start + EPSILON, end - EPSILON)
-            for start, end in _between(self.known, window)
-            if exceeds_resolution(end - start, self.sample_s)
+            for parts in gaps
+            if exceeds_resolution(sum(end - start for start, end in parts), self.sample_s)
+            or blind.intersection(parts)
+            for start, end in parts
+            if end - start > 2 * EPSILON
         )
 
     def maybe_met(self, window: Spans) -> Spans:
@@ -166,7 +181,7 @@ class Signal:
         return met | Spans(possible)
 
 
-def _between(known: Spans, window: Spans) -> Iterator[Span]:
+def _between(known: Spans, window: Iterable[Span]) -> Iterator[Span]:
     """Yield the stretches of a window between its known times, separated by single instants too."""
     for opens, closes in window:
         edges = [opens, *(t for span in known.clip(opens, closes) for t in span), closes]

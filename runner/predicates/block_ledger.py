@@ -501,7 +501,23 @@ class Ledger:
                 ]
                 if rivals:
                     return self._shorter_branch(node, rivals, height)
-        return Depth()
+        return self._unsettled_fork(node, among)
+
+    def _unsettled_fork(self, node: str, among: Collection[str]) -> Depth:
+        """Return the possible depth of a fork that a node may have left unseen, by skipping heights."""
+        own = self.latest.get(node, {}) if node in self.tip else {}
+        height = next((height for height in reversed(self.forked[-FORKS:]) if height in own), None)
+        if height is None:
+            return Depth()
+        later = [(at, digest) for at, digest in own.items() if at > height and digest != EMPTY]
+        others = (peers for digest, peers in self.reports[height].items() if digest != own[height])
+        rivals = [
+            peer
+            for peer in islice((peer for peers in others for peer in peers if peer in among), WITNESSES)
+            if peer in self.tip and self.latest[peer].get(height, own[height]) != own[height]
+            if not any(self.latest[peer].get(at) == digest for at, digest in later)
+        ]
+        return Depth(0, self._shorter_branch(node, rivals, height).most) if rivals else Depth()
 
     def _shorter_branch(self, node: str, rivals: Sequence[str], fork_height: int) -> Depth:
         """Return bounds on the length of the shorter of two branches: the node's and its rivals'.

@@ -97,8 +97,8 @@ def _batches(first: int, count: int, size: int) -> list[range]:
 
 def _add(total: Tally, batch: Tally, progress: str) -> None:
     total.add(batch)
-    failed = sorted({failure.seed for failure in batch.failures})
-    new = f"; new: seeds {failed}" if failed else ""
+    failed = sorted({f"{failure.seed} ({failure.broken})" for failure in batch.failures})
+    new = f"; new: {', '.join(failed)}" if failed else ""
     print(
         f"{progress}, {time.monotonic() - STARTED:.0f} s, {len(total.failures)} failures{new}",
         file=sys.stderr,

@@ -17,7 +17,7 @@ from runner.predicates.predicate import catalogue
 from runner.predicates.spans import ALWAYS, Spans
 from tests.truth.__main__ import main
 from tests.truth.expectations import GENERATORS, Check, Expectation
-from tests.truth.properties import ERROR, FALSE_HELD, broken_properties, generate, observe_and_judge
+from tests.truth.properties import ERROR, FALSE_HELD, broken_properties, generate, observe_and_judge, simulate
 from tests.truth.tally import Tally, plant_seeds, run_seeds
 from tests.truth.timeline import Episode
 from tests.truth.visibility import Queries, Visibility
@@ -235,6 +235,11 @@ def test_the_simulation_command_reports_a_failing_seed_and_replays_it(monkeypatc
 )
 def test_a_run_that_was_once_misjudged(seed):
     assert main(["--replay", seed]) == 0
+
+
+def test_a_fork_that_skipped_heights_hide_in_two_brief_flaps_does_not_hold():
+    (run,) = simulate(403928)
+    assert [result.verdict for result in run.results] == ["held", "unknown"]
 
 
 def test_the_startup_grace_ends_with_the_first_response():

@@ -195,3 +195,13 @@ def test_a_live_run_continues_until_available_has_seen_work_after_the_last_fault
     assert judge(checked, journal(HEAL + 5).events()).expectations[0].verdict == (
         "unknown" if halts else "held"
     )
+
+
+@pytest.mark.parametrize(("unobserved", "gaps"), [({2}, 0), ({2, 3}, 2), ({1, 3}, 0)])
+def test_a_gap_goes_on_from_one_flap_to_the_next(unobserved, gaps):
+    flaps = Spans((5.0 * number, 5.0 * number + 1.5) for number in range(5))
+    signal = Signal(0.5)
+    for number, (start, _) in enumerate(flaps):
+        for step in range(0 if number in unobserved else 4):
+            signal.feed(start + 0.5 * step, Finding(Answer.HELD, ""))
+    assert len(signal.gaps(flaps)) == gaps

@@ -105,8 +105,8 @@ def _gain(scope: Scope, check: Check, name: str, tick: int) -> Truth:
         return BORDERLINE
     bases = _heights(scope, check, name, onset - 1 - scope.resolution, onset + 1 + scope.resolution)
     ends = _heights(scope, check, name, tick - scope.resolution, tick + 1)
-    # A gain that was reached is a witness, even if an unobserved rollback undid it.
-    peak = max(ends if scope.is_fully_observed else ends + _heights(scope, check, name, onset, tick))
+    # A gain that was reached is a witness, even if a rollback undid it.
+    peak = max(ends + _heights(scope, check, name, onset, tick))
     gains = min(ends) - max(bases), peak - min(bases)
     return unanimous(gain >= check.fields["gain"] for gain in gains)
 
