@@ -103,6 +103,8 @@ def admissible(nodes: Mapping[str, NodeEvidence], view: View, needs: Needs) -> M
         node: gap for node, gap in observations.unobserved(view, needs.facts).items() if node in nodes
     }
     if needs.kind == "history":
+        if view.phase != "after":  # a brief silence is excused, and must not hide that no poll was made
+            unobserved |= observations.outdated(view, needs.facts)
         by_node = dict(nodes)
         for node, (outcome, _) in nodes.items():
             if outcome is Observed.MISMATCH:

@@ -80,7 +80,8 @@ def _truth_of(scope: Scope) -> Truth:
         values = [BORDERLINE if part else negate(v) for v, part in zip(values, partly_vacuous, strict=True)]
     truth = _recovers(scope, values) if scope.phase == "after" else _throughout(scope, values)
     if truth != FALSE and (unseen := {_coverage(scope, check) for check in checks} - {TRUE}):
-        return None if None in unseen and truth == TRUE else BORDERLINE
+        # One false member makes a negated list true, whatever is known of the others.
+        return None if None in unseen and truth == TRUE and not scope.expectation.negated else BORDERLINE
     # A counterexample stands, whenever in the window it occurs and whichever faults overlap it.
     refuted = (
         m[scope.last - scope.first] == FALSE for c, m in zip(checks, members, strict=True) if _forbids(c)
