@@ -22,7 +22,12 @@ class WarmUp:
     """
 
     def __init__(
-        self, at: float, senders: Iterable[str], controls: Mapping[str, Iterable[str]], within_s: float
+        self,
+        at: float,
+        senders: Iterable[str],
+        controls: Mapping[str, Iterable[str]],
+        within_s: float,
+        funding_s: float = 0.0,
     ) -> None:
         """Begin the warm-up of a workload that started at the time ``at``.
 
@@ -31,8 +36,10 @@ class WarmUp:
         was written, and reject a key that was never sent.
 
         ``controls`` maps each lookup to the nodes at which it is tested. ``within_s`` is the timeout for the
-        self-test of ``find``.
+        self-test of ``find``. Senders that must be funded first get ``funding_s`` more, for a first
+        acknowledgement each.
         """
+        self._funding_s = funding_s
         self._started_at, self._silent_senders = at, set(senders)
         self._acknowledged = False
         self._awaiting_written_key = set(controls)
@@ -69,13 +76,17 @@ class WarmUp:
         self._acknowledged |= bool(outcomes.get("acked"))
         # ``unknown`` is keyed by the reason for the unknown outcome. Only a timeout is no response.
         other_reasons = set(outcomes.get("unknown", ())) - {"timeout"}
-        if outcomes.get("acked") or outcomes.get("refused") or other_reasons:
+        has_failed = outcomes.get("refused") or other_reasons
+        if self._funding_s:
+            has_failed = "client_failed" in outcomes.get("causes", ())
+        if outcomes.get("acked") or has_failed:
             self._silent_senders.discard(node)
 
     def awaited_client(self, now: float) -> str:
         """Describe what the clients have yet to do; empty once they are ready or the wait is over."""
-        if self._silent_senders and now < self._started_at + CLIENT_S:
-            return f"the first response from {names(sorted(self._silent_senders))}"
+        if self._silent_senders and now < self._started_at + CLIENT_S + self._funding_s:
+            awaited = "confirmed transaction" if self._funding_s else "response"
+            return f"the first {awaited} from {names(sorted(self._silent_senders))}"
         if not self._acknowledged and now < self._started_at + REFUSED_S:
             return "the first acknowledged write"
         return ""

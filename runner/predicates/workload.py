@@ -173,7 +173,7 @@ class Included(ReadBackPredicate, name="included", short="load"):
 
     Only blocks of the final chain count, and waiting for confirmations ('behind') is not latency. ``during``
     and ``always`` evaluate the whole window; ``after`` evaluates the latest writes at each sample. The
-    workload's 'find' must read blocks.
+    workload's 'find' must read blocks. With the preset ``evm``, every accepted transaction counts.
     """
 
     delay_can_violate = True

@@ -48,6 +48,10 @@ def _count_stream(load: WorkloadHistory, stream: Stream, within_s: float, column
     seen_ms = _padded(load.block_seen_ms.get(stream.number, array("I")), stream.sent)
     absent_ms = _padded(load.block_absent_ms.get(stream.number, array("I")), stream.sent)
     read_back_end = _completed_read_back_end(load)
+    # A write whose acknowledgement waits for a block would otherwise drop out by being late.
+    outcomes = stream.outcomes.translate(_ACKNOWLEDGED)
+    for number in stream.pooled:
+        outcomes[number : number + 1] = b"\1"
     for second in range(len(columns[0]) - 1):
         # The requests numbered from ``first`` up to, but excluding, ``stop`` were scheduled in this second.
         first = stream.from_(load.started_at + second)
@@ -55,7 +59,7 @@ def _count_stream(load: WorkloadHistory, stream: Stream, within_s: float, column
         if first >= stop:
             continue
         unrecorded = stream.outcomes.count(UNRECORDED, first, stop)
-        is_acknowledged = stream.outcomes[first:stop].translate(_ACKNOWLEDGED)  # 1 or 0 for each write
+        is_acknowledged = outcomes[first:stop]  # 1 or 0 for each write
         seen_slice_ms = seen_ms[first:stop]
         first_deadline_ms = (stream.due(first) - load.started_at + within_s) * 1000
         interval_ms = stream.every * 1000

@@ -34,6 +34,7 @@ from faults.agent.workload.outcomes import (
     UNSENT,
     ClientFailure,
     Outcome,
+    Pooled,
     ResponseClassifier,
 )
 from faults.agent.workload.program_transport import ProgramTransport
@@ -42,12 +43,14 @@ from faults.agent.workload.request_template import RandomWords
 _POLL_S = 0.2
 _CHECK_S = 1.0
 """The interval at which fees and the node's transaction pool are checked, and transactions are resent."""
-_CALL_TIMEOUT_S = 10.0
+_CALL_TIMEOUT_S, _SIGNER_TIMEOUT_S = 10.0, 60.0
 _GAS = 30_000
 _BATCH = 16
-"""The most transactions of one account that are sent at once."""
+"""The most queued writes that are sent at once."""
+_RESEND_LIMIT = 256
 _FUNDS, _RESERVE = 20_000, 50
 """A sender's funds, and the balance at which it retires, in transactions at the highest price."""
+_UNFUNDED = "waiting for the block that funds the sender"
 _RUN_SIGNER = "import os; exec(os.environ['EVM_SIGNER'])"
 
 R = TypeVar("R")
@@ -92,12 +95,13 @@ class _Account:
     """The highest transaction count that was seen at the confirmation depth."""
     next_nonce: int = 0
     unconfirmed: dict[int, _Transaction] = field(default_factory=dict)
+    is_resending: bool = False
 
 
 class _Signer(ProgramTransport):
     def call(self, number: int, request: Any) -> None:
         line = b"%d %b\n" % (number, json.dumps(request).encode())
-        self._submit((0, number), b"%d" % number, line, monotonic() + _CALL_TIMEOUT_S)
+        self._submit((0, number), b"%d" % number, line, monotonic() + _SIGNER_TIMEOUT_S)
 
 
 class EvmTransport:
@@ -140,12 +144,16 @@ class EvmTransport:
         """The sender, and the retired senders for which requests still wait."""
         self._queue: deque[tuple[Key, str, float]] = deque()
         self._is_ready = self._has_spare = self._is_closed = False
-        self._obstacle: str = ClientFailure("the signer was not ready")
+        self._is_new = not described.get("number")
+        """Whether the workload has just begun, and has had no funded sender at this node yet."""
+        self._obstacle: str = _UNFUNDED
         """Why queued requests are not sent."""
         self._start(self._run())
 
     def ask(self, asked: Key, key: bytes, until: float) -> None:
         """Send a write, or queue it until the node responds and has a funded sender."""
+        if self._is_new and self._queue:  # a backlog from the first funding would inflate the baseline
+            self._done(self._queue.popleft()[0], monotonic(), (UNSENT, self._obstacle))
         self._queue.append((asked, key.decode(), until))
         if self._is_ready and len(self._queue) == 1:
             self._send_queued()
@@ -161,7 +169,8 @@ class EvmTransport:
                     self._settle(transaction, (UNKNOWN, transaction.failure))
 
     def reset(self, why: str) -> None:
-        """Do nothing: the HTTP client reconnects by itself, and the signer needs no network."""
+        """Restart the signer in the node's new namespace. The HTTP client reconnects by itself."""
+        self._signer.reset(why)
 
     def close(self) -> None:
         """Stop sending, and kill the signer."""
@@ -180,16 +189,16 @@ class EvmTransport:
         while True:
             try:
                 self._funder.address = self._funder.address or (yield from self._sign(""))
-                self._obstacle = "timeout"
                 is_behind = yield from self._confirm()
                 if is_behind or not self._is_ready or monotonic() >= check_at:
                     yield from self._check()
                     check_at = monotonic() + _CHECK_S
                 self._is_ready = self._sender is not None
                 if self._is_ready:
+                    self._is_new, self._obstacle = False, "timeout"
                     self._send_queued()
                 else:
-                    self._obstacle = "timeout: the transaction that funds the sender is in no block"
+                    self._obstacle = _UNFUNDED
             except _Failure as failure:
                 self._is_ready, self._obstacle = False, failure.reason
                 while self._queue and failure.reason != "timeout":
@@ -291,31 +300,40 @@ class EvmTransport:
             nonce = sender.next_nonce
             sender.next_nonce += 1
             sender.unconfirmed[nonce] = _Transaction(sender.name, 0, key, self._fees, request, deadline)
-            self._start(self._send(sender, nonce))
+            self._start(self._send(sender, nonce, sender.unconfirmed[nonce]))
         if self._queue:
             self._loop.at(monotonic() + 0.02, lambda: self._send_queued() if self._is_ready else None)
 
     def _resend(self, account: _Account) -> Steps[None]:
         """Send the first transactions that the node's pool lacks, or whose fees have become too low."""
-        if not account.unconfirmed:
+        if not account.unconfirmed or account.is_resending:
             return
         included = yield from self._count(account, "latest")
         pooled = yield from self._count(account, "pending")
         due = [(n, t) for n, t in account.unconfirmed.items() if n >= included and t.resend_at <= monotonic()]
         lacking = [(n, t) for n, t in due if n >= pooled or self._is_underpriced(t.fees)]
-        for nonce, transaction in lacking[: 4 * _BATCH]:
+        self._start(self._send_in_order(account, lacking[:_RESEND_LIMIT]))
+
+    def _send_in_order(self, account: _Account, transactions: list[tuple[int, _Transaction]]) -> Steps[None]:
+        account.is_resending = True
+        for nonce, transaction in transactions:
+            if account.unconfirmed.get(nonce) is not transaction:  # confirmed meanwhile
+                continue
             if self._is_underpriced(transaction.fees):
                 # Nodes accept a replacement only if both fees are at least 10% higher.
                 (old_price, old_tip), (price, tip) = transaction.fees, self._fees
                 tip = None if tip is None else max(tip, (old_tip or 0) * 9 // 8 + 1)
                 transaction.fees, transaction.signed = _Fees(max(price, old_price * 9 // 8 + 1), tip), ""
-            yield from self._send(account, nonce)
+            if not (yield from self._send(account, nonce, transaction)):
+                break
+        account.is_resending = False
 
     def _is_underpriced(self, fees: _Fees) -> bool:
         return fees.price < self._lowest_price or (fees.tip is not None and fees.tip < (self._fees.tip or 0))
 
-    def _send(self, account: _Account, nonce: int) -> Steps[None]:
-        transaction = account.unconfirmed[nonce]
+    def _send(self, account: _Account, nonce: int, transaction: _Transaction) -> Steps[bool]:
+        """Send a transaction. Return False if the node did not respond."""
+        responded = True
         transaction.resend_at = monotonic() + _CALL_TIMEOUT_S
         fields = {"from": account.name, "nonce": nonce, "chain": self._chain, "gas": _GAS}
         fields |= {"to": transaction.to, "value": transaction.value, "data": transaction.data}
@@ -324,10 +342,13 @@ class EvmTransport:
                 yield from self._sign(fields | transaction.fees._asdict())
             )
             yield from self._call("eth_sendRawTransaction", transaction.signed)
-            transaction.failure = "timeout"
+            transaction.failure = Pooled("timeout: accepted, but not confirmed by a block")
         except _Failure as failure:
-            transaction.failure = failure.reason
+            responded = failure.reason != "timeout"
+            if not isinstance(transaction.failure, Pooled):
+                transaction.failure = failure.reason
         transaction.resend_at = monotonic() + _CHECK_S
+        return responded
 
     def _count(self, account: _Account, block: str) -> Steps[int]:
         return self._quantity("eth_getTransactionCount", account.address, block)

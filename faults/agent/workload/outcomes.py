@@ -64,6 +64,12 @@ class ErrorResponse(str):
     cause = "error_response"
 
 
+class Pooled(str):
+    """The reason for a transaction that the node accepted, but did not confirm in time."""
+
+    cause = "pooled"
+
+
 def error_reason(text: str) -> str:
     """Mark a node's error message as an error response, unless it reports a time-out."""
     return text if _TIMED_OUT.search(text) else ErrorResponse(text)

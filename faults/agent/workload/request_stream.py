@@ -15,6 +15,7 @@ from faults.agent.workload.outcomes import (
     ClientFailure,
     ErrorResponse,
     Outcome,
+    Pooled,
 )
 from faults.agent.workload.transports import Transport
 
@@ -98,7 +99,7 @@ class Stream:
             self._acked.append((number, at))
             return
         kind, reason = outcome
-        if isinstance(reason, (ClientFailure, ErrorResponse)):
+        if isinstance(reason, (ClientFailure, ErrorResponse, Pooled)):
             self._causes.setdefault(reason.cause, []).append(number)
         # Every definite failure is reported as refused, even that of a request that was never sent.
         reasons = self._failures.setdefault(UNKNOWN if kind == UNKNOWN else REFUSED, {})

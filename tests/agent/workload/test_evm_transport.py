@@ -10,7 +10,7 @@ import pytest
 from faults.agent.monitor.event_loop import MonitorTimer
 from faults.agent.monitor.queries.model import Exchange, QueryResult
 from faults.agent.workload import evm_transport
-from faults.agent.workload.outcomes import ACKED, UNKNOWN, UNSENT, ClientFailure
+from faults.agent.workload.outcomes import ACKED, UNKNOWN, UNSENT, ClientFailure, Pooled
 from tests.builders.evm_chain import Chain, Transaction
 
 pytestmark = pytest.mark.quick
@@ -48,6 +48,7 @@ class World:
     def start(self, *chains, behind=0):
         self.chains, self.behind = list(chains), behind
         self.clients = [self.client(stream) for stream in range(len(chains))]
+        self.run(2, send=False)
         return self.run(3)
 
     def client(self, stream, **more):
@@ -140,7 +141,8 @@ def test_key_without_funds_is_the_clients_failure(world):
 def test_halted_chain_acknowledges_nothing_and_is_blamed(world, chain):
     world.start(chain)
     sent = world.run(8, seal=False)
-    assert world.outcomes[sent[0]] == (UNKNOWN, "timeout")
+    assert world.outcomes[sent[0]][0] == UNKNOWN
+    assert isinstance(world.outcomes[sent[0]][1], Pooled)
     assert not world.acknowledged & set(sent)
     assert world.kinds(world.run(1)) == {ACKED}
 
@@ -218,3 +220,11 @@ def test_stream_that_continues_on_another_host_reuses_no_nonce(world, chain):
     chain.pool.clear()
     world.clients[0] = world.client(0, number=6)
     assert world.kinds(world.run(2)) == {ACKED}
+
+
+def test_first_funding_builds_no_backlog(world, chain):
+    world.chains, world.behind = [chain], 0
+    world.clients = [world.client(0)]
+    sent = world.run(3, seal=False)
+    assert world.kinds(sent[:-1]) == {UNSENT}
+    assert world.kinds(sent[-1:]) == {ACKED}

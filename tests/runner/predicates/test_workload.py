@@ -423,6 +423,16 @@ def test_included_predicate_checks_the_fraction_of_writes_included_within_the_la
     assert always(load, {"included": {"latency": latency, "share": share}})[0] == answer
 
 
+@pytest.mark.parametrize(("cause", "answer"), [("pooled", "violated"), ("error_response", "held")])
+def test_included_predicate_counts_accepted_transactions_that_time_out(cause, answer):
+    load = chain(answer=lambda node, due: ("unknown", "late") if 15 < due < 20 else ("ok", 4.0))
+    journal = load.write(Journal(World(list(N)), until=40.0).split(15, 25, SIDES))
+    for event in journal.extra:
+        for outcomes in event["nodes"].values() if event["event"] == "load" else ():
+            outcomes["causes"] = {cause: outcomes["unknown"].get("late", "")}
+    assert always(None, {"included": {"latency": "5s"}}, journal=journal)[0] == answer
+
+
 def test_included_predicate_is_unknown_if_responses_are_unrecorded_or_sending_stopped():
     journal = chain().write(Journal(World(list(N)), until=40.0).split(15, 25, SIDES))
     for load in journal.extra:
