@@ -146,6 +146,8 @@ class RunningWorkload:
             "fanout": self.fanout,
             "rotation_s": relay_to_all_readers_s,
         }
+        if self.load.send.signs:
+            fields["confirms"] = True
         if register := self.load.register:
             fields["register"] = {"keys": register.keys, "cas": register.cas is not None}
         return fields

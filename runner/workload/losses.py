@@ -91,6 +91,10 @@ def _pending_writes(
         return pending
     # A write that was in this node's chain before the audit has disappeared, so it is not pending.
     pending -= read_back.before_audit.get(stream.number, Bitset())
+    origin = load.node_read_backs.get(stream.node)
+    if load.confirms and origin is not None and (load.read_back or {}).get(stream.node) is True:
+        # So has a write that is missing at the node that acknowledged it in a block.
+        pending &= origin.found.get(stream.number, Bitset()) | origin.unconfirmed.get(stream.number, Bitset())
     pending = _without_overdue(pending, load, read_back, stream)
     if read_back.on_demand and pending and (found := read_back.found.get(stream.number)):
         pending -= Bitset([(0, max(found))])  # passed over: if still waiting, it would have caused a block

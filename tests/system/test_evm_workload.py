@@ -15,7 +15,7 @@ network:
   driver: local
   nodes: {{count: 1, run: [{sys.executable}, {ROOT}/tests/builders/evm_chain.py, "{ADDRESS}"], ready: {{port: 8545, within: 60s}}}}
   observe: {{rpc: eth_blockNumber, http: /rpc, ports: {{http: 8545}}, facts: {{height: .}}}}
-workload: {{send: {{use: evm, http: /rpc, key: {{env: FUNDS}}}}, find: {{within: 3s}}, rate: 6/s}}
+workload: {{send: {{use: evm, http: /rpc, key: {{env: FUNDS}}}}, find: {{within: 3s}}, rate: 6/s, timeout: 8s}}
 limits: {{lose_quorum: true, hit: 100%}}
 timeline: [{{at: 2s, for: 1s, kill: n1, name: crash}}]
 expect:
@@ -28,7 +28,9 @@ expect:
 def test_chain_that_forgets_everything_loses_writes_but_serves_again(tmp_path, monkeypatch):
     monkeypatch.setenv("FUNDS", f"0x{KEY}")
     (tmp_path / "s.yaml").write_text(SCENARIO)
-    ended = seatrial("run", str(tmp_path / "s.yaml"), "--out", str(tmp_path), "--json", "--brief")
+    ended = seatrial(
+        "run", str(tmp_path / "s.yaml"), "--out", str(tmp_path), "--json", "--brief", within_s=110
+    )
     assert [one["verdict"] for one in ended.verdict["expectations"]] == ["violated", "held", "held"], str(
         ended
     )

@@ -56,6 +56,7 @@ def begin(loads: WorkloadHistories, event: WorkloadEvent) -> None:
         detects_duplicates=bool(event.get("counts", scans_blocks)),
         about=str(event.get("about") or ""),
         has_final_audit=bool(event.get("audits")),
+        confirms=bool(event.get("confirms")),
         controls={
             name: Controls(compares_values=name in event.get("values", ())) for name in ("find", "read")
         },

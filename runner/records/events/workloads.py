@@ -37,6 +37,7 @@ class WorkloadEvent(Stamped):
     reads: bool
     about: str
     audits: NotRequired[bool]
+    confirms: NotRequired[bool]
     values: NotRequired[Sequence[str]]
     read_at: NotRequired[Sequence[str]]
     fanout: NotRequired[int]

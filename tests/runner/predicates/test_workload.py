@@ -154,6 +154,16 @@ def test_lost_write_stays_a_violation_after_later_read_backs_that_cover_only_old
     assert always(None, "nothing_lost", journal=journal)[0] == "violated"
 
 
+@pytest.mark.parametrize("confirms", [True, False])
+def test_write_that_was_acknowledged_in_a_block_is_lost_even_if_the_chain_has_halted(confirms):
+    load = chain(
+        stored=lambda reader, node, number, due: due + 2.0 if due < 30 else None,
+        height=lambda t: min(int(t), 32),
+        header={"audits": True, "confirms": confirms},
+    )
+    assert always(load, "nothing_lost")[0] == ("violated" if confirms else "unknown")
+
+
 def test_nothing_lost_predicate_is_unknown_if_a_write_is_missing_from_a_halted_chain():
     load = chain(
         stored=lambda reader, node, number, due: due + 2.0 if due < 30 else None,
