@@ -31,6 +31,8 @@ class Frame:
     remedy: str = ""
     onsets: tuple[float, ...] = ()
     """When the fault took effect, for each span."""
+    heals: tuple[float, ...] = ()
+    """When the fault's removal began, for each flap."""
     excused_from: float = inf
     """The first time at which another fault excuses a relapse."""
     origin: str = ""

@@ -68,7 +68,8 @@ def timing(window: Window, samples: Sequence[SampleResult], start: float) -> Tim
     if first.measured_from is not None:  # an average goes on failing after the recovery
         requests_s = [load.every for load in window.memory.loads.values()] if first.is_average else []
         failed_at = min(failed_at, first.measured_from - max([frame.sample_s, *requests_s]))
-    return Timing(start - frame.opens, max(0.0, failed_at - frame.opens), start - frame.opens)
+    seconds = start - frame.opens
+    return Timing(seconds, max(0.0, failed_at - frame.opens), seconds + window.took_s.get(start, 0.0))
 
 
 def stage_windows(window: Window) -> dict[str, Window]:

@@ -133,6 +133,8 @@ class Window:
         self.nodes: dict[str, NodeResults] = {}
         self.failing_at_deadline: dict[str, str] | None = None
         """Node → why it did not comply at the deadline; None until the deadline has passed."""
+        self.took_s: dict[float, float] = {}
+        """The time of a sample of a recovery → how much later its responses came."""
         self._never_sampled: list[str] = []
         self.last_snapshot: Snapshot | None = None
         self.memory = FactHistory()
@@ -226,8 +228,12 @@ class Window:
         """Evaluate the expectation on a sample, and record the results."""
         t = view.now.t
         self.memory, self.units = view.memory, view.units
+        if self.phase == "after" and view.now.took_s:
+            self.took_s[t] = view.now.took_s
         if self._is_at_edge(t):
             self._feed_cumulative(self._edge_tracks, view)
+        elif self.phase == "during" and any(t <= heal < t + view.now.took_s for heal in self.frame.heals):
+            return  # a response may show the state without the fault
         # A sample up to the window's end counts even if a later event was journaled first and closed it.
         elif t <= self.end + EPSILON or not (self.finished or self.is_over(t)):
             self._feed_tracks(view)

@@ -438,6 +438,7 @@ def _during(
         fault_began_at=occurrence.start,
         spans=tuple(spans),
         onsets=tuple(onsets),
+        heals=tuple(end for _, end in active_periods),
         event_period=(events_from, events_until),
         caveats=caveats,
     )

@@ -102,6 +102,8 @@ class Snapshot:
     """The graphs from the nodes' own peer lists, by name."""
     udp: Mapping[str, Any] | None = None
     """The journal's ``UdpStatus``, if UDP traffic is part of ``overlay`` and ``sockets``."""
+    took_s: float = 0.0
+    """How long after ``t`` the nodes may have computed their responses."""
 
     @cached_property
     def has_stopped_nodes(self) -> bool:

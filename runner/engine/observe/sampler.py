@@ -17,7 +17,7 @@ from runner.engine.observe.queries import UNWATCHED, Queries, WatchedFacts, samp
 from runner.engine.observe.udp_edges import UdpEdges
 from runner.engine.observe.unchained_hashes import UnchainedHashes
 from runner.networks.agents.heartbeats import KNOWN_AFTER_S
-from runner.records.events.observations import SampleEvent
+from runner.records.events.observations import NodeEntry, SampleEvent
 
 FRESH_MS = 3000
 KEY_FRAME_S = 60.0
@@ -83,6 +83,8 @@ class Sampler:
             if entry:
                 nodes[name] = entry
         event: SampleEvent = {"n": self._sample_count, "key": is_key_frame, "nodes": nodes}
+        if nodes and (took_s := _response_time_s(sample, nodes)):
+            event["took_s"] = took_s
         self._add_logged_values(event)
         self._add_unchained_heights(event)
         changed_processes = sample.get("processes") or {}
@@ -267,6 +269,14 @@ class Sampler:
         if udp.status != old_status or (is_key_frame and old_status):
             event["udp"] = udp.status
         return udp.edges != old_edges
+
+
+def _response_time_s(sample: Mapping[str, Any], entries: Mapping[str, NodeEntry]) -> float:
+    """Return the time from a round's start to its last response that changed anything."""
+    # Only a changed body has a timestamp, and a node may respond again with its former one.
+    if any(entry.get("answers") for entry in entries.values()):
+        return round(float(sample.get("took_s", 0.0)), 3)
+    return round(max([0.0, *(at - sample["at"] for at in sample.get("stamps", {}).values())]), 3)
 
 
 def _reachability_test(reach: Mapping[str, Any] | None) -> Any:

@@ -311,6 +311,7 @@ class History(Timeline):
             model=self.model_timeline.state(t),
             escaped=self._escaped(last_reachability_scan_at, t),
             udp=event.get("udp", previous.udp if previous else None),
+            took_s=float(event.get("took_s", 0.0)),
         )
 
     def _hide_unreachable(self, snapshot: Snapshot) -> Snapshot:

@@ -41,6 +41,7 @@ class SampleEvent(FromHost):
     reach: NotRequired[Mapping[str, Any]]
     udp: NotRequired[UdpStatus | None]
     swept: NotRequired[float]
+    took_s: NotRequired[float]
     processes: NotRequired[Mapping[str, str]]
     born: NotRequired[Mapping[str, float | None]]
     resources: NotRequired[Mapping[str, Sequence[int] | None]]

@@ -395,3 +395,13 @@ def test_reason_for_a_missing_fact_quotes_only_the_error_of_the_query_that_provi
     assert "does not report height" in height.reason
     assert "/peers" not in height.reason
     assert "query /peers failed: timeout" in peers.reason
+
+
+def test_a_sample_has_the_time_of_its_last_response_that_changed_anything(sampler):
+    def took_s(event, **fields):
+        return take(sampler, {**event, "took_s": 0.45, **fields}).get("took_s")
+
+    took_s(sample({n: status(5) for n in NAMES}))
+    assert took_s(sample({"n1": status(6)}), stamps={"n1": 50.3}) == 0.3
+    assert took_s(sample({}, answers={"n1": "timeout"})) is None
+    assert took_s(sample({})) == 0.45  # n1 responds again, with its former body
