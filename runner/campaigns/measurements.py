@@ -123,7 +123,9 @@ def _outage(workload: WorkloadVerdict) -> Measurement:
     outage, interval_s = workload.outage, workload.interval_s
     resolution = max(SLOT_S, interval_s)
     if outage is None:
-        return Measurement(0.0, None, resolution, (0.0, max(SHORTEST_S, GAPS * interval_s)))
+        # Fewer slots without an acknowledgement are not recorded, and have a partial slot at each end.
+        slots = math.ceil(round(max(SHORTEST_S, GAPS * interval_s) / SLOT_S, 6)) + 1
+        return Measurement(0.0, None, resolution, (0.0, round(slots * SLOT_S, 6)))
     seconds = outage.to_s - outage.from_s
     if outage.ongoing:
         return Measurement(CENSORED, seconds, resolution)

@@ -155,6 +155,8 @@ class Result:
     took_s: float = 0.0
     unchecked: tuple[str, ...] = ()
     """Predicates of ``never`` that the trial did not check to the end of its plan."""
+    unmeasured: tuple[str, ...] = field(default=(), compare=False)
+    """The expectations whose recovery or failover time is unknown."""
     ended: str = field(default="", compare=False)
     """The journal's reason for the end of the run; empty if it has none."""
     began: bool = field(default=False, compare=False)

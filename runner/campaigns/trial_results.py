@@ -59,6 +59,7 @@ def read_result(trial: GateTrial, folder: Path, *, never: Sequence[str] = (), me
         exit_code=verdict.exit_code,
         reasons=verdict.reasons,
         recoveries=_recoveries(verdict),
+        unmeasured=tuple(one.name for one in verdict.expectations if one.is_unmeasured),
         broken=violated,
         unhealthy=_is_unhealthy(verdict),
         seed=verdict.seed,

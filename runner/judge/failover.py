@@ -5,13 +5,14 @@ It is a recovery that counts from the fault's onset. It decides nothing.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from math import inf
 
+from runner.judge.causes import subject
 from runner.judge.doubts import expects_idleness
 from runner.judge.evaluator import Evaluation
-from runner.judge.expressions import conjuncts, is_irreversible, predicates
+from runner.judge.expressions import conjuncts, is_irreversible, leaves, predicates
 from runner.judge.fault_verification import Proof
 from runner.judge.recovery import Timing, timing
 from runner.judge.sample_results import EPSILON, SampleResult
@@ -19,7 +20,8 @@ from runner.judge.signals import Signal
 from runner.judge.window import Window
 from runner.predicates.finding import Answer
 from runner.predicates.spans import Spans
-from runner.scenario.model import All
+from runner.records.cause import Cause
+from runner.scenario.model import All, Expectation, That
 
 
 class Grace(Window):
@@ -43,15 +45,27 @@ class Grace(Window):
         return own + [one for one in later if not own or one.t > own[-1].t]
 
 
+def _awaited(expectation: Expectation) -> tuple[That, ...]:
+    """Return the conditions that take time to meet. A forbidden event has no recovery time."""
+    return tuple(
+        part
+        for part in conjuncts(expectation.that)
+        if not is_irreversible(part)
+        if expectation.phase == "after"
+        or not (expects_idleness(part) or any(check.afterwards for check in predicates(part)))
+    )
+
+
+def missed_deadline(expectation: Expectation, causes: Sequence[Cause]) -> bool:
+    """Return whether a violation with these causes shows that the recovery or failover took too long."""
+    awaited = {subject(leaf) for part in _awaited(expectation) for leaf in leaves(part)}
+    return not causes or any(Cause(one.condition, one.fact, one.pattern) in awaited for one in causes)
+
+
 def graces(window: Window) -> Iterator[Grace]:
     """Yield a grace period for each flap, unless the expectation only forbids events or expects a stall."""
     expectation, frame = window.expectation, window.frame
-    awaited = tuple(
-        part
-        for part in conjuncts(expectation.that)
-        if not (is_irreversible(part) or expects_idleness(part))
-        and not any(check.afterwards for check in predicates(part))
-    )
+    awaited = _awaited(expectation)
     if not (expectation.within and awaited):
         return
     expectation = replace(expectation, phase="after", that=All(awaited))

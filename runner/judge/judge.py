@@ -18,7 +18,7 @@ from runner.judge.expressions import (
     random_facts,
     required_facts,
 )
-from runner.judge.failover import Grace, failover, graces
+from runner.judge.failover import Grace, failover, graces, missed_deadline
 from runner.judge.fault_verification import Proof, prove
 from runner.judge.frame import Frame
 from runner.judge.hints import fatal_line_hint, slow_start_advice, wall_clock_hint, with_epoch_caveat
@@ -45,7 +45,7 @@ from runner.predicates.predicate import Answer
 from runner.predicates.snapshot import Snapshot
 from runner.predicates.view import View
 from runner.records.journal import JournalError, Reader, Upgraded
-from runner.records.verdict import BoundDistance, CoverageCount, ExpectationVerdict, Verdict
+from runner.records.verdict import UNMEASURED, BoundDistance, CoverageCount, ExpectationVerdict, Verdict
 from runner.scenario.layers import declarations
 from runner.scenario.model import All, Expectation, Scenario
 from runner.scenario.windows import HOLD_S, within_and_hold
@@ -540,6 +540,9 @@ def _verdict(
         if not is_held:
             late_recovery_s = time.seconds if time and time.seconds > (within_s or 0.0) else None
             time, recovery_range_s = None, (within_s or 0.0, None)
+    is_timed = window.phase == "after" or case.graces
+    if is_timed and result.answer is Answer.VIOLATED and not missed_deadline(expectation, result.causes):
+        recovery_range_s = UNMEASURED
 
     # A deadline normally counts from the end of the fault. If it counts from something else (``origin``), the
     # reader cannot infer the window's times, so report them.

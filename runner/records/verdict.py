@@ -30,6 +30,8 @@ _RECORDS = {
     "containers": ContainerFailure,
     "stops": StopVerdict,
 }
+UNMEASURED = (0.0, None)
+"""The bounds of a time about which nothing is known."""
 
 
 class VerdictError(ValueError):
@@ -87,7 +89,8 @@ class ExpectationVerdict:
     """The occurrence of a step that the expectation refers to, or ``faults``."""
     stages: Mapping[str, float | None] = field(default_factory=dict)
     """The time until traffic resumed (``flow_s``), peers reconnected (``peers_s``), heads agreed
-    (``heads_s``) and the chain advanced (``progress_s``).
+    (``heads_s``) and the chain advanced (``progress_s``). Like the nodes' times, the last three are those of
+    the first poll that showed the recovery.
     """
     since_planned_s: float | None = None
     """The recovery time from the fault's planned end, as in the live display."""
@@ -109,13 +112,20 @@ class ExpectationVerdict:
     """The halts that would have passed; only written for a ``progress`` that held."""
     recovery_range_s: Sequence[Any] | None = None
     """The bounds of the true ``recovery_s``, which lies between two polls; only written with that time.
-    A failover that was violated has its ``within_s`` and null.
+    A missed failover has its ``within_s`` and null. A violation only by a forbidden event, such as a crash,
+    has 0 and null.
     """
 
     @property
     def is_timed(self) -> bool:
         """Whether this result has a recovery or failover time, or missed its deadline."""
-        return self.verdict != "unknown" and (self.phase == "after" or self.recovery_range_s is not None)
+        return not self.is_unmeasured and (self.phase == "after" or self.recovery_range_s is not None)
+
+    @property
+    def is_unmeasured(self) -> bool:
+        """Whether a recovery or failover time was due, but nothing is known about it."""
+        is_due = self.phase == "after" or (self.phase == "during" and bool(self.within_s))
+        return is_due and (self.verdict == "unknown" or self.recovery_range_s == UNMEASURED)
 
 
 @dataclass(frozen=True)

@@ -119,7 +119,8 @@ def _rows(
         values = [math.inf if item.get("censored") else item.get("value") for item in items]
         for expectation in trial["expectations"] or ():
             time = measured.get(Metric("recovery", expectation["name"]), {})
-            cells = _expectation_cells(expectation, trial["verdict"], is_timed=bool(time))
+            is_timed = bool(time) if "measurements" in trial else expectation["phase"] == "after"
+            cells = _expectation_cells(expectation, trial["verdict"], is_timed=is_timed)
             bounds = time.get("low"), time.get("high"), expectation.get("late_recovery_s")
             yield [*leading_cells, *cells, *trailing_cells, expectation["reason"], *bounds, *values]
         if not trial["expectations"]:
@@ -140,7 +141,6 @@ def _rows(
 def _expectation_cells(expectation: Mapping[str, Any], outcome: str, *, is_timed: bool) -> list[object]:
     """Return an expectation's cells; ``recovered`` is empty unless trial and result are conclusive."""
     recovered = None
-    is_timed |= expectation["phase"] == "after"
     if is_timed and expectation["verdict"] != "unknown" and outcome != "inconclusive":
         recovered = expectation["verdict"] == "held"
     recovery_s = expectation["recovery_s"] if recovered else None

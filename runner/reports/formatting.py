@@ -80,8 +80,8 @@ def format_sampled(seconds: float | None, resolution_s: float | None) -> str:
     """Format the time of the poll that showed an event, with the digits of its resolution, if known."""
     if seconds is None or not resolution_s or seconds >= 120:
         return format_duration(seconds)
-    text = digits(seconds, resolution_s)
-    return f"{text if float(text) else under(seconds)} s"
+    # The first poll shows only that the event came before it.
+    return f"{under(seconds) if seconds <= resolution_s else digits(seconds, resolution_s)} s"
 
 
 def format_recovered(expectation: Mapping[str, Any]) -> str:

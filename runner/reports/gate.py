@@ -143,22 +143,22 @@ def headline(gate: Mapping[str, Any]) -> list[str]:
 
 
 def row(series: Mapping[str, Any]) -> tuple[str, ...]:
-    """Format a series as a table row.
-
-    The cells are the name, held trials, confidence interval of the pass rate, slowest median recovery time,
-    and its baseline.
-    """
+    """Format a series as the cells of ``HEADING``. The time is the slowest expectation's median."""
     conclusive = series["held"] + series["violated"]
     # ``holds`` is the pass rate's confidence interval, and ``before_s`` the baseline's median recovery time.
     low, high = series["holds"]["low"], series["holds"]["high"]
     recoveries = series["recoveries"].values()
     slowest = max(recoveries, key=_slowness, default=None)
-    with_baseline = None if slowest is None or "before_s" not in slowest else slowest
+    # An expectation without a median may be the slowest, unless another one missed its deadline.
+    is_unknown = 0 < conclusive <= 2 * series.get("unmeasured", 0) and (
+        slowest is None or slowest["median_s"] is not None
+    )
+    with_baseline = None if is_unknown or slowest is None or "before_s" not in slowest else slowest
     return (
         clean(series["name"]),
         f"{series['held']} of {conclusive}",
         f"{low:.0%}–{high:.0%}" if conclusive else "–",
-        _format_recovery(slowest, "median_s", series.get("sampled_s")),
+        "unknown" if is_unknown else _format_recovery(slowest, "median_s", series.get("sampled_s")),
         _format_recovery(with_baseline, "before_s", series.get("sampled_s")),
     )
 

@@ -207,7 +207,7 @@ def precision_notes(groups: Sequence[Group], metrics: Sequence[Metric]) -> list[
         if resolution_s := max(resolutions, default=0.0):
             notes.append(f"Resolution of {name} times: {format_duration(resolution_s)}")
     if any(metric.name == "outage" and 0 in estimate["each"] for metric, estimate, _ in found):
-        notes.append("An outage under 0.5 s, or under three request intervals, is recorded as 0")
+        notes.append("An outage under 0.6 s, or about three request intervals, may be recorded as 0")
     if any(len(estimate["each"]) > estimate["trials"] for _, estimate, _ in found):
         notes.append(
             "The occurrences of a repeated step are pooled; those that share a trial are not independent"

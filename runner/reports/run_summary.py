@@ -318,8 +318,8 @@ def format_recovery(value: Any, *, failed: bool = True, resolution_s: float | No
     """Format the recovery time of a group of nodes, such as ``median 2.1 s / max 3.4 s``.
 
     ``value`` is a number of seconds, or a mapping with ``median_s``, ``max_s`` and the nodes that have no
-    recovery time (``not_recovered``). Those nodes are called "not recovered" only if an ``after`` expectation
-    was violated (``failed``). Otherwise they are "not seen to recover".
+    recovery time (``not_recovered``). Those nodes are blamed only if an ``after`` expectation was violated
+    (``failed``).
     """
     if isinstance(value, Mapping):
         parts = [
@@ -328,7 +328,7 @@ def format_recovery(value: Any, *, failed: bool = True, resolution_s: float | No
             if key.endswith("_s") and isinstance(seconds, int | float)
         ]
         if not_recovered := value.get("not_recovered"):
-            state = "not recovered" if failed else "not seen to recover"
+            state = "not recovered in time" if failed else "not seen to recover"
             return " / ".join([f"{clean(names(not_recovered, 3))} {state}", *parts])
         # If the median and the maximum read the same, show that duration once, without its label.
         durations_without_labels = {part.split(" ", 1)[1] for part in parts}
@@ -428,7 +428,7 @@ def _resolution(verdict: Verdict) -> str:
         default=None,
     )
     ranges = (row.get("recovery_range_s") for row in verdict["expectations"] if row.get("phase") == "after")
-    widest_s = max((high - low for low, high in filter(None, ranges)), default=0.0)
+    widest_s = max((high - low for low, high in filter(None, ranges) if high is not None), default=0.0)
     text = f" (±{format_duration(max(sampled_s, widest_s))})"
     if slowest is not None and slowest["since_planned_s"] - slowest["recovery_s"] > sampled_s:
         text += f"; {format_duration(slowest['since_planned_s'])} after the planned end"
@@ -521,7 +521,11 @@ def slowest_recovery(verdict: Verdict) -> float | None:
 
 def _slowest(verdict: Verdict) -> Mapping[str, Any]:
     rows = [row for row in verdict["expectations"] if row.get("phase") == "after"]
-    rows = rows or [row for row in verdict["expectations"] if row.get("recovery_range_s")]
+    rows = rows or [
+        row
+        for row in verdict["expectations"]
+        if row.get("recovery_range_s") or (row.get("within_s") and row.get("verdict") == "unknown")
+    ]
     if any(row.get("recovery_s") is None for row in rows):
         return {}
     return max(rows, key=lambda row: float(row["recovery_s"]), default={})

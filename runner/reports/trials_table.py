@@ -182,7 +182,7 @@ def rows(summary: Mapping[str, Any]) -> list[tuple[str, ...]]:
         found = {metric: one for metric, one in estimates(group).items() if metric.name == "recovery"}
         occurrences = Counter(one["occurrence_of"] for one in found.values() if "occurrence_of" in one)
         recoveries = [
-            (clean(metric.of), _median_with_interval(metric, one), str(one["censored"] or "–"))
+            (_row_name(metric, one), _median_with_interval(metric, one), str(one["censored"] or "–"))
             for metric, one in found.items()
             if occurrences[one.get("occurrence_of")] <= MAX_OCCURRENCES
         ]
@@ -190,6 +190,12 @@ def rows(summary: Mapping[str, Any]) -> list[tuple[str, ...]]:
             table.append((*group_cells, *row))
             group_cells = ("", "", "")  # only a group's first row shows its label and counts
     return table
+
+
+def _row_name(metric: Metric, estimate: Estimate) -> str:
+    """Name an expectation. An occurrence stands below its pooled row, so it needs only its own name."""
+    pool = estimate.get("occurrence_of")
+    return clean(metric.of.replace(pool, " ", 1) if pool else metric.of)
 
 
 def _median_with_interval(metric: Metric, estimate: Estimate) -> str:

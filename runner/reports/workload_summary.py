@@ -32,12 +32,7 @@ def format_lost(load: Mapping[str, Any]) -> str:
 
 def format_availability(load: Mapping[str, Any]) -> str:
     """Format a workload's outages, and its median latency before, during and after faults."""
-    parts = []
-    outage, node_outage = load.get("outage"), load.get("node_outage")
-    if outage:
-        parts.append(f"outage of all nodes for {_format_outage(outage)}")
-    if node_outage:
-        parts.append(f"outage of {clean(node_outage['node'])} for {_format_outage(node_outage)}")
+    parts = format_outages(load)
     latencies = [(phase, load["latency"][phase]) for phase in PHASES if phase in load.get("latency", {})]
     if latencies:
         medians = ", ".join(f"{format_latency(latency['p50_ms'])} {phase}" for phase, latency in latencies)
@@ -50,5 +45,13 @@ def format_latency(ms: float) -> str:
     return f"{ms:.1f} ms" if ms < 9.95 else format_duration(ms / 1000)
 
 
-def _format_outage(outage: Mapping[str, Any]) -> str:
-    return f"{format_duration(outage['to_s'] - outage['from_s'])} from {outage['from_s']:+.1f} s"
+def format_outages(load: Mapping[str, Any]) -> list[str]:
+    """Describe the longest outage of the network and of one node."""
+    # Each end is known to within a request, and to within 0.1 s.
+    error = f" (±{format_duration(2 * max(0.1, load['interval_s']))})" if load.get("interval_s") else ""
+    texts = []
+    for outage in filter(None, (load.get("outage"), load.get("node_outage"))):
+        node, duration = outage.get("node"), format_duration(outage["to_s"] - outage["from_s"])
+        duration = f"over {duration}" if outage.get("ongoing") else duration + ("" if node else error)
+        texts.append(f"outage of {clean(node or 'all nodes')} for {duration} from {outage['from_s']:+.1f} s")
+    return texts

@@ -212,6 +212,7 @@ def _tally_to_json(tally: Tally) -> dict[str, Any]:
         "holds": {"low": round(interval_low, 4), "high": round(interval_high, 4)},
         "sampled_s": sampling_interval_s,
         "recoveries": {name: _recovery_to_json(name, tally) for name in tally.recoveries},
+        **({"unmeasured": tally.unmeasured} if tally.unmeasured else {}),
         "inputs": tally.identity.to_json(),
     }
 

@@ -277,7 +277,7 @@ def _compare(tally: Tally, baseline: Baseline, rule: Rule) -> None:
             rule.gaps.append(f"{label}: the baseline has no median, because it usually missed the deadline")
         else:
             evidence = rule.failures if comparison.is_slower else rule.support
-            evidence.append(f"{label}: {_describe_change(comparison, min(tally.exact_s, 0.1) or 0.1)}")
+            evidence.append(f"{label}: {_describe_change(comparison, tally.exact_s or 0.1)}")
 
 
 def _describe_change(comparison: Comparison, resolution_s: float) -> str:

@@ -29,6 +29,8 @@ class Tally:
     """Trials without faults: held, violated."""
     recoveries: Mapping[str, Sequence[float]] = field(default_factory=dict)
     comparisons: Mapping[str, Comparison] = field(default_factory=dict)
+    unmeasured: int = 0
+    """The number of conclusive trials in which some recovery or failover time is unknown."""
     exact_s: float = 0.0
     """The sampling interval, which is the resolution of recovery times."""
     identity: Identity = field(default_factory=Identity)
@@ -75,6 +77,7 @@ def tally(gate: Gate, series: Series, own: Sequence[Result], baseline: Baseline 
         undisturbed=_count_held_and_violated(controls),
         recoveries=recoveries,
         comparisons=comparisons,
+        unmeasured=sum(bool(result.unmeasured) for result in conclusive),
         exact_s=resolution_s,
         identity=identity,
         timed={name: one for result in conclusive for name, one in result.recoveries.items()},

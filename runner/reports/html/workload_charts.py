@@ -7,9 +7,9 @@ from itertools import groupby
 from math import ceil, log
 from typing import Any
 
-from runner.reports.formatting import format_duration, format_timestamp
+from runner.reports.formatting import format_duration
 from runner.reports.html.timeline import Scale
-from runner.reports.workload_summary import PHASES, format_latency, format_lost
+from runner.reports.workload_summary import PHASES, format_latency, format_lost, format_outages
 from runner.workload.history import Tally, WorkloadHistory, tally
 
 COLUMNS = 300
@@ -116,7 +116,6 @@ def workload_row(name: str, load: Mapping[str, Any]) -> dict[str, Any]:
     # In the verdict, ``whys`` counts requests by failure reason, and ``doubled`` means duplicated.
     reasons = list((load.get("whys") or {}).items())
     latency = load.get("latency") or {}
-    outages = [_describe_outage(outage) for outage in (load.get("outage"), load.get("node_outage")) if outage]
     return {
         "name": name,
         "about": load.get("about", ""),
@@ -127,17 +126,11 @@ def workload_row(name: str, load: Mapping[str, Any]) -> dict[str, Any]:
         "latency": [
             f"{phase}: {_format_percentiles(latency[phase])}" for phase in PHASES if phase in latency
         ],
-        "outages": outages,
+        "outages": format_outages(load),
         "whys": [f"{occurrences} × {reason}" for reason, occurrences in reasons[:MAX_REASONS]],
         # The load generator's maximum lag behind its schedule.
         "late": format_duration(load["late_s"]) if load.get("late_s") else "",
     }
-
-
-def _describe_outage(outage: Mapping[str, Any]) -> str:
-    """Describe the node, duration and start of an outage in a workload's verdict."""
-    duration, start = format_duration(outage["to_s"] - outage["from_s"]), format_timestamp(outage["from_s"])
-    return f"outage of {outage['node'] or 'all nodes'} for {duration} from {start}"
 
 
 def _format_percentiles(latency: Mapping[str, Any]) -> str:

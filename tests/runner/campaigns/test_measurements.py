@@ -223,7 +223,7 @@ def test_limits_are_printed_as_limits_and_digits_follow_the_resolution(store):
     store("1", verdict(recovery=0.337))
     store("2", verdict(recovery=2.337))
     printed = " ".join(summary(store("3", verdict(outcome="violated", recovery=None))).stdout.split())
-    for cell in ("after split under 0.4 s", "after split 2.3 s", "after split over 15 s", "x=1 1 under 0.5"):
+    for cell in ("after split under 0.4 s", "after split 2.3 s", "after split over 15 s", "x=1 1 under 0.6"):
         assert cell in printed
 
 

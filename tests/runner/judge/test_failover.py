@@ -119,3 +119,39 @@ def test_waiting_for_enough_requests_is_no_evidence_of_a_failure():
     early = Finding(Answer.UNKNOWN, "", neutral=True, early=True)
     samples = [SampleResult(n / 2, early if n < 6 else Finding(Answer.HELD, "")) for n in range(9)]
     assert timing(window, samples, 3.0) == (3.0, 0.0, 3.0)
+
+
+def judged(phase, facts, *conditions, within="4s", took_s=0.0, crash_at=None):
+    """Judge an expectation on a crash of n1 from 7 s to about 13 s; each response takes ``took_s``."""
+    world = World(
+        names(3), lambda t, node: "refused" if node == "n1" and CRASH < t < 13.2 else facts(t + took_s)
+    )
+    journal = Journal(world, until=24).kill(CRASH, 13.4 if phase == "during" else 13, ["n1"])
+    if crash_at:
+        journal.add("exited", crash_at, node="n2", pid=7, code=2, expected=False)
+        journal.add("started", crash_at + 0.1, node="n2", pid=9, why="restart")
+    events = [{**e, "took_s": took_s} if e["event"] == "sample" else e for e in journal.events()]
+    verdict = judge(scenario(expect(phase, *conditions, of="crash", within=within)), events)
+    return Verdict.from_json(verdict.to_json())
+
+
+@pytest.mark.parametrize(("phase", "origin"), [("during", ONSET), ("after", 13.1)])
+@pytest.mark.parametrize("true_s", [1.05, 1.25, 1.45])
+def test_the_bounds_allow_for_a_slow_response(phase, origin, true_s):
+    [result] = judged(phase, failing((origin, origin + true_s)), "ok", took_s=0.35).expectations
+    low, high = result.recovery_range_s
+    assert low <= true_s <= high
+
+
+@pytest.mark.parametrize(("fails_at", "verdict"), [(13.41, "held"), (12.9, "violated")])
+def test_a_response_from_after_the_heal_does_not_count_during_the_fault(fails_at, verdict):
+    assert judged("during", failing((fails_at, 99)), "ok", took_s=0.44).verdict == verdict
+
+
+@pytest.mark.parametrize(("phase", "origin"), [("during", ONSET), ("after", 13.1)])
+@pytest.mark.parametrize(("outage_s", "is_censored"), [(1.2, False), (99, True)])
+def test_a_crash_does_not_show_that_a_deadline_was_missed(phase, origin, outage_s, is_censored):
+    verdict = judged(phase, failing((origin, origin + outage_s)), "ok", "no_crash", crash_at=origin + 5.1)
+    assert verdict.verdict == "violated"
+    assert [one.limit for one in measure(verdict).values()] == [4] * is_censored
+    assert verdict.expectations[0].is_unmeasured is not is_censored

@@ -7,8 +7,11 @@ from fractions import Fraction
 import pytest
 
 from runner.campaigns.gate.decision import decide
+from runner.campaigns.gate.folder import _tally_to_json
+from runner.campaigns.gate.tally import tally
 from runner.campaigns.model import Baseline, Recovery
 from runner.campaigns.trial_order import MAX_INCONCLUSIVE_ATTEMPTS, remaining_trials
+from runner.reports.gate import row
 from tests.runner.campaigns.builders import gate, results
 
 
@@ -159,3 +162,13 @@ def test_slower_compares_failovers_unless_the_baseline_predates_them(earlier, an
     ]
     baseline = Baseline("old", {"a": {"after split": [2.0] * 6, **earlier}})
     assert decide(gate(("a", 6), slower=0.5), trials, baseline).answer == answer
+
+
+@pytest.mark.parametrize(
+    ("recovered", "unknown", "cell"),
+    [(2.0, 1, "2.0 s"), (2.0, 2, "unknown"), (None, 3, "over 15 s"), (0.4, 0, "under 0.4 s")],
+)
+def test_a_minor_expectation_does_not_stand_in_for_an_unknown_recovery(recovered, unknown, cell):
+    spec, trials = gate(("a", 3)), results("a", "---", recovered=[recovered] * 3)
+    trials[:unknown] = [replace(one, unmeasured=("main",)) for one in trials[:unknown]]
+    assert row(_tally_to_json(tally(spec, spec.series[0], trials, None)))[3] == cell
