@@ -204,7 +204,14 @@ def _ordered(bound: Bound, value: str, text: str) -> tuple[list[Any], list[Any]]
 
 
 def _not_a(kind: str, bound: Bound, value: Any) -> Incomparable:
-    return Incomparable(f"reports {bound.fact} {format_fact(value)}, which is not a {kind}")
+    hint = separator_hint(bound.fact, value) if kind == "number" else ""
+    return Incomparable(f"reports {bound.fact} {format_fact(value)}, which is not a {kind}{hint}")
+
+
+def separator_hint(fact: str, value: Any) -> str:
+    """Return the remedy for a value that looks like a number with thousands separators, or else ""."""
+    is_grouped = isinstance(value, str) and re.fullmatch(r"-?\d{1,3}(?:(?:[^\w.]|_)\d{3})+(?:\.\d+)?", value)
+    return f"; to read it as a number, add 'thousands: [{fact}]' to its query" if is_grouped else ""
 
 
 def _as_bool(value: Any) -> bool | None:

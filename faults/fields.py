@@ -270,8 +270,9 @@ def parse_bound(value: Any) -> Bound:
     raise problem(
         "bound",
         "{v} is not a valid comparison: write 'height >= 100', 'finality_age > 10m' or the name of a "
-        "boolean fact",
+        "boolean fact{hint}",
         v=format_value(value),
+        hint="; to join several, derive one fact in 'observe'" if re.search(" and | or ", str(value)) else "",
     )
 
 

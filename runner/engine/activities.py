@@ -211,7 +211,7 @@ class Activities:
             is_starting = occurrence.name in change.starts and occurrence.name not in self._started_at
             if is_starting and (activity := occurrence.fault.toolkit_activity()):
                 self._started_at[occurrence.name] = self._live.clock.now()
-                self._run(activity, partial(self._on_activity_result, occurrence.name, activity["name"]))
+                self._run(activity, partial(self._on_toolkit_result, occurrence.name, activity))
             elif is_starting and (request := occurrence.fault.admin_request()):
                 self._started_at[occurrence.name] = self._live.clock.now()
                 callback = partial(self._on_activity_result, occurrence.name, occurrence.step)
@@ -258,6 +258,12 @@ class Activities:
                 met=reply.get("met"),
                 **fields,
             )
+
+    def _on_toolkit_result(self, occurrence: str, activity: Mapping[str, Any], reply: Reply) -> None:
+        """Count an action that returns False as failed: that is how extensions decline to act."""
+        if activity["type"] == "action" and reply["status"] == "succeeded" and reply.get("output") is False:
+            reply = {**reply, "status": "failed", "why": "the action returned False"}
+        self._on_activity_result(occurrence, activity["name"], reply)
 
     def _on_activity_result(self, occurrence: str, name: str, reply: Reply) -> None:
         """Journal the result of a step's activity or request, and schedule the steps that wait for it."""

@@ -7,30 +7,33 @@ The inputs are:
 - files that those shell scripts name or source, also after a ``cd``;
 - modules that Python imports or runs with ``-m``, from the project or a ``PYTHONPATH`` that the scenario or a
   script sets;
-- folders that node commands name, except top-level folders and those that contain the scenario. Up to 10,000
-  files are hashed. If a folder changes during a trial, only its first 100 files are compared, up to 1 MiB
-  each;
+- folders that node commands name, except those that contain the scenario. Up to 10,000 files are hashed. If a
+  folder changes during a trial, only its first 100 files are compared, up to 1 MiB each;
 - the files of ``deploy``, Compose's ``.env``, the mounts, configs and environment files that ``docker compose
   config`` resolves, and files included by a relative path without variables;
 - each shell variable that Compose files use and that ``deploy.env`` does not set. Only its hash is stored.
 
-Credential files, Compose secrets, a mount of the whole project and the host's state (``/proc``, ``/var/log``)
-are not inputs. Neither is a data file that every trial writes, unless its content never changes.
+Top-level folders, credential files, Compose secrets, a mount of the whole project and the host's state
+(``/proc``, ``/var/log``) are not inputs. Neither is a data file that every trial writes, unless its content
+never changes.
 """
 
 from __future__ import annotations
 
 import hashlib
 import json
+import logging
 import math
 import os
-from contextlib import suppress
+import threading
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
 from dataclasses import asdict, dataclass, replace
 
 from faults.agent.processes.executables import is_program
 from runner.records.run_directory import DirectoryError, RunDirectory
 from runner.scenario.model import Scenario
-from runner.scenario.referenced_files import Kind, members, references, shell_variables
+from runner.scenario.referenced_files import Kind, is_top_level, members, references, shell_variables
 
 SECRET_BYTES = 32
 """A shorter data file may be a password. Its hash is stretched with scrypt, which makes guessing slow."""
@@ -38,6 +41,7 @@ MAX_BYTES = 2 << 30
 """A larger file is identified by its size and modification time."""
 FOLDER_BYTES = 256 << 20
 """How much of a folder argument is read. Further files are identified by size and modification time."""
+QUIET_S, PROGRESS_EVERY_S = 2.0, 10.0
 
 _Stamp = tuple[tuple[str, int, int], ...]
 
@@ -113,6 +117,26 @@ def _variable_digests(names: list[str]) -> dict[str, str]:
     return {name: _scrypt_hash(json.dumps([name, os.environ[name]])) for name in names if name in os.environ}
 
 
+@contextmanager
+def _progress(current: Callable[[], str]) -> Iterator[None]:
+    """Log what is being hashed, once that takes long. A thread does so, because one file can take long."""
+    done = threading.Event()
+
+    def report() -> None:
+        wait_s = QUIET_S
+        while not done.wait(wait_s):
+            logging.getLogger("seatrial").warning("seatrial: hashing the inputs: %s", current())
+            wait_s = PROGRESS_EVERY_S
+
+    thread = threading.Thread(target=report, name="hashing progress", daemon=True)
+    thread.start()
+    try:
+        yield
+    finally:
+        done.set()
+        thread.join()
+
+
 class InputHashes:
     """The referenced files of one scenario. A file is hashed again only after it was written."""
 
@@ -163,13 +187,18 @@ class InputHashes:
 
     def _read(self) -> dict[str, InputFile]:
         """Hash the scenario's input files, reusing the hashes of files that were not written since."""
-        files = {}
-        for reference in references(self._scenario):
-            key = reference.path, _stamp(reference.path)
-            if key not in self._digests:
-                limit = FOLDER_BYTES if reference.kind == "folder" else math.inf
-                self._digests[key] = digest(reference.path, folder_bytes=limit)
-            files[reference.path] = InputFile(
-                reference.path, self._digests[key], reference.release, kind=reference.kind
-            )
+        files, current = {}, "searching for them"
+        with _progress(lambda: current):
+            found = [
+                reference for reference in references(self._scenario) if not is_top_level(reference.path)
+            ]
+            for number, reference in enumerate(found, 1):
+                current = f"{reference.path} ({number} of {len(found)})"
+                key = reference.path, _stamp(reference.path)
+                if key not in self._digests:
+                    limit = FOLDER_BYTES if reference.kind == "folder" else math.inf
+                    self._digests[key] = digest(reference.path, folder_bytes=limit)
+                files[reference.path] = InputFile(
+                    reference.path, self._digests[key], reference.release, kind=reference.kind
+                )
         return files

@@ -14,9 +14,9 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from faults.fault import ChoiceError, NodeInfo
 from faults.fields import Targets, participant_name
 from runner.networks import arithmetic
-from runner.networks.description import Group, NodeList
+from runner.networks.description import NAME_END, Group, NodeList
 
-_REFERENCE = re.compile(r"\$(?:\$|([a-z][a-z0-9_-]*)(?:\.([a-z][a-z0-9_]*))?)|" + arithmetic.EXPRESSION)
+_REFERENCE = re.compile(r"\$(?:\$|\{\}|([a-z][a-z0-9_-]*)(?:\.([a-z][a-z0-9_]*))?)|" + arithmetic.EXPRESSION)
 _SELECTOR_FIELDS = ("of", "but", "zone", "participant")
 
 
@@ -60,8 +60,8 @@ def substitute(text: str, values: Mapping[str, str], others: Mapping[str, Mappin
         name, attribute = match[1], match[2]
         if match["arithmetic"] is not None:
             return _compute(match["arithmetic"], values, others)
-        if name is None:  # ``$$``
-            return "$"
+        if name is None:
+            return "" if match[0] == NAME_END else "$"
         # ``$GROUP.attribute`` refers to the node's partner in that group, whose name has the key ``GROUP.``.
         if attribute is not None and values.get(f"{name}.") in others:
             partner = others[values[f"{name}."]]

@@ -29,7 +29,9 @@ Argument = Annotated[str, Field(json_schema_extra={"type": ["string", "number", 
 """A command argument, exactly as written in the file."""
 PortField = Annotated[int, Field(ge=1, le=65535)]
 FactName = Annotated[str, Field(pattern=r"^[a-z][a-z0-9_]*$")]
-PORT_VARIABLE = r"\$port_[a-z0-9_]+"
+NAME_END = "${}"
+"""Ends a variable's name, and expands to nothing. The loader rewrites ``${index}p`` as ``$index${}p``."""
+PORT_VARIABLE = r"\$port_[a-z0-9_]+(?:\$\{\})?"
 
 
 class Ready(Values):
@@ -165,6 +167,10 @@ class Observe:
     """Fact → the unit that it counts, such as ``slot``."""
     preset: str = field(default="", kw_only=True, compare=False)
     """The preset that the query is from, if any."""
+    accept: frozenset[int] = field(default=frozenset(), kw_only=True)
+    """The HTTP statuses that count as a response, besides 2xx."""
+    thousands: tuple[str, ...] = field(default=(), kw_only=True)
+    """The facts that are numbers with thousands separators."""
 
     @property
     def is_derived(self) -> bool:

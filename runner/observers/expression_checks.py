@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterator
 from typing import Any
 
 from runner.observers import arithmetic
-from runner.observers.json_path import InvalidJsonPath, check
+from runner.observers.json_path import InvalidJsonPath, check, with_status
 
 _NESTING = (
     "subexpression",
@@ -25,7 +25,7 @@ _SPACING = "write arithmetic as 'a - b', with spaces and outside JMESPath functi
 
 def problems(expression: str, facts: Collection[str] | None = None) -> Iterator[str]:
     """Yield an expression's defects. ``facts`` are the inputs available to a derived fact."""
-    operation = arithmetic.parse(expression)  # None if the expression is a single JSON path
+    operation = arithmetic.parse(with_status(expression, 200))  # None if the expression is a single JSON path
     # A term is an operation, a number, or a string: a variable or a JSON path.
     for term in arithmetic.terms(operation or expression):
         if isinstance(term, arithmetic.Operation) and term.symbol in "/%" and term.right == 0:

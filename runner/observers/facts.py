@@ -23,7 +23,7 @@ from faults import fact_sets
 from runner.observers import peer_lists
 from runner.observers.json_path import find, mentions
 from runner.observers.observer import Observer, Reading
-from runner.observers.values import InvalidValue, parse_height, parse_timestamp, to_scalar
+from runner.observers.values import InvalidValue, parse_height, parse_timestamp, to_scalar, ungrouped
 
 CLOCK = "clock_error"
 AGE = "_age"
@@ -198,6 +198,8 @@ def _store_value(extracted: _ExtractedFacts, name: str, value: Any) -> None:
             extracted.wall_s = timestamp  # the node's clock
         else:
             extracted.since[name] = timestamp  # the time from which the age counts
+    elif name == "height":  # a whole number, so a comma in it can only be a thousands separator
+        extracted.facts[name] = to_scalar(ungrouped(value))
     else:
         # A version such as "1.10" must stay text.
         extracted.facts[name] = to_scalar(value, fractions=name != "version")

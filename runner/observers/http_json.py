@@ -8,6 +8,7 @@ from dataclasses import replace
 from typing import Any
 
 from runner.observers import facts as mapped
+from runner.observers.json_path import HTTP_STATUS, with_status
 from runner.observers.observer import InvalidResponse, Observer, Reading
 
 _SHOWN = 60
@@ -68,6 +69,34 @@ def http(
     )
 
 
+def accepting_errors(observer: Observer, facts: Mapping[str, Any]) -> Observer:
+    """Make an HTTP observer read error responses too. Its facts may use ``$http_status``."""
+
+    def read(body: str, status: int) -> Reading:
+        # These facts need no JSON: those of the status, and the whole body.
+        of_status = {
+            name: with_status(path, status)
+            for name, path in facts.items()
+            if isinstance(path, str) and (HTTP_STATUS in path or path == ".")
+        }
+        others = {name: path for name, path in facts.items() if name not in of_status}
+        try:
+            document = parse_json(body)
+        except InvalidResponse as error:
+            if not of_status:
+                raise
+            document, reading = body.strip(), Reading({}, why=str(error), error=str(error))
+        else:
+            failure = (
+                {"message": f"status {status}"} if status >= 300 and not isinstance(document, list) else None
+            )
+            reading = read_document(document, observer.name, others, None, error=failure)
+        own = mapped.read(document, of_status)
+        return replace(reading, facts={**reading.facts, **own.facts}) if others else own
+
+    return replace(observer, read_status=read)
+
+
 def rpc(
     method: str,
     params: Sequence[Any] | Mapping[str, Any],
@@ -115,19 +144,23 @@ def _error_reading(error: Any, method: str) -> Reading:
     return Reading({}, why=f"{method} returned error{code}: {message}", error=message or "error")
 
 
-def read_document(answer: Any, source: str, facts: Mapping[str, Any], asked: int | None) -> Reading:
+def read_document(
+    answer: Any, source: str, facts: Mapping[str, Any], asked: int | None, *, error: Any = None
+) -> Reading:
     """Read the facts from the parsed response ``answer``, which may have both data and an error.
 
     For example, a GraphQL server may respond with status 200 and ``{"data": null, "errors": [...]}``. A fact
     with a default would then look like a real value. So after an error, a fact is read only if it refers to a
     top-level field that is not null.
 
-    ``source`` names the path or method in the error message, and ``asked`` is the queried height.
+    ``source`` names the path or method in the error message, and ``asked`` is the queried height. ``error``
+    stands in if the body has no error of its own.
     """
-    error = _embedded_error(answer)
+    error = _embedded_error(answer) or error
     if not error:
         return mapped.read(answer, facts, asked)
-    present_fields = [name for name, value in answer.items() if value is not None]
+    fields = answer if isinstance(answer, dict) else {}
+    present_fields = [name for name, value in fields.items() if value is not None]
     readable_facts = {
         name: definition for name, definition in facts.items() if mapped.inputs_of(definition, present_fields)
     }

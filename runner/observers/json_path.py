@@ -14,6 +14,7 @@ from typing import Any
 from runner.observers import arithmetic
 
 QUERIED_HEIGHT = "$height"
+HTTP_STATUS = "$http_status"
 _LITERAL = re.compile(r"'[^']*'|`[^`]*`")
 _JMESPATH_SYNTAX = re.compile(r"[\[\]{}()|&@*!<>=`'\",]")
 
@@ -28,6 +29,11 @@ class KeyValueLines(dict[str, str]):
 
 class InvalidJsonPath(ValueError):
     """A string is neither a dotted path nor valid JMESPath. The message gives the parse error."""
+
+
+def with_status(path: str, status: int) -> str:
+    """Replace ``$http_status`` by a sum, which makes the path arithmetic, where numbers need no quotes."""
+    return path.replace(HTTP_STATUS, f"({status} + 0)")
 
 
 def check(place: str) -> Any:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cache
 from hashlib import blake2b
 from types import MappingProxyType
@@ -17,7 +17,7 @@ from typing import Any
 from faults import fact_sets
 from faults.registry import import_all
 from runner.observers.peer_lists import is_peer_fact
-from runner.observers.values import MAX_NUMBER
+from runner.observers.values import MAX_NUMBER, to_scalar, ungrouped
 
 Facts = Mapping[str, Any]
 
@@ -73,8 +73,14 @@ class Observer:
     """The parser for a ``$height`` query. Its second argument is the queried height."""
     by_height: tuple[Observer, ...] = ()
     """``$height`` queries on the same port, one per fact, used only to read known blocks again."""
+    read_status: Callable[[str, int], Reading] | None = None
+    """The parser for a query that accepts error responses. Its second argument is the HTTP status."""
+    thousands: tuple[str, ...] = ()
+    """The facts that are numbers with thousands separators."""
 
-    def reading(self, body: str, asked: int | None = None, before: Reading | None = None) -> Reading:
+    def reading(
+        self, body: str, asked: int | None = None, before: Reading | None = None, status: int = 200
+    ) -> Reading:
         """Parse a response into a reading of bounded size, omitting facts with invalid values.
 
         ``asked`` is the height of a ``$height`` query, which ``read_at`` parses; ``read`` parses any other
@@ -85,7 +91,9 @@ class Observer:
             if asked is not None and self.read_at is not None:
                 parsed = self.read_at(body, asked)
             else:
-                parsed = self.read(body)
+                parsed = self.read_status(body, status) if self.read_status else self.read(body)
+            if self.thousands:
+                parsed = _with_numbers(parsed, self.thousands)
             if before is None or (
                 parsed.facts != before.facts or parsed.points != before.points or parsed.why != before.why
             ):
@@ -99,6 +107,18 @@ class Observer:
             raise
         except (ValueError, LookupError, TypeError, AttributeError, ArithmeticError, RecursionError) as error:
             raise InvalidResponse(f"its response cannot be parsed: {str(error)[:MAX_TEXT_LENGTH]}") from None
+
+
+def _with_numbers(reading: Reading, names: tuple[str, ...]) -> Reading:
+    """Convert the facts ``names`` from text with thousands separators. Drop those that are other text."""
+    facts, why = dict(reading.facts), reading.why
+    for name in names:
+        if isinstance(text := facts.get(name), str):
+            facts[name] = to_scalar(ungrouped(text))
+            if isinstance(facts[name], str):
+                del facts[name]
+                why = why or f"{name} is not a number with thousands separators: {text[:40]!r}"
+    return replace(reading, facts=facts, why=why)
 
 
 def _bounded_reading(reading: Reading) -> Reading:

@@ -3,7 +3,7 @@
 A fact's selector is a metric name with enough labels to identify one series (``bytes_total{dir="out"}``), or
 ``name.label`` for a label's value (``build_info.version``). A name with other characters is quoted inside
 the braces (``{"p2p.bytes", dir="out"}``). ``absent(SELECTOR)`` is true if no series matches, and unknown if
-one nearly does.
+one nearly does. ``SELECTOR || 0`` has that default whenever ``absent`` would be true.
 """
 
 from __future__ import annotations
@@ -18,6 +18,7 @@ from runner.observers.observer import InvalidResponse, Observer, Reading
 _NAME, _QUOTED = r"[a-zA-Z_:][a-zA-Z0-9_:]*", r'"(?:[^"\\]|\\.)*"'
 _SERIES = re.compile(rf"({_NAME})?\s*(?:\{{(.*)\}})?(?:\.([a-zA-Z_][a-zA-Z0-9_]*))?")
 _ABSENT = re.compile(r"\s*absent\s*\((.*)\)\s*", re.DOTALL)
+_DEFAULT = re.compile(r"\s*(?:\|\||\bor\s)\s*(?:vector\((?=.*\)))?(-?[0-9]+(?:\.[0-9]+)?)\)?\s*\Z")
 _LINE = re.compile(rf'\s*({_NAME})?(?:\s*\{{((?:[^"}}]|{_QUOTED})*)\}}\s*|\s+)([^\s{{]\S*)')
 _LABEL = re.compile(rf"\s*([a-zA-Z_][a-zA-Z0-9_]*|{_QUOTED})\s*(?:=\s*({_QUOTED})\s*)?(?:,|\Z)")
 _TYPE = re.compile(rf"^# TYPE ({_NAME}|{_QUOTED}) \w+", re.MULTILINE)
@@ -37,16 +38,16 @@ class InvalidSelector(ValueError):
 def parse_selector(text: str) -> tuple[str, Labels, str | None]:
     """Parse a selector into metric name, labels and the label to read, if any. Raises InvalidSelector."""
     absent = _ABSENT.fullmatch(text)
-    inner_selector = absent[1] if absent else text
+    inner_selector = absent[1] if absent else _DEFAULT.sub("", text)
     if match := _SERIES.fullmatch(inner_selector.strip()):
         name, braces, label_to_read = match.groups()
         series = _parse_series(name, braces)
         # An absent series has no label to read.
-        if series is not None and not (absent and label_to_read):
+        if series is not None and not (inner_selector != text and label_to_read):
             return *series, label_to_read
     raise InvalidSelector(
         f"'{text}' is not a valid series selector: write name, name{{label=\"value\"}} or name.label; "
-        'a quoted name as {"name"}; or absent(name{label="value"})'
+        'a quoted name as {"name"}; absent(name{label="value"}); or a default as name || 0'
     )
 
 
@@ -257,6 +258,7 @@ def prometheus(path: str, port: int, facts: Mapping[str, str]) -> Observer:
     names = sorted({name for name, _, _ in parsed_selectors.values()})
     selectors = [(name, required_labels) for name, required_labels, _ in parsed_selectors.values()]
     absences = {fact for fact, selector in facts.items() if _ABSENT.fullmatch(selector)}
+    defaults = {fact: _number(match[1]) for fact, text in facts.items() if (match := _DEFAULT.search(text))}
 
     def read(body: str) -> Reading:
         """Extract the facts from the text of one scrape."""
@@ -268,6 +270,11 @@ def prometheus(path: str, port: int, facts: Mapping[str, str]) -> Observer:
                 value, fact_problem = _read_absence(scrape, facts[fact], name, required_labels, selectors)
             else:
                 value, fact_problem = _read_value(scrape.matches(name, required_labels), facts[fact], label)
+                if value is None and not fact_problem and fact in defaults:
+                    is_absent, fact_problem = _read_absence(
+                        scrape, facts[fact], name, required_labels, selectors
+                    )
+                    value = defaults[fact] if is_absent else None
             if value is not None:
                 document[fact] = value
             problem = problem or fact_problem
@@ -277,7 +284,7 @@ def prometheus(path: str, port: int, facts: Mapping[str, str]) -> Observer:
         reading = read_facts(document, {fact: fact for fact in facts})
         return Reading(reading.facts, wall_s=reading.wall_s, since=reading.since, why=problem or reading.why)
 
-    absent_names = [name for fact, (name, _, _) in parsed_selectors.items() if fact in absences]
+    absent_names = [name for fact, (name, _, _) in parsed_selectors.items() if fact in {*absences, *defaults}]
     keep = _line_prefixes(names, absent_names, selector_texts=facts.values())
     return Observer(
         name=path, port=port, path=path, read=read, facts=tuple(facts), request={"keep": sorted(keep)}

@@ -18,6 +18,7 @@ MIN_UNIX_TIME_S = 1e8
 _WHOLE = re.compile(r"-?(?:0|[1-9][0-9]*)\Z", re.ASCII)
 _FRACTION = re.compile(r"-?(?:0|[1-9][0-9]*)\.[0-9]+\Z", re.ASCII)
 _HEX = re.compile(r"0[xX][0-9a-fA-F]{1,16}\Z", re.ASCII)
+_GROUPED = re.compile(r"-?[1-9]\d{0,2}([,_'\u2019 \xa0\u2009\u202f])\d{3}(?:\1\d{3})*(?:\.\d+)?", re.ASCII)
 _UNITS = ((1e11, 1.0), (1e14, 1e3), (1e17, 1e6), (math.inf, 1e9))
 """(upper bound, divisor) for detecting Unix times in seconds, milli-, micro- or nanoseconds."""
 
@@ -56,9 +57,18 @@ def _parse_text(text: str, fractions: bool) -> Any:
     return float(text) if is_short_decimal else text
 
 
+def ungrouped(value: Any) -> Any:
+    """Remove the thousands separators from the text of a number. Return any other value unchanged.
+
+    ``100,200`` could also be a list or have a decimal comma, so the caller must know that it is neither.
+    """
+    match = _GROUPED.fullmatch(value) if isinstance(value, str) else None
+    return value.replace(match[1], "") if match else value
+
+
 def parse_height(value: Any) -> int:
     """Parse a block height. Raises InvalidValue."""
-    number = to_scalar(value)
+    number = to_scalar(ungrouped(value))
     if isinstance(number, float) and number.is_integer():
         number = int(number)
     # ``to_scalar`` turns a list or mapping into its length, which is not a height.

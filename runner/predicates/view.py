@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Any
 
-from faults.bounds import is_point
+from faults.bounds import is_point, separator_hint
 from faults.fields import Targets, has_selector
 from faults.node_references import resolve_node_reference
 from runner.predicates import branches, observations, time_alignment
@@ -187,8 +187,12 @@ class View(Instant):
             if source_fact == "height":
                 sources.append("head")  # the query for the head also provides the height
             reason = next((error_by_fact[source] for source in sources if source in error_by_fact), "")
+        if hint := separator_hint(source_fact, node.facts.get(source_fact)):
+            reason = f"it is text{hint}"
         if not reason and source_fact not in self.memory.known:
             reason = f"no node ever did: map {source_fact} in 'observe'"
+            if source_fact in self.memory.layers.declared_facts:
+                reason = "no node ever did: check its path in 'observe', or give it a default with '|| 0'"
         return Observed.GAP, f"does not report {fact}" + (f" ({reason})" if reason else "")
 
     def names(self, fact: str) -> Mapping[str, bool]:

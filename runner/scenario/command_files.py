@@ -186,7 +186,9 @@ class CommandFiles:
     def _candidate_paths(self, names: Iterable[str], bases: Sequence[str]) -> list[str]:
         """Join each name to each base folder, leaving out virtual file systems such as ``/proc``."""
         paths = dict.fromkeys(os.path.abspath(os.path.join(base, name)) for name in names for base in bases)
-        return [path for path in paths if not path.startswith(_VIRTUAL) or self._is_local(path)]
+        return [
+            path for path in paths if not f"/{path.lstrip('/')}".startswith(_VIRTUAL) or self._is_local(path)
+        ]
 
     def _is_local(self, path: str) -> bool:
         """Return whether a path is the command's working folder or lies below it."""

@@ -75,7 +75,9 @@ VALUES: Mapping[str, tuple[str, tuple[str, ...]]] = {
         "data folder and named ports, the run directory, values stored by ``save``, and the group's "
         "``lists``. ``$NODE.VARIABLE`` is another node's value. With ``participants``, ``$participant`` is "
         "the number of the node's participant, and ``$GROUP.VARIABLE`` is the value of its partner in that "
-        "group. ``$(…)`` is integer arithmetic with ``+ - * / %``. Write ``$$`` for a literal dollar sign.",
+        "group. ``$(…)`` is integer arithmetic with ``+ - * / %``. Write ``$$`` for a literal dollar sign. "
+        "Before a letter, write ``${index}`` in a quoted string. A template in ``files`` leaves that form to "
+        "the shell; there, ``${}`` ends a name: ``$index${}p``.",
         (
             "$name $address $index $offset $zone $stake $data $run $port_rpc",
             "run: [mynode, --listen, $address:7000, --data, $data, --peers, $peers]",
@@ -142,7 +144,8 @@ VALUES: Mapping[str, tuple[str, tuple[str, ...]]] = {
     ),
     "absent": (
         "A Prometheus fact that is true if no series matches a selector. A series with the value 0 is "
-        "present. The fact is unknown if the scrape fails, or if its response has neither a ``# TYPE`` line "
+        "present. ``SERIES || 0`` has the default 0 whenever ``absent`` would be true. "
+        "The fact is unknown if the scrape fails, or if its response has neither a ``# TYPE`` line "
         "nor a series that the query selects.\n\nExporters omit a labelled metric until its first use, so "
         "Seatrial cannot validate the name. Instead, the fact is unknown while the response has a series "
         "that nearly matches. A name that the response does not declare nearly matches if it differs by one "

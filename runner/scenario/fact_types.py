@@ -56,6 +56,8 @@ def _type_in(query: Observe, fact: str) -> FactType:
         return FactType("number", "s")
     if query.prometheus and re.match(r"\s*absent\s*\(", definition):
         return FactType("boolean")
+    if query.prometheus:
+        definition = re.sub(r"\s*(\|\||\bor\s)[^}]*$", "", definition)  # without its default
     is_sample = bool(query.prometheus) and not re.search(r"\.\w+\s*$", definition)
     suffix = _SUFFIX.search(fact) or (_SUFFIX.search(definition) if is_sample else None)
     unit = query.units.get(fact) or (suffix[1] if suffix else "")
@@ -69,6 +71,8 @@ def type_error(bound: Bound, types: Mapping[str, FactType], units: Mapping[str, 
         return ""
     if isinstance(value, Relative):
         return _relative_error(bound, value, types, units)
+    if isinstance(value, str) and re.search(r"( and | or |&&|\|\|) *\w+ *[<>=!]", value):
+        return f"'{bound}' joins comparisons: derive one fact from them in 'observe', and use that"
     is_numeric = op not in ("==", "!=") or fact in COUNT_FACTS or types.get(fact, FactType()).kind == "number"
     if is_numeric and isinstance(value, str) and re.search(r"\b(before|baseline)\b|% +of\b", value):
         return f"'{value}' is not a valid relative limit: write '100% of before' or 'before + 10'"

@@ -221,7 +221,7 @@ def _check_document_kind(data: Any, report: Report) -> bool:
 def _value_hint(data: Any, substitution: parameters.Substitution, loc: Loc) -> str:
     """Return a hint for an invalid value: its source parameter, or hard-to-spot characters in it."""
     if loc in substitution.came_from:
-        return f" (the value of ${substitution.came_from[loc]})"
+        return f" (the value of ${substitution.came_from[loc]}){typo_hint_at(data, loc)}"
     return typo_hint_at(data, loc)
 
 

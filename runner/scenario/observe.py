@@ -40,6 +40,7 @@ PRESETS = Path(runner.observers.__file__).parent / "presets"
 ObserveField = Annotated[
     list[ObserveFields], BeforeValidator(as_list, json_schema_input_type=ObserveFields | list[ObserveFields])
 ]
+_STATUSES: Mapping[Any, Any] = {"4xx": set(range(400, 500)) - {429}, "5xx": range(500, 600)}
 DEVNET = Observe("devnet")
 """The default observer of the built-in network."""
 
@@ -212,6 +213,8 @@ def _to_observe(fields: ObserveFields, raw: Mapping[str, Any]) -> Observe:
         timeout=fields.timeout,
         random=tuple(fields.random or ()),
         units=fields.units or {},
+        accept=frozenset(status for item in fields.accept or () for status in _STATUSES.get(item, [item])),
+        thousands=tuple(fields.thousands or ()),
     )
 
 
@@ -232,7 +235,7 @@ def request_of(fields: ObserveFields | RequestFields) -> Observe:
         http=fields.http,
         sent=(fields.post,) if "post" in fields.model_fields_set else (),
         rpc=fields.rpc,
-        params=fields.params or [],
+        params=[] if fields.params is None else fields.params,
         command=tuple(fields.command or ()),
         ports=fields.ports or {},
         at_address=fields.on is not None,
@@ -287,7 +290,7 @@ def _check_preset_keys(fields: ObserveFields, loc: Loc, context: Context) -> Non
         if key in fields.model_fields_set and key != "http":
             text = f"'use' and '{key}' cannot be combined in one query: make 'observe' a list of two items"
             context.report.add((*loc, key), text, key=True)
-    for key in ("facts", "graphs", "id", "units"):
+    for key in ("facts", "graphs", "id", "units", "accept", "thousands"):
         if not getattr(fields, key):
             continue
         text = f"'{key}' cannot be added to a preset: make 'observe' a list and add your own query"

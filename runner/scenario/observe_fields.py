@@ -10,14 +10,14 @@ import re
 from collections.abc import Callable, Mapping
 from typing import Annotated, Any, ClassVar, Literal, Protocol
 
-from pydantic import AfterValidator, Field, ValidationError, WrapValidator, model_validator
+from pydantic import AfterValidator, BeforeValidator, Field, ValidationError, WrapValidator, model_validator
 
-from faults.fields import Duration, DurationField, Values, format_value, problem
+from faults.fields import Duration, DurationField, Values, as_list, format_value, problem
 from runner.networks.config import SecretFields
 from runner.networks.description import Argument, FactName, PortField
 from runner.networks.tls import TlsField
 from runner.observers.facts import points_of
-from runner.observers.json_path import QUERIED_HEIGHT
+from runner.observers.json_path import HTTP_STATUS, QUERIED_HEIGHT
 from runner.observers.logs import groups
 from runner.observers.peer_lists import OBSERVED_GRAPHS
 from runner.observers.prometheus import InvalidSelector, parse_selector
@@ -35,6 +35,7 @@ _EXAMPLES = {
 }
 _KINDS_BY_KEY = {
     "post": ("http",),
+    "accept": ("http",),
     "params": ("rpc", "grpc"),
     "descriptors": ("grpc",),
     "messages": ("grpc",),
@@ -109,6 +110,13 @@ def _check_timeout(timeout: Duration) -> Duration:
     return timeout
 
 
+def _check_status(status: Any) -> Any:
+    if status not in ("4xx", "5xx") and (type(status) is not int or not 200 <= status < 600):
+        raise problem("status", "{v} is not an HTTP status: write 503, 4xx or 5xx", v=format_value(status))
+    return status
+
+
+_Status = Annotated[int | Literal["4xx", "5xx"], BeforeValidator(_check_status)]
 FactField = Annotated[JsonPath | Point | FactFields, WrapValidator(_single_error)]
 
 
@@ -153,6 +161,14 @@ class ObserveFields(Values):
     """
     post: Any = None
     """JSON body to send with POST."""
+    accept: (
+        Annotated[list[_Status], BeforeValidator(as_list, json_schema_input_type=_Status | list[_Status])]
+        | None
+    ) = None
+    """Error statuses of ``http`` that count as a response, such as ``[503]``, ``5xx`` or ``4xx`` (without
+    429). Facts are read from their body too, but no default replaces a field that it lacks. A fact can also
+    be the status (``healthy: $http_status == 200``), or a body that is plain text (``.``).
+    """
     rpc: Annotated[str, Field(min_length=1)] | None = None
     """JSON-RPC method to call. Fact paths start inside its ``result``."""
     params: list[Any] | dict[str, Any] | None = None
@@ -176,6 +192,7 @@ class ObserveFields(Values):
     prometheus: Annotated[str, Field(pattern=r"^/\S*$")] | None = None
     """Path of a Prometheus metrics endpoint. Each fact is a series (``bytes{dir="out"}``), a label's value
     (``build_info.version``), or ``absent(SERIES)``, which is true if a valid response has no such series.
+    ``SERIES || 0`` gives a default in that case.
     """
     command: Annotated[list[Argument], Field(min_length=1)] | None = None
     """Command to run in the node's network namespace. It must print JSON or key-value lines. Requires
@@ -205,6 +222,11 @@ class ObserveFields(Values):
     random: list[FactName] | None = None
     """Facts that rise at random intervals, such as ``[height, head]`` under proof of work. ``progress`` and
     ``stalled`` then allow for long gaps.
+    """
+    thousands: list[FactName] | None = None
+    """Facts that are numbers with thousands separators (comma, underscore, apostrophe or space), such as
+    ``35,689,685``. Other text, such as ``1,2,3`` or ``1,5``, makes them unknown. ``height`` and the heights
+    of points need no entry. A ``log`` pattern must capture the separators: ``[0-9,]+``.
     """
     layer: FactName | None = None
     """Layer of the nodes, such as ``execution``. Facts and peers are compared only within a layer. It applies
@@ -282,6 +304,15 @@ def check(
     if kind == "prometheus":
         _check_series(fields.facts or {}, report)
     _check_height_placeholder(fields, raw, kind, report)
+    for name, path in facts_of(fields, raw).items():
+        if HTTP_STATUS in str(path) and not ("accept" in raw and isinstance(path, str)):
+            text = (
+                f"'{HTTP_STATUS}' needs a plain fact, and the statuses to read: add 'accept: [5xx]' to 'http'"
+            )
+            report(text, "facts", name, key=False)
+    for name in fields.thousands or ():
+        if name not in (fields.facts or ()) and f"(?P<{name}>" not in (fields.log or ""):
+            report(f"'{name}' is not a fact of this query: list the facts that have separators", "thousands")
     check_headers(fields, report)
 
 
@@ -321,6 +352,8 @@ def _check_height_placeholder(
     """
     request_parts = [fields.http, fields.post, fields.params, fields.command]
     requests_by_height = QUERIED_HEIGHT in json.dumps(request_parts, default=str)
+    if requests_by_height and fields.accept:
+        report(f"'accept' cannot be used with '{QUERIED_HEIGHT}': status 404 means no such block", "accept")
     if requests_by_height and not points_of(facts_of(fields, raw)):
         report(
             f"'{QUERIED_HEIGHT}' queries a block, so one fact must be its "

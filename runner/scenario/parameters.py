@@ -13,13 +13,16 @@ from typing import Any
 from runner.limits import MAX_NODES
 from runner.networks import arithmetic, topology
 from runner.networks.deploy.config import VARIABLE as DEPLOYMENT
+from runner.networks.description import NAME_END
 from runner.scenario.chaostoolkit_settings import is_toolkit_syntax, variables
-from runner.scenario.problems import Loc, Report, nearest_or_all
+from runner.scenario.problems import Loc, Report, nearest_or_all, typo_hint
 from runner.workload.config import REQUEST_VARIABLES
 from runner.yaml_size import MAX_EXPANDED_BYTES
 
 NODE_VARIABLES = ("name", "address", "index", "offset", "zone", "stake", "data", "run")
-_REFERENCE = re.compile(r"\$(?:(\$)|(\{)|([a-z][a-z0-9_-]*)(?:\.[a-z][a-z0-9_]*)?)?")
+_REFERENCE = re.compile(
+    r"\$(?:(\$)|(\{(?:[a-z][a-z0-9_.-]*\}|\})?)|([a-z][a-z0-9_-]*)(?:\.[a-z][a-z0-9_]*)?)?"
+)
 _TOKEN = re.compile(f"{arithmetic.EXPRESSION}|{_REFERENCE.pattern}")
 _COMMANDS = frozenset(
     {"run", "env", "files", "lists", "ready", "versions", "setup", "observe", "each"}
@@ -121,29 +124,51 @@ class Substitution:
         In a ``per_node`` section, node variables such as ``$address`` are left for the driver to expand.
         Because the driver expands commands again, ``$$`` stays escaped in a command.
         """
+        text = re.sub(r"\A\$\{([a-z][a-z0-9_-]*)\}\Z", r"$\1", text)
         full_match = _REFERENCE.fullmatch(text)
         parameter = full_match[3] if full_match else None  # group 3 is the name after the "$"
         if parameter is not None and parameter in self.values and text == f"${parameter}":
             return self._expand_lone_parameter(parameter, loc, in_command)
 
         def expand_token(match: re.Match[str]) -> str:
-            # A token is "$(expression)", "$$", "${", "$name" or a lone "$".
+            # A token is "$(expression)", "$$", "${name}", "${", "$name" or a lone "$".
             expression, dollar, brace, name = match.groups()
             if expression is not None:
                 return self._substitute_arithmetic(expression, loc, per_node, in_command)
             if dollar:
                 return "$$" if in_command else "$"
             if brace:
-                self.report.add(loc, "write $name, not ${name}: YAML cannot read braces there", settle=True)
-                return match[0]
+                return self._expand_braces(match, loc, per_node, in_command)
             if not name:
                 self.report.add(
                     loc, "'$' is not followed by a name: write $$ for a literal dollar sign", settle=True
                 )
                 return match[0]
-            return self._expand_reference(match[0], name, loc, per_node, in_command)
+            expanded = self._expand_reference(match[0], name, loc, per_node, in_command)
+            is_joined = expanded == match[0] and re.match(r"\$\{[a-z]", text[match.end() :])
+            return expanded + (NAME_END if is_joined else "")
 
         return _TOKEN.sub(expand_token, text)
+
+    def _expand_braces(self, match: re.Match[str], loc: Loc, per_node: bool, in_command: bool) -> str:
+        """Expand ``${name}`` like ``$name``, and keep the following text from extending the name."""
+        inner, rest = match[0][2:-1], match.string[match.end() :]
+        if match[0] == NAME_END and in_command:
+            return NAME_END
+        if not inner:
+            text = "write $name or ${name} with a lowercase name, or $${ to leave a variable to the shell"
+            self.report.add(loc, text + typo_hint(match.string[match.start() :][:80]), settle=True)
+            return match[0]
+        name = inner.partition(".")[0]
+        expanded = self._expand_reference(f"${inner}", name, loc, per_node, in_command)
+        if expanded != f"${inner}" or not re.match(r"[\w.-]|\$(?!\$)", rest):
+            return expanded
+        # These are expanded in a second pass, after the end of the name has been removed.
+        if (name == "fact" and re.match(r"[a-z0-9_]", rest)) or (
+            name in REQUEST_VARIABLES and rest.startswith(("_hex", "_base64"))
+        ):
+            self.report.add(loc, f"'{match[0]}' cannot be followed by '{rest[:8]}': put '-' between them")
+        return expanded + NAME_END
 
     def _expand_lone_parameter(self, parameter: str, loc: Loc, in_command: bool) -> Any:
         """Return the value that replaces a string consisting only of ``$parameter``, and record its use.
@@ -183,6 +208,8 @@ class Substitution:
         if tree is None:
             message = "'$' is not followed by a name: write $$ for a literal dollar sign"
             hint = ", or integer arithmetic such as $(4*(index-1))" if per_node and in_command else ""
+            if re.fullmatch(r"[a-z][a-z0-9_]*", expression):
+                hint += f"; for the variable, write ${{{expression}}} in quotes"
             self.report.add(loc, message + hint, settle=True)
             return f"$({expression})"
         # The remaining names must be node variables. Expanding them reports any that are not.
@@ -261,9 +288,16 @@ class Substitution:
         if any(name.startswith(f"{variable}-") for variable in self.command_names):
             return
         # ``$height`` and ``$fact.NAME`` are valid only in the queries of ``observe``.
-        if (name == "height" and "observe" in loc) or (name == "fact" and suffix and _takes_facts(loc)):
+        if (
+            (name == "height" and "observe" in loc)
+            or (name == "http_status" and "facts" in loc)
+            or (name == "fact" and suffix and _takes_facts(loc))
+        ):
             return
-        hint = nearest_or_all(name, sorted({*self.values, *node_variables}))
+        known = sorted({*self.values, *node_variables})
+        hint = nearest_or_all(name, known)
+        if prefix := max(filter(name.startswith, known), key=len, default=""):
+            hint += f" (before other text, write ${{{prefix}}} in quotes)"
         self.report.add(loc, f"'${name}' is neither a parameter nor a node variable{hint}", settle=True)
 
 

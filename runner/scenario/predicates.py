@@ -28,6 +28,8 @@ if TYPE_CHECKING:
 MAX_LEAVES = 1000
 MAX_LEVELS = 40
 _BARE = re.compile(r"[a-z][a-z0-9_-]*\Z")
+_CONNECTIVE = re.compile(r"( and | or | AND | OR |&&|\|\||, )")
+_PASTED = re.compile(r"[\u00ad\u200b\u2060\ufeff]|\A[\u2018\u201c\u201e].*[\u2019\u201c\u201d]\Z")
 _COMPARES = re.compile(r".*[<>=]")
 
 
@@ -39,6 +41,9 @@ def read_condition(raw: Any, loc: Loc, context: Context) -> That | None:
             return None
         parts = [read_condition(item, (*loc, index), context) for index, item in enumerate(raw)]
         return All(tuple(part for part in parts if part is not None)) if None not in parts else None
+    if not context.plugins.is_resolved and (mistake := _text_mistake(raw, context)):
+        context.report.add(loc, mistake)
+        return None
     if isinstance(raw, str):
         return _read_string(raw, loc, context)
     if isinstance(raw, dict):
@@ -49,6 +54,32 @@ def read_condition(raw: Any, loc: Loc, context: Context) -> That | None:
         f"{{name: …}}",
     )
     return None
+
+
+def _text_mistake(raw: Any, context: Context) -> str:
+    """Describe a slip in a condition. Most would compare with a text that never occurs, and so hold."""
+    if isinstance(raw, dict):
+        log = raw.get("log")
+        text = log.get("text") if isinstance(log, dict) else log
+        if isinstance(text, str) and (hidden := _PASTED.search(text)):
+            return f"{text!r} has the character U+{ord(hidden[0][0]):04X}: remove it, or escape it in 'match'"
+        raw = raw.get("is", raw.get("where"))
+    if not isinstance(raw, str):
+        return ""
+    if _PASTED.search(re.split(r"[<>=] *", raw)[-1]):
+        return f"{raw!r} has a character that is invisible, or only resembles a quote"
+    if negated := re.fullmatch(r"(?:not +|! *)([a-z].*)", raw):
+        return f"'{raw}' is not a condition: write {{not: {negated[1]}}}"
+    parts = _CONNECTIVE.split(raw)  # conditions and connectives in turn
+    conditions = [part.strip() for part in parts[::2]]
+    if len(parts) == 1 or (re.search(r"[<>=] *['\"].*['\"]\Z", raw) and not _COMPARES.match(conditions[-1])):
+        return ""
+    names = {*context.predicates, *context.defined, *(context.facts or ())}
+    if not all(part.removeprefix("not ") in names or _COMPARES.match(part) for part in conditions):
+        return ""
+    if {"or", "||"}.isdisjoint(part.strip().lower() for part in parts[1::2]):
+        return f"'{raw}' joins conditions: write the list [{', '.join(conditions)}]"
+    return f"'{raw}' joins conditions with 'or': derive one fact with '||' in 'observe', and expect that"
 
 
 def bounds_in(that: That) -> Iterator[Bound]:

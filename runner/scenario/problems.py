@@ -134,14 +134,30 @@ def nearest_or_all(word: str, known: Iterable[str], *, limit: int = 12) -> str:
 
 
 def typo_hint(text: str) -> str:
-    """Return a hint about a space before a unit or a Unicode look-alike, or an empty string."""
+    """Return a hint about a Unicode look-alike or a slip of syntax in an invalid value, or else ""."""
     if spaced := re.fullmatch(r"([-+]?\d+(?:\.\d+)?) +(ms|s|m|h|%|ppm)", text):
         return f" (without the space: {spaced[1]}{spaced[2]})"
     for character in text:
-        if not character.isascii() and (replacement := _PLAIN.get(unicodedata.category(character))):
+        if not character.isascii() and (replacement := _replacement(character, text)):
             name = unicodedata.name(character, "character").lower()
             return f" (it has a {name}, U+{ord(character):04X}: type {replacement})"
+    if template := re.search(r"\{\{ *\.?(\w+) *\}\}", text):
+        return f" (for a parameter, write ${template[1]})"
+    if re.fullmatch(r"\d+(?:,\d+)+[a-z%]*", text):
+        return " (write a number without commas, as 1000 or 1.5, and a list in [ ])"
+    if re.fullmatch(r"[\w.*%-]+(?:(?:, *| and )[\w.*%-]+)+", text):
+        return f" (for a list, write [{re.sub(', *| and ', ', ', text)}])"
     return ""
+
+
+def _replacement(character: str, text: str) -> str:
+    """Return what to type instead of a character that resembles ASCII, or "" if it does not."""
+    plain = _SIGNS.get(character) or unicodedata.normalize("NFKC", character)
+    if plain.isascii() and plain.strip():
+        return f"'{plain}'"
+    if unicodedata.name(character, "").startswith(("CYRILLIC", "GREEK")) and re.search("[a-z]", text[:80]):
+        return "a Latin letter"
+    return _PLAIN.get(unicodedata.category(character), "")
 
 
 def typo_hint_at(data: Any, loc: Loc) -> str:
@@ -152,12 +168,18 @@ def typo_hint_at(data: Any, loc: Loc) -> str:
         is_index = isinstance(value, list) and isinstance(part, int) and part < len(value)
         value = value[part] if is_key or is_index else None
     key = loc[-1] if loc else None
+    if loc[:1] in (("timeline",), ("expect",), ("abort",), ("define",)):
+        # A list item that lacks a space is read as text, or as the key of a mapping.
+        first = next(iter(value), "") if isinstance(value, dict) else value
+        if isinstance(first, str) and (match := re.fullmatch(r"-([a-z_]+)|([a-z_]+):([\w.]+)", first)):
+            return f" (add a space: {f'- {match[1]}' if match[1] else f'{match[2]}: {match[3]}'})"
     for text in (value, key):
         if isinstance(text, str) and (hint := typo_hint(text)):
             return hint
     return ""
 
 
+_SIGNS = {"\u2265": ">=", "\u2264": "<=", "\u2260": "!="}
 _PLAIN = {
     "Pd": "a plain '-'",
     "Sm": "a plain sign",

@@ -16,6 +16,7 @@ from runner.networks.deploy.backend import PLACEHOLDER, backend_of
 from runner.networks.deploy.compose_inputs import inputs_of, variables_of
 from runner.networks.deploy.config import Deploy
 from runner.networks.deploy.kubernetes import kustomization
+from runner.networks.description import NAME_END
 from runner.scenario.command_files import MAX_FILES, SYSTEM, CommandFiles
 from runner.scenario.model import Scenario
 
@@ -192,17 +193,22 @@ def _folder_references(folders: Iterable[str], scenario: Scenario) -> Iterator[R
     even if the nodes write beside them. Top-level folders such as ``/tmp``, and folders that contain the
     scenario, are skipped: they also hold unrelated output.
     """
-    scenario_folders = [_absolute(".", folder) + "/" for folder in (scenario.folder, scenario.home)]
+    scenario_folders = [Path(os.path.realpath(folder)) for folder in (scenario.folder, scenario.home)]
     for folder in sorted(folders):
-        is_top_level = folder.count("/") <= 1
-        contains_scenario = any(path.startswith(f"{folder}/") for path in scenario_folders)
-        if not is_top_level and not contains_scenario:
+        contains_scenario = any(path.is_relative_to(os.path.realpath(folder)) for path in scenario_folders)
+        if not is_top_level(folder) and not contains_scenario:
             yield Reference(folder, release=True, kind="folder")
             shallowest_first = sorted(members(folder), key=lambda path: path.count("/"))
             for file in shallowest_first[:MAX_MEMBERS]:
                 with suppress(OSError):
                     if os.path.getsize(file) <= _MEMBER_BYTES:
                         yield Reference(file, release=True, kind="member")
+
+
+def is_top_level(path: str) -> bool:
+    """Return whether a path is the root or one of its folders, as written or after its symlinks."""
+    depth = min(len(Path(form(path)).parts) for form in (os.path.abspath, os.path.realpath))
+    return depth <= 2 and os.path.isdir(path)
 
 
 def members(path: str) -> list[str]:
@@ -247,7 +253,10 @@ def _expand_per_node(text: str, names: list[str]) -> Iterable[str]:
     if "$" not in text:
         return [text]
     return dict.fromkeys(
-        text.replace("$name", name).replace("$index", str(offset + 1)).replace("$offset", str(offset))
+        text.replace("$name", name)
+        .replace("$index", str(offset + 1))
+        .replace("$offset", str(offset))
+        .replace(NAME_END, "")
         for offset, name in enumerate(names)
     )
 

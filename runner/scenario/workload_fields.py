@@ -14,7 +14,7 @@ from pydantic import BeforeValidator, Field, model_validator
 from faults.agent.workload.register_operations import MAX_KEYS
 from faults.fields import NUMBER, Duration, DurationField, SetField, Values, format_value, problem
 from runner.networks.config import SecretFields
-from runner.networks.description import Argument, PortField
+from runner.networks.description import NAME_END, Argument, PortField
 from runner.networks.tls import TlsField
 from runner.scenario.model import NameField
 from runner.workload.config import ExpectedValue, SuccessCondition
@@ -40,7 +40,7 @@ def _value(value: Any) -> Any:
     if match is None or _starts_with_comparison(match[2]):
         text = "invalid 'value' {v}: expected the text that 'send' writes, as in $word or data.value == $word"
         raise problem("value", text, v=format_value(value))
-    path, expected = match[1], match[2]
+    path, expected = match[1], match[2].replace(NAME_END, "")
     # Only the variables that are known for each write can be compared.
     if variable := re.search(r"\$(?!key|word|number)\S+", expected.replace("$$", "")):
         raise problem(

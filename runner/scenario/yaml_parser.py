@@ -11,7 +11,7 @@ import json
 import math
 import re
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, cast
 
 import yaml
 
@@ -27,8 +27,14 @@ _BOOL = re.compile(r"(?:true|True|TRUE|false|False|FALSE)\Z")
 _INT = re.compile(r"(?:[-+]?[0-9]+|0o[0-7]+|0x[0-9a-fA-F]+)\Z")
 _FLOAT = re.compile(r"[-+]?(?:\.[0-9]+|[0-9]+(?:\.[0-9]*)?)(?:[eE][-+]?[0-9]+)?\Z")
 
-_LOOKALIKES = re.compile(r"(?:^\s*|[:,\[{-] *)([^\S\t\r\n ]|[\u2010-\u2015\u2212](?=\s))")
-"""Unicode look-alikes that word processors insert where YAML needs an ASCII '-' or space."""
+_LOOKALIKES = re.compile(
+    r"(?:^\s*|[:,\[{-] *)([^\S\t\r\n ]|[\u2010-\u2015\u2212](?=\s))"
+    r"|([\u00ad\u200b-\u200f\u2060\ufeff\uff0c\uff1a\uff3b\uff3d\uff5b\uff5d])"
+)
+"""What web pages and word processors put in place of YAML's spaces and punctuation, or hide beside them."""
+_COLON = re.compile(r"[ \t]*:")
+_NO_SPACE = re.compile(r"([a-z_]\w*):(?!//)([^\s:].*)")
+_TEMPLATE = re.compile(r"\{\{ *\.?([A-Za-z_][\w.]*) *\}\}")
 
 
 class _Loader(yaml.CSafeLoader):
@@ -72,6 +78,9 @@ class _Frame:
     is_key: bool = False
     key: str | None = None
     dropped: bool = False
+    is_flow: bool = False
+    stray: str = ""
+    """The keys without a colon that followed the latest entry, separated by commas."""
 
     def drop_next_value(self) -> None:
         """Discard the value that follows an invalid key in this mapping."""
@@ -96,8 +105,13 @@ def read(text: str | bytes, file: str) -> Document:
     try:
         for event in yaml.parse(decoded, Loader=_Loader):
             builder.take(event)
+        if builder.slips:
+            raise _Stop  # the data is not what the author meant, so further errors would mislead
     except _Stop:
         document.data = None
+        document.problems += [
+            Problem(at.file, at.line, at.column, text) for at, text in builder.slips.items()
+        ]
     except yaml.YAMLError as error:
         document.data = None
         document.problems.append(_syntax_problem(error, builder.lines, file))
@@ -158,6 +172,8 @@ class _Builder:
         self.file = file
         self.document = document
         self.stack: list[_Frame] = []
+        self.slips: dict[Position, str] = {}
+        """Valid YAML that no author means."""
         self.value_count = 0
         self.document_count = 0
 
@@ -199,6 +215,10 @@ class _Builder:
         start: Any = event.start_mark
         return Position(self.file, start.line + 1, start.column + 1)
 
+    def _around(self, position: Position, before: int, after: int) -> str:
+        column = position.column - 1
+        return self.lines[position.line - 1][max(0, column - before) : column + after]
+
     def _check_event(self, event: yaml.Event) -> Position:
         """Count a value, report its anchor or tag, and return its position. Raises _Stop at the limit."""
         position = self._position(event)
@@ -224,18 +244,24 @@ class _Builder:
             self.problem(position, f"nested deeper than {MAX_DEPTH} levels")
             raise _Stop
         if self._awaits_key():
+            if template := _template_mistake(self._around(position, 4, 80)):
+                self.slips[position] = template
+                raise _Stop
             self.problem(position, "a key must be plain text, not a list or a mapping")
             self.stack.append(_Frame(container, loc=None, is_key=True))
             return
         loc = self.stack[-1].next_loc() if self.stack else ()
         self._store(container, loc, position)
-        self.stack.append(_Frame(container, loc))
+        self.stack.append(_Frame(container, loc, is_flow=bool(getattr(event, "flow_style", False))))
 
     def _on_scalar(self, event: Any) -> None:
         """Add a scalar as a key or a value, and record its source text and any trailing comment."""
         position = self._check_event(event)
         if self._awaits_key():
-            self._on_key(self.stack[-1], event.value, position)
+            if self._is_slip(self.stack[-1], event, position):
+                self.stack[-1].drop_next_value()
+            else:
+                self._on_key(self.stack[-1], event.value, position)
             return
         # A quoted or block scalar is always a string.
         is_plain = event.implicit[0]
@@ -260,6 +286,47 @@ class _Builder:
         rest_of_line = self.lines[end.line][end.column :] if end.line < len(self.lines) else ""
         if re.match(r"[ \t]+#", rest_of_line):
             self.document.cut[loc] = rest_of_line.strip()
+
+    def _is_slip(self, frame: _Frame, key: Any, position: Position) -> bool:
+        """Record a key that is none: ``{agree:head}``, or the ``n2`` of ``{kill: n1, n2}``."""
+        text, end = key.value, key.end_mark
+        is_payload = not {"post", "params", "arguments"}.isdisjoint(frame.loc or ())
+        # An emitter puts the colon of a long key on the next line.
+        line, following = [*self.lines[end.line : end.line + 2], "", ""][:2]
+        lacks_colon = frame.is_flow and not (_COLON.match(line, end.column) or _COLON.match(following))
+        if (
+            key.implicit[0]
+            and (lacks_colon or (not is_payload and _LOOKALIKES.match(text)))
+            and _lookalike(text)
+        ):
+            self.slips[position] = f"{text!r} is not a key{_lookalike(text)}"
+        elif lacks_colon and (
+            joined := _NO_SPACE.fullmatch(text) or re.fullmatch(r"(\w+) ?= ?([^=]+)", text)
+        ):
+            self.slips[position] = f"'{text}' needs a colon and a space: write '{joined[1]}: {joined[2]}'"
+        elif lacks_colon and not is_payload and frame.loc is not None:
+            self._on_stray_item(frame, frame.loc, text, position)
+        else:
+            frame.stray = ""
+            return False
+        return True
+
+    def _on_stray_item(self, frame: _Frame, loc: Loc, text: str, position: Position) -> None:
+        """Record one problem for all the items that follow a value in a flow mapping."""
+        key = next(reversed(frame.collection), None)
+        value = self.document.scalar_texts.get((*loc, key or "")) or cast("Any", frame.collection).get(key)
+        if frame.stray:
+            position, _ = self.slips.popitem()
+        frame.stray += f", {text}" if len(frame.stray) < 80 else ""
+        if not isinstance(value, str):
+            remedy = f"write '{text}: VALUE', or put a list in [ ]"
+        elif re.fullmatch(r"\d,\d", self._around(position, 2, 1)):
+            remedy = (
+                f"write a number without commas (1000, 1.5), or a list as '{key}: [{value}{frame.stray}]'"
+            )
+        else:
+            remedy = f"a comma ends a value: write '{key}: [{value}{frame.stray}]', or put text in quotes"
+        self.slips[position] = f"'{frame.stray[2:]}' has no value; {remedy}"
 
     def _on_key(self, frame: _Frame, text: str, position: Position) -> None:
         """Start a mapping entry; a merge key or a duplicate is reported, and its value discarded."""
@@ -356,17 +423,32 @@ def _syntax_problem(error: yaml.YAMLError, lines: list[str], file: str) -> Probl
     # The cause may be anywhere from the start of the broken construct to the error. Marks count lines from 0.
     context_mark = getattr(error, "context_mark", None)
     first_line = context_mark.line if context_mark else mark.line
+    if "mapping values" in detail and first_line:  # the previous line may have begun a text by mistake
+        first_line = next((n for n in reversed(range(first_line)) if lines[n].partition("#")[0].strip()), 0)
     context_lines = lines[first_line : mark.line + 1]
-    # Look for a Unicode character that only resembles a space or a hyphen.
     for number, text in enumerate(context_lines, first_line + 1):
         if lookalike := _LOOKALIKES.search(text):
-            return Problem(file, number, lookalike.start(1) + 1, f"invalid YAML{typo_hint(lookalike[1])}")
+            return Problem(file, number, lookalike.end(), f"invalid YAML{_lookalike(text)}")
+        if joined := _NO_SPACE.fullmatch(text.lstrip(" -")):
+            remedy = f"a colon needs a space after it: write '{joined[1]}: {joined[2][:40]}'"
+            return Problem(file, number, text.index(":") + 1, f"invalid YAML: {remedy}")
 
     # Otherwise report the parser's own message, in plainer words if there are any.
     message = next((plain for part, plain in _SYNTAX_MESSAGES if part in detail), detail)
-    if any(re.search(r"\s#", text) for text in context_lines):
+    if context_mark and any(re.search(r"\s#", text) for text in context_lines):
         message += " (a ' #' begins a comment: put text that has one in quotes)"
     return Problem(file, mark.line + 1, mark.column + 1, f"invalid YAML: {message}")
+
+
+def _lookalike(text: str) -> str:
+    """Name the first character that only resembles YAML syntax, or return ""."""
+    match = _LOOKALIKES.search(text)
+    return typo_hint(match[0][-1]) if match else ""
+
+
+def _template_mistake(line: str) -> str:
+    match = _TEMPLATE.search(line)
+    return f"'{match[0]}' is not a parameter: write ${match[1]}" if match else ""
 
 
 def _common_mistake(line: str) -> str:
@@ -376,9 +458,10 @@ def _common_mistake(line: str) -> str:
         return "tabs are not allowed for indentation: use spaces"
     if line.startswith("```"):
         return "this line is a Markdown code fence: remove it"
-    if "${" in line:
-        return "write $name, not ${name}: braces begin a mapping (put Chaos Toolkit variables in quotes)"
-    return ""
+    unquoted = re.sub(r"\"[^\"]*\"|'[^']*'", "", line)
+    if "${" in unquoted.replace("${{", ""):
+        return "write $name, not ${name}, or put the text in quotes: braces begin a mapping"
+    return _template_mistake(unquoted)
 
 
 def _unreadable_text_problem(reason: str, lines: list[str], file: str) -> Problem:

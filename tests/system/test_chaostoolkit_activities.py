@@ -199,6 +199,13 @@ def test_ctrl_c_heals_faults_immediately_then_runs_rollbacks_and_leaves_no_proce
     footprint.assert_gone(2)
 
 
+def test_action_that_returns_false_is_unverified(run, scenario):
+    declines = "{provider: {type: python, module: os.path, func: exists, arguments: {path: nowhere}}}"
+    steps = f"timeline: [{{at: 500ms, activity: {declines}}}]\nexpect: [{{always: no_crash}}]\n"
+    ended = run(scenario(steps), EXEC)
+    assert ended.code == 3, str(ended)
+
+
 def test_failed_rollback_exits_5_and_later_rollbacks_still_run(run, scenario, tmp_path):
     mark = tmp_path / "undone"
     fails = "{name: fails, provider: {type: python, module: json, func: loads, arguments: {s: nonsense}}}"

@@ -401,11 +401,14 @@ class RoundObserver:
         timestamps: dict[str, float] = {}
         heights: dict[str, int | str] = {}
         sent_at: dict[str, float] = {}
+        statuses: dict[str, int] = {}
         for target in self._targets:
             outcome, target.outcome = target.outcome, None
             if outcome is None:
                 continue
             answers[target.key] = _answer_status(outcome)
+            if outcome.status not in (0, 200):
+                statuses[target.key] = outcome.status
             if target.outcome_sent < self._round_started_at:
                 sent_at[target.key] = target.outcome_sent
             if target.height is not None:
@@ -419,6 +422,8 @@ class RoundObserver:
         fields: dict[str, Any] = {"answers": answers, "bodies": bodies, "stamps": timestamps}
         if heights:
             fields["asked"] = heights
+        if statuses:
+            fields["statuses"] = statuses
         if sent_at:
             fields["sent"] = sent_at
         return fields

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any
 from runner.campaigns.errors import SetupError
 from runner.input_files import size_text
 from runner.limits import MAX_DATA_BYTES
+from runner.networks.description import NAME_END
 from runner.scenario.referenced_files import members, references
 
 if TYPE_CHECKING:
@@ -59,7 +60,7 @@ def _credential_files(scenario: Scenario) -> Iterator[str]:
     """Yield existing certificates and tokens. They are not inputs, so ``references`` omits them."""
     for path_template in _credential_paths(scenario.resolved):
         # A path with a per-node variable stands for the files of all nodes.
-        pattern = re.sub(r"\$(name|index|offset)\b", "*", glob.escape(path_template))
+        pattern = re.sub(r"\$(name|index|offset)\b", "*", glob.escape(path_template)).replace(NAME_END, "")
         for match in glob.glob(pattern, root_dir=scenario.folder):
             if os.path.isfile(path := os.path.abspath(os.path.join(scenario.folder, match))):
                 yield path

@@ -44,6 +44,7 @@ class _ParsedResponse(NamedTuple):
     body: str
     requested_height: int | None
     reading: Reading
+    status: int
 
 
 @dataclass
@@ -77,6 +78,7 @@ class QueryState:
     _logged: dict[str, float] = field(default_factory=dict)
     """When each fact was logged."""
     _body: str = ""
+    _status: int = 200
     _unanswered_samples: int = 0
     """Number of consecutive samples without a response."""
     _read: _ParsedResponse | None = None
@@ -120,7 +122,8 @@ class QueryState:
         if self.definition.is_by_height:
             self.requested_height = _height_as_int(sample.get("asked", {}).get(key))
             self._absent = outcome == "status 404"  # the node says that it has no block at this height
-        if outcome is True:
+        self._status = sample.get("statuses", {}).get(key, 200)
+        if outcome is True or self._status in self.definition.spec.accept:
             self._parse_response(sample, outcome, wall_of)
         else:
             self._on_failure(sample, outcome, wall_of)
@@ -297,13 +300,16 @@ class QueryState:
         return result
 
     def _reading(self) -> Reading:
-        """Parse the latest response body, reusing the result if the body and height are the same."""
+        """Parse the latest response body, reusing the result if the body, height and status are the same."""
         cached = self._read
-        if cached and cached.body is self._body and cached.requested_height == self.requested_height:
+        request = self.requested_height, self._status
+        if cached and cached.body is self._body and (cached.requested_height, cached.status) == request:
             return cached.reading
         previous_reading = cached.reading if cached else None  # its facts are reused if they are unchanged
-        reading = self.definition.observer.reading(self._body, self.requested_height, previous_reading)
-        self._read = _ParsedResponse(self._body, self.requested_height, reading)
+        reading = self.definition.observer.reading(
+            self._body, self.requested_height, previous_reading, self._status
+        )
+        self._read = _ParsedResponse(self._body, self.requested_height, reading, self._status)
         return reading
 
     def _set_status(self, is_responsive: bool | None, why: str, facts: dict[str, Any] | None = None) -> None:
@@ -369,7 +375,12 @@ def incomplete_reason(states: Sequence[QueryState]) -> str:
 
 def _query_error(query: QueryState) -> str:
     """Return a query's error, naming the query if it got no usable response."""
-    return query.why if query.is_responsive else f"query {query.definition.observer.name} failed: {query.why}"
+    if query.is_responsive:
+        return query.why
+    spec = query.definition.spec
+    may_accept = spec.http and not (spec.rpc or spec.preset or spec.accept or query.definition.is_by_height)
+    hint = "; to read it, add 'accept: [503]'" if may_accept and query.why == "status 503" else ""
+    return f"query {query.definition.observer.name} failed: {query.why}{hint}"
 
 
 def fact_errors(queries: Sequence[QueryState], facts: Mapping[str, Any]) -> dict[str, str]:

@@ -344,11 +344,13 @@ def _with_equivalents(scenario: Scenario, facts: list[str]) -> frozenset[str]:
     return frozenset(facts).union(group.in_head_units(fact) for group in groups for fact in facts)
 
 
-def node_substitutions(driver: Driver, kept: Iterable[str] = ("height", "fact")) -> dict[str, Substitute]:
+def node_substitutions(
+    driver: Driver, kept: Iterable[str] = ("height", "fact", "http_status")
+) -> dict[str, Substitute]:
     """Return, for each node, a function that replaces the ``$variables`` in a text with the node's values.
 
-    The variables named in ``kept`` are left as they are. By default these are ``$height`` and ``$fact``,
-    whose values are known only later, when a request is made.
+    The variables named in ``kept`` are left as they are. The default ones are known only when a request is
+    made or answered.
     """
     # Only some drivers know a node's data folder, or have variables that its set-up steps saved.
     data_of: Any = getattr(driver, "data_of", lambda name: None)

@@ -143,6 +143,10 @@ def _group_queries(
     queries = []
     for spec in specs:
         observer = observer_of(spec, group)
+        if spec.accept:
+            observer = http_json.accepting_errors(observer, spec.facts)
+        if spec.thousands:
+            observer = replace(observer, thousands=spec.thousands)
         interval_s = spec.every.seconds(units) if spec.every else DEFAULT_EVERY_S
         timeout_s = (
             min(max(spec.timeout.seconds(units), MIN_TIMEOUT_S), MAX_TIMEOUT_S) if spec.timeout else None

@@ -83,10 +83,11 @@ class ObserverProbe:
         """
         exchange, failure = exchange_of(_ROLE, request, reply), self._failure(query, reply)
         # Stop at a failure, unless there is a response and its body describes the error (``tells_errors``).
-        if failure and not (reply["status"] and query.observer.tells_errors):
+        is_accepted = reply["status"] in query.spec.accept
+        if failure and not is_accepted and not (reply["status"] and query.observer.tells_errors):
             return replace(exchange, error=failure)
         try:
-            reading = query.observer.reading(reply["body"], height)
+            reading = query.observer.reading(reply["body"], height, status=reply["status"])
         except InvalidResponse as error:
             return replace(exchange, error=failure or str(error))
         facts = facts_at(reading, query.node, reply["at"], self._client.live.driver.link.wall)
@@ -116,6 +117,8 @@ class ObserverProbe:
             return f"{reason}: {unavailable}"
         if reply["status"] in (401, 403):
             return f"{reason}; check 'login', 'token' and 'headers'"
+        if reply["status"] == 503 and query.spec.http and not query.spec.rpc and not query.spec.accept:
+            return f"{reason}; to read such a response, add 'accept: [503]'"
         return "timeout; increase 'timeout'" if reason == "timeout" else OWN_LIMITS.get(reason, reason)
 
     def _missing_series(

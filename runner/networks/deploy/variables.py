@@ -8,9 +8,9 @@ from dataclasses import replace
 from typing import Any
 
 from runner.networks.deploy.config import VARIABLE
-from runner.networks.description import Network
+from runner.networks.description import NAME_END, Network
 
-_REFERENCE = re.compile(rf"\$(\$|{VARIABLE}(?![a-z0-9_]))")
+_REFERENCE = re.compile(rf"\$(\$|{VARIABLE}(?![a-z0-9_])(?:{re.escape(NAME_END)})?)")
 
 
 def expand(value: Any, name: str, *, dollar: str = "$$") -> Any:

@@ -295,7 +295,7 @@ def _disturbs_recovery(
 ) -> bool:
     """Return whether a fault starts in another's recovery window, and the expectation does not allow that."""
     assert window.closes_s is not None
-    if {occurrence.step, occurrence.name} & set(expectation.despite):
+    if expectation.of == "faults" or {occurrence.step, occurrence.name} & set(expectation.despite):
         return False
     # A Chaos Toolkit probe only observes, so it does not delay recovery.
     if (occurrence.fault.toolkit_activity() or {}).get("type") == "probe":

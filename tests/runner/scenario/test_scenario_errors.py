@@ -137,7 +137,7 @@ STEPS = {
     "link to nobody": ("{at: 1s, for: 5s, link: «{from: n1, to: n1, delay: 1ms}}", "no link to itself"),
     "bad fact in where": ("{at: 1s, for: 5s, kill: {where: «hight > 3}}", "did you mean 'height'?"),
     "bad predicate in until": ("{at: 1s, for: 5s, until: «conected, kill: n1}", "did you mean 'connected'?"),
-    "braces around a parameter": ("{at: 1s, for: 5s, kill: '«${x}'}".replace("'«", "«'"), "write $name"),
+    "braces around a parameter": ("{at: 1s, for: 5s, kill: '«${X}'}".replace("'«", "«'"), "write $name"),
     "unknown parameter": ("{at: 1s, for: «$lasting, kill: n1}", "no parameter 'lasting'"),
     "a lone dollar": ("{at: 1s, for: «5$, kill: n1}", "write $$"),
     "nothing behind a key": ("{at: 1s, for: 5s, kill: n1, «until: }", "no value"),

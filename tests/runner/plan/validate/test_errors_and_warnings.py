@@ -79,6 +79,11 @@ def test_validation_warns_if_a_fault_starts_inside_a_recovery_window():
         assert not plan(SPLIT, step("crash", "kill", "n1", at, "5s"), expectations=[after]).warnings
 
 
+def test_momentary_last_fault_is_not_inside_the_window_after_all_faults():
+    last = step("last", "reset", {"between": ["n1", "nodes"]}, "40s")
+    assert not plan(SPLIT, last, expectations=[expect("after", "faults", CONNECTED, "15s")]).warnings
+
+
 def test_validation_warns_if_a_fault_is_triggered_inside_a_recovery_window():
     one = plan(
         SPLIT,
