@@ -61,6 +61,8 @@ class Widening:
                     yield f"{at}: {before} was accepted, now {allowed}"
         if "pattern" in new and new["pattern"] != old.get("pattern"):
             yield f"{at}: another pattern: {new['pattern']}"
+        if "exclusiveMinimum" in old:  # which implies the inclusive one
+            old = {"minimum": old["exclusiveMinimum"], **old}
         for key, narrower in (*((k, min) for k in SHORTER), *((k, max) for k in LONGER)):
             if key in new and (key not in old or narrower(old[key], new[key]) != old[key]):
                 yield f"{at}: {key} is {new[key]}, was {old.get(key)}"

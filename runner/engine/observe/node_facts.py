@@ -78,7 +78,7 @@ class QueryState:
     _logged: dict[str, float] = field(default_factory=dict)
     """When each fact was logged."""
     _body: str = ""
-    _status: int = 200
+    _status: int = field(default=200, kw_only=True)
     _unanswered_samples: int = 0
     """Number of consecutive samples without a response."""
     _read: _ParsedResponse | None = None
