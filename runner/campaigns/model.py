@@ -155,7 +155,7 @@ class Result:
     took_s: float = 0.0
     unchecked: tuple[str, ...] = ()
     """Predicates of ``never`` that the trial did not check to the end of its plan."""
-    unmeasured: tuple[str, ...] = field(default=(), compare=False)
+    unmeasured: tuple[str, ...] = field(default=(), compare=False, kw_only=True)
     """The expectations whose recovery or failover time is unknown."""
     ended: str = field(default="", compare=False)
     """The journal's reason for the end of the run; empty if it has none."""

@@ -31,7 +31,7 @@ class Frame:
     remedy: str = ""
     onsets: tuple[float, ...] = ()
     """When the fault took effect, for each span."""
-    heals: tuple[float, ...] = ()
+    heals: tuple[float, ...] = field(default=(), kw_only=True)
     """When the fault's removal began, for each flap."""
     excused_from: float = inf
     """The first time at which another fault excuses a relapse."""

@@ -29,7 +29,7 @@ class Tally:
     """Trials without faults: held, violated."""
     recoveries: Mapping[str, Sequence[float]] = field(default_factory=dict)
     comparisons: Mapping[str, Comparison] = field(default_factory=dict)
-    unmeasured: int = 0
+    unmeasured: int = field(default=0, kw_only=True)
     """The number of conclusive trials in which some recovery or failover time is unknown."""
     exact_s: float = 0.0
     """The sampling interval, which is the resolution of recovery times."""
