@@ -150,7 +150,7 @@ class Stream:
     """The number of requests started; they are numbered from 0."""
     outcomes: bytearray = field(default_factory=bytearray)
     acknowledged: Bitset = field(default_factory=Bitset)
-    pooled: Bitset = field(default_factory=Bitset)
+    pooled: Bitset = field(default_factory=Bitset, kw_only=True)
     """The transactions that the node accepted, but did not confirm before their timeout."""
     late: list[tuple[float, float, float]] = field(default_factory=list)
     """The periods in which the load generator was late, as (start, end, maximum delay)."""
