@@ -113,7 +113,8 @@ def _gain(scope: Scope, check: Check, name: str, tick: int) -> Truth:
 
 def _rate(scope: Scope, check: Check, name: str, tick: int) -> Truth:
     script, onset, look_back = scope.script, _onset(scope), longest_look_back(scope)
-    if _was_stopped(scope, name, tick - 3 * look_back, tick) or onset + look_back > scope.last:
+    measured_at = max(tick, onset + look_back)
+    if _was_stopped(scope, name, tick - 3 * look_back, measured_at) or onset + look_back > scope.last:
         return BORDERLINE
     if scope.phase == "after":  # the speed is measured from the first rise
         before, *later = _heights(scope, check, name, onset - 1, tick)

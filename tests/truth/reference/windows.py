@@ -159,7 +159,8 @@ def _throughout(scope: Scope, values: list[Truth]) -> Truth:
         v if scope.is_inside(k) else None
         for k, v in zip(range(scope.first, scope.last + 1), values, strict=False)
     ]
-    failing = longest(value == FALSE for value in inside)
+    # The steady state's hold begins just after its first tick.
+    failing = longest(value == FALSE for value in inside[scope.phase == "before" :])
     counted = sum(map(scope.is_inside, range(scope.first, scope.last + 1)))
     if not tolerated:
         return graded(
