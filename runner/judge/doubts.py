@@ -17,7 +17,9 @@ from runner.predicates.block_interval import INTERVALS
 from runner.predicates.finding import Answer, Finding
 from runner.predicates.predicate import Predicate
 from runner.predicates.progress import MIN_STALL_S
-from runner.predicates.spans import ALWAYS, NEVER, Spans
+from runner.predicates.share import parse_share
+from runner.predicates.soundness import possible_results
+from runner.predicates.spans import ALWAYS, NEVER, Span, Spans
 from runner.predicates.visibility import RESOLUTION_S
 from runner.scenario.model import Named, Not, That
 
@@ -105,11 +107,25 @@ def _counterexamples(window: Window, track: Track) -> Spans:
         return finding.answer is Answer.VIOLATED and is_certain
 
     spans = [(run[0].t, run[-1].t) for run in runs(track.all_results, is_counterexample)]
-    if _needs_response(track.that):  # a node that has crashed does not respond
-        for crash in (crash for crash in window.memory.processes.crashes if crash.node in window.nodes):
-            restarts = window.memory.restarts.get(crash.node, ())
-            spans.append((crash.t, min((t for t in restarts if t > crash.t), default=inf)))
+    if _needs_response(track.that):
+        spans += _too_many_crashed(window, getattr(_predicate(track.that), "share", "all"))
     return Spans(spans).grow(EPSILON, EPSILON)
+
+
+def _too_many_crashed(window: Window, share: str) -> list[Span]:
+    """Return the periods in which the nodes that have not crashed cannot make up the share."""
+    memory, total = window.memory, len(window.nodes)
+    outages = [
+        (crash.t, min((t for t in memory.restarts.get(crash.node, ()) if t > crash.t), default=inf))
+        for crash in memory.processes.crashes
+        if crash.node in window.nodes
+    ]
+    periods = []
+    for start, end in pairwise(sorted({t for outage in outages for t in outage})):
+        crashed = sum(since <= start < until for since, until in outages)
+        if crashed and True not in possible_results(parse_share(share), 0, total - crashed, total):
+            periods.append((start, end))
+    return periods
 
 
 def _rose_only_in(delays: Spans, samples: Sequence[SampleResult]) -> bool:

@@ -231,6 +231,7 @@ def test_the_simulation_command_reports_a_failing_seed_and_replays_it(monkeypatc
         pytest.param("306210", id="a member of a list does not vouch for another"),
         pytest.param("303113", id="a node below a fork counts for the larger side"),
         pytest.param("302175", id="an irregular chain that is hardly slower than the polls"),
+        pytest.param("435870", id="a crash that the share allows leaves a host stall in doubt"),
         pytest.param("407795", id="a brief silence does not hide that a fact was never polled"),
     ],
 )
