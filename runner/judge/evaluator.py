@@ -46,6 +46,8 @@ class Evaluation:
     def gaps(self) -> Spans:
         """The gaps that neither the resolution nor ``missing`` excuses."""
         gaps = self.signal.gaps(self.window)
+        if not self.counts_silence and (silences := self.signal.interrupted_silences()):
+            gaps |= silences.grow(self.frame.sample_s - EPSILON, self.frame.sample_s - EPSILON) & self.window
         unobserved_s = gaps.total - len(gaps) * self.frame.sample_s  # one interval between results is normal
         return NEVER if unobserved_s <= self.missing * (self.window.total + EPSILON) + EPSILON else gaps
 

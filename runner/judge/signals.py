@@ -164,6 +164,20 @@ class Signal:
             if end - start > 2 * EPSILON
         )
 
+    def interrupted_silences(self) -> Spans:
+        """Return the parts of each long silence that times without a duty, such as pauses, have cut up."""
+        parts: dict[float | None, list[Span]] = {}
+        for period in self.periods:
+            if period.seen is Seen.SILENT:
+                parts.setdefault(period.finding.silent_since, []).append((period.start, period.end))
+        return Spans(
+            span
+            for spans in parts.values()
+            if len(spans) > 1
+            and exceeds_resolution(sum(end - start + self.sample_s for start, end in spans), self.sample_s)
+            for span in spans
+        )
+
     def maybe_met(self, window: Spans) -> Spans:
         """Return the times at which the condition was met, or may have been without contradicting a sample.
 

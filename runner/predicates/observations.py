@@ -120,7 +120,7 @@ def history_gaps(view: Instant, node: str, fact: str) -> list[Span]:
     for interrupted, resumed in spans:
         unobserved = Spans([(max(interrupted, view.since), min(resumed, view.now.t))])
         due = unobserved - _not_due(view, node, interrupted)
-        gaps += [(start, end) for start, end in due if exceeds_resolution(end - start, view.sample_s)]
+        gaps += due if exceeds_resolution(due.total, view.sample_s) else ()
     return gaps
 
 

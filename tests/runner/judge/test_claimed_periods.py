@@ -246,3 +246,16 @@ def test_condition_required_of_no_node_is_violated_if_any_node_meets_it():
     journal = Journal(world, until=20)
     assert verdict(journal, {"not": "isolated"}, phase="always", of="") == "held"
     assert verdict(journal, {"isolated": {"share": "none"}}, phase="always", of="") == "violated"
+
+
+@pytest.mark.parametrize("condition", [{"agree": "head"}, "synced", {"never_back": "height"}])
+@pytest.mark.parametrize(("silent_until", "expected"), [(37, "unknown"), (10, "held")])
+def test_a_silence_goes_on_across_the_pauses_of_its_node(condition, silent_until, expected):
+    def facts(t, node):
+        is_paused = 10 <= t < 37 and (t - 10) % 2.5 <= 1
+        return "timeout" if node == "n5" and (is_paused or 10 <= t < silent_until) else chain(t)
+
+    journal = Journal(World(list(N), facts), until=45)
+    for flap in range(11):
+        journal.model(10 + 2.5 * flap, {"status": {"n5": {"is": "paused"}}}).model(11 + 2.5 * flap, {})
+    assert verdict(journal, condition, phase="always", of="") == expected
