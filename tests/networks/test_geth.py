@@ -81,8 +81,7 @@ def test_shipped_scenario_gives_its_documented_verdict(trial, name):
 def test_accepted_transactions_are_included_once_unless_the_chain_is_stuck(trial):
     live = trial(SCENARIOS / "load.yaml", "--json")
     ended = live.end(290)
-    lasting = verdicts(ended)["always"][0]
-    assert lasting != "held" if stuck(live) else lasting == "held", str(ended)
+    assert ended.code != 0 if stuck(live) else verdicts(ended)["always"][0] == "held", str(ended)
 
 
 DEVELOPER = """seatrial: 1

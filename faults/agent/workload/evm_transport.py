@@ -198,7 +198,9 @@ class EvmTransport:
                     self._is_new, self._obstacle = False, "timeout"
                     self._send_queued()
                 else:
-                    self._obstacle = _UNFUNDED
+                    funding = self._funder.unconfirmed.get(self._index)
+                    error = funding.failure if funding else ""
+                    self._obstacle = _UNFUNDED + (f": {error}" if error.startswith("error") else "")
             except _Failure as failure:
                 self._is_ready, self._obstacle = False, failure.reason
                 while self._queue and failure.reason != "timeout":
@@ -285,7 +287,8 @@ class EvmTransport:
             yield from self._resend(funder)
         elif self._sender is None:
             needed = 8 * streams * self._cost(4 * _RESERVE)
-            raise _Failure(ClientFailure(f"fund {funder.address}: 'key' needs {needed} wei, not {balance}"))
+            text = f"the account of 'key', {funder.address}, has {balance} wei: fund it with {needed} or more"
+            raise _Failure(ClientFailure(text))
 
     def _name(self, index: int) -> str:
         """Name a sender. A stream that continues another cannot know which nonces that one has used."""

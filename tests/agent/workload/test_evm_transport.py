@@ -228,3 +228,9 @@ def test_first_funding_builds_no_backlog(world, chain):
     sent = world.run(3, seal=False)
     assert world.kinds(sent[:-1]) == {UNSENT}
     assert world.kinds(sent[-1:]) == {ACKED}
+
+
+def test_rejected_funding_gives_the_nodes_reason(world, chain):
+    chain.eth_sendRawTransaction = lambda _: int("intrinsic gas too low")
+    sent = world.start(chain)
+    assert "intrinsic gas too low" in world.outcomes[sent[0]][1]
