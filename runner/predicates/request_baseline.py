@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
+from itertools import islice
 from math import floor
 
 from runner.predicates.workload import MIN_REQUESTS, recent_s
@@ -37,6 +38,12 @@ def measure_baseline(load: WorkloadHistory, recipients: list[str], start: float,
     out. If that leaves too few requests, or no acknowledged one, all requests are used instead. The baseline
     is then marked ``busy`` if it includes requests from such periods.
     """
+    if load.confirms:
+        # Confirmations take long, so the requests that were due in the period may all have met the fault.
+        # Begin one timeout earlier, but only once the senders were funded.
+        streams = [load.streams[node] for node in recipients]
+        funded_at = [stream.due(min(islice(stream.acknowledged, 1), default=0)) for stream in streams]
+        start = min(start, max(start - load.timeout, *funded_at))
     median_ms = tally((load.streams[node], start, end) for node in recipients).median_ms or 0.0
     # The fault may have hit the requests that were still in flight. So end two median latencies earlier, but
     # not so early that too few requests remain.

@@ -61,7 +61,7 @@ def require_controls(evidence: Evidence, load: WorkloadHistory, lookup: str) -> 
             f"check that the request, 'ok' and 'value' of '{lookup}' match what 'send' writes",
         )
         if not load.acknowledged:
-            gap = Gap("nothing was acknowledged", CHECK_SEND)
+            gap = Gap("nothing was acknowledged", sending_remedy(load) if load.client_failure else CHECK_SEND)
         return Evidence(gaps=(gap,))
     if not load.has_final_audit:  # an old journal
         return extended(evidence, caveats=[OLD_JOURNAL])

@@ -276,6 +276,15 @@ def test_refused_requests_are_a_violation_even_under_cpu_pressure():
     assert during(load)[0] == "violated"
 
 
+@pytest.mark.parametrize(("confirms", "answer"), [(True, "violated"), (False, "held")])
+def test_baseline_of_confirmed_writes_begins_before_those_that_met_the_fault(confirms, answer):
+    def delayed(node, due):
+        return "ok", 11_000.0 if due + 11 < 15 else 40_000.0
+
+    load = sent(answer=delayed, at=0.0, timeout=45.0, seeks=False, header={"confirms": confirms})
+    assert during(load, until=80.0)[0] == answer
+
+
 def test_latency_baseline_excludes_periods_when_the_load_generator_was_late():
     def answer(node, due):
         return "ok", 400.0 if due < 12 or 15 <= due < 25 else 4.0
