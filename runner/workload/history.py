@@ -303,7 +303,7 @@ class WorkloadHistory:
     node_read_backs: dict[str, NodeReadBack] = field(default_factory=dict)
     busy: list[tuple[float, float]] = field(default_factory=list)
     """The host's CPU pressure as (end of the period, fraction), if the journal predates host stalls."""
-    confirms: bool = False
+    confirms: bool = field(default=False, kw_only=True)
     """Whether a write is acknowledged only once its node has it in a block."""
     has_final_audit: bool = False
     """Whether the run had controls and a final audit; false for old journals."""

@@ -397,7 +397,7 @@ class EvmTransport:
     def _pause(self) -> Steps[None]:
         yield lambda resume: self._loop.at(monotonic() + _POLL_S, lambda: resume(None))
 
-    def _start(self, steps: Steps[None], result: Any = None) -> None:
+    def _start(self, steps: Steps[Any], result: Any = None) -> None:
         """Run a coroutine up to its next operation. The event loop resumes it."""
         if self._is_closed:
             return
