@@ -21,11 +21,14 @@ class ActiveFaults:
         self.occurrences: dict[str, Occurrence] = {}
         self.active: dict[str, frozenset[str]] = {}
         """Active occurrence of a step → its target nodes."""
+        self.instant: dict[str, frozenset[str]] = {}
+        """The same for faults without a duration, such as restarts, that the last event applied."""
         self._healing = False
         self._applied_until = -inf
+        self._applied_instants: set[tuple[str, Interval]] = set()
 
     def feed(self, event: Event) -> None:
-        """Update ``active``, the target nodes of each active fault occurrence, from one journal event.
+        """Update ``active`` and ``instant`` from one journal event.
 
         A ``step`` event only schedules a fault. The fault becomes active or inactive when a ``model`` event
         reports that the agents have applied the change. The final heal of a run begins with ``heal`` and ends
@@ -33,10 +36,11 @@ class ActiveFaults:
 
         On a change, ``active`` is replaced instead of mutated.
         """
+        self.instant = {}
         match event["event"]:
             case "run":
                 self.occurrences, self.active, self._healing = {}, {}, False
-                self._applied_until = -inf
+                self._applied_until, self._applied_instants = -inf, set()
             case "step":
                 self.occurrences[str(event["trial"])] = occurrence_of(cast("StepEvent", event))
             case "heal":
@@ -48,7 +52,7 @@ class ActiveFaults:
                 self._applied_until = max(self._applied_until, scheduled_at)
                 # During the final heal, a change without problems has removed every fault.
                 if not self._healing:
-                    self._set_active(self._active_at(self._applied_until + SLACK_S))
+                    self._advance(self._applied_until + SLACK_S)
                 elif not event.get("problems"):
                     self._set_active({})
 
@@ -57,30 +61,27 @@ class ActiveFaults:
         if active != self.active:
             self.active = active
 
-    def _active_at(self, t: float) -> dict[str, frozenset[str]]:
-        """Return the affected nodes of each fault occurrence that is active at time ``t``."""
-        # ``CLAIM`` marks the steps of a control trial, which inject nothing.
-        faults = {
-            name: occurrence
-            for name, occurrence in self.occurrences.items()
-            if CLAIM not in occurrence.claims
-        }
-        return {
-            name: nodes
-            for name, occurrence in faults.items()
-            if (nodes := _affected_nodes(occurrence, t)) is not None
-        }
+    def _advance(self, t: float) -> None:
+        active = {}
+        for name, occurrence in self.occurrences.items():
+            if CLAIM in occurrence.claims:  # a control trial injects nothing
+                continue
+            if current := [interval for interval in occurrence.intervals if _covers(interval, t)]:
+                active[name] = _affected_nodes(occurrence, current)
+            if due := [
+                interval
+                for interval in occurrence.intervals
+                if interval.end == interval.start <= t and (name, interval) not in self._applied_instants
+            ]:
+                self._applied_instants.update((name, interval) for interval in due)
+                self.instant[name] = _affected_nodes(occurrence, due)
+        self._set_active(active)
 
 
-def _affected_nodes(occurrence: Occurrence, t: float) -> frozenset[str] | None:
-    """Return the nodes that a fault occurrence affects at time ``t``, or None if it is inactive."""
-    active_intervals = [interval for interval in occurrence.intervals if _covers(interval, t)]
-    if not active_intervals:
-        return None
-    # An interval without ``units`` affects all the nodes that the occurrence touches.
-    if any(interval.units is None for interval in active_intervals):
+def _affected_nodes(occurrence: Occurrence, intervals: list[Interval]) -> frozenset[str]:
+    if any(interval.units is None for interval in intervals):
         return occurrence.involved_nodes
-    return frozenset().union(*(interval.units or () for interval in active_intervals))
+    return frozenset().union(*(interval.units or () for interval in intervals))
 
 
 def _covers(interval: Interval, t: float) -> bool:

@@ -23,7 +23,7 @@ CAMPAIGN_EVENTS = frozenset(("waiting", "gate", "stopped"))
 
 
 class Documents:
-    """Converts events, also from concurrent trials, and adds ``fault-began`` and ``fault-ended``."""
+    """Converts events, also from concurrent trials, and adds the ``fault-*`` events."""
 
     def __init__(self) -> None:
         self._id_prefix = uuid.uuid4().hex[:12]
@@ -61,19 +61,19 @@ class _Run:
         return str(self._run.get("run", ""))
 
     def of(self, event: Event) -> Iterator[dict[str, Any]]:
-        """Yield the event's document, then one for each fault that began or ended."""
+        """Yield the event's document, then one for each fault that began, ended or was instantaneous."""
         if event["event"] == "run":
             self._run = event
         active_before, occurrences = self._faults.active, self._faults.occurrences
         self._faults.feed(event)
         active_now = self._faults.active
         yield self._document(event, str(event["event"]), _message(event), _searchable_fields(event))
-        began_or_ended = active_now.keys() ^ active_before.keys()
-        for name in sorted(began_or_ended):
-            if name in active_now:
-                change, affected = "began", active_now[name]
-            else:
-                change, affected = "ended", active_before[name]
+        changes = [
+            (name, "began", active_now[name]) if name in active_now else (name, "ended", active_before[name])
+            for name in sorted(active_now.keys() ^ active_before.keys())
+        ]
+        changes += [(name, "done", affected) for name, affected in self._faults.instant.items()]
+        for name, change, affected in changes:
             occurrence, nodes = occurrences[name], sorted(affected)
             attributes = {"fault": occurrence.step, "trial": name, "kind": occurrence.kind, "nodes": nodes}
             text = f"{name} ({occurrence.kind}) {change}: {names(nodes)}"
@@ -99,7 +99,7 @@ class _Run:
         scenario = (self._run.get("scenario") or {}).get("name")
         data = {key: value for key, value in event.items() if key not in ("event", "wall", RUN_KEY)}
         custom = {"run": self.name, "scenario": scenario, "seed": self._run.get("seed"), **attributes}
-        # ``fault-began`` and ``fault-ended`` are derived from an event whose own document has its data.
+        # The event from which a ``fault-*`` document is derived has the data.
         if not action.startswith("fault-"):
             custom["data"] = data
         return {

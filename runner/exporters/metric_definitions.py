@@ -31,7 +31,7 @@ METRICS = {
     ),
     "seatrial_fault_begun_total": Definition(
         "counter",
-        "Number of fault activations, including those shorter than a scrape interval.",
+        "Number of fault activations, including instantaneous ones and those shorter than a scrape interval.",
         ("fault", "kind"),
     ),
     "seatrial_load_sent_total": Definition("counter", "Number of requests sent by the workload.", ("load",)),
@@ -45,30 +45,34 @@ METRICS = {
     ),
     "seatrial_verdict": Definition(
         "gauge",
-        "Verdict of the last judged run: 1 for the verdict reached, 0 for the others.",
+        "The scenario's last verdict: 1 for the verdict reached, 0 for the others.",
         ("scenario", "verdict"),
     ),
     "seatrial_exit_code": Definition("gauge", "The exit code of the last judged run."),
     "seatrial_expectation_answers": Definition(
         "gauge",
-        "Results of the expectation in the last judged run: held, violated or unknown.",
-        ("expectation", "answer"),
+        "Results of the expectation in the scenario's last verdict: held, violated or unknown.",
+        ("scenario", "expectation", "answer"),
     ),
     "seatrial_recovery_seconds": Definition(
-        "gauge", "Longest recovery time of the expectation in the last judged run.", ("expectation",)
+        "gauge",
+        "Longest recovery time of the expectation in the scenario's last verdict.",
+        ("scenario", "expectation"),
     ),
     "seatrial_fault_evidence": Definition(
         "gauge",
-        "Measurements in the last judged run, by whether they confirm the fault: yes, no or unknown.",
-        ("fault", "agrees"),
+        "Measurements in the scenario's last verdict, by whether they confirm the fault: yes, no or unknown.",
+        ("scenario", "fault", "agrees"),
     ),
     "seatrial_load_latency_seconds": Definition(
         "gauge",
-        "Latency of acknowledged requests in the last judged run, before, during and after faults.",
-        ("load", "phase", "percentile"),
+        "Latency of acknowledged requests in the scenario's last verdict, before, during and after faults.",
+        ("scenario", "load", "phase", "percentile"),
     ),
     "seatrial_load_lost": Definition(
-        "gauge", "Acknowledged requests that were lost in the last judged run; absent if unknown.", ("load",)
+        "gauge",
+        "Acknowledged requests lost in the scenario's last verdict; absent if unknown.",
+        ("scenario", "load"),
     ),
     "seatrial_verdicts_total": Definition(
         "counter", "Number of finished trials, by scenario and verdict.", ("scenario", "verdict")

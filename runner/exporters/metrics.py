@@ -58,6 +58,7 @@ class Metrics:
             case kind:  # any other event belongs to a run
                 if kind == "run":
                     self._waiting_event = {}
+                    self._verdict_counts.setdefault(str(event["scenario"]["name"]), Counter())
                 elif kind == "verdict":
                     scenario = str(event["scenario"]["name"])
                     self._verdict_counts.setdefault(scenario, Counter())[event["verdict"]] += 1
@@ -76,9 +77,7 @@ class Metrics:
         families: dict[str, Family] = {}
         for run, metrics in self._runs.items():
             for family in metrics.families():
-                samples = tuple(
-                    ({"run": run, **labels} if run else labels, value) for labels, value in family.samples
-                )
+                samples = (_labelled(family, run=run) if run else family).samples
                 earlier_samples = families[family.name].samples if family.name in families else ()
                 families[family.name] = replace(family, samples=(*earlier_samples, *samples))
         campaign_families = [family for family in self._campaign_metrics() if family.samples]
@@ -125,7 +124,7 @@ class Metrics:
 
 @dataclass
 class RunMetrics:
-    """The metrics of the current run and the most recent verdict."""
+    """The metrics of the current run and of each scenario's last verdict."""
 
     run: Event = field(default_factory=dict)
     began: float | None = None
@@ -138,7 +137,8 @@ class RunMetrics:
     activations: Counter[str] = field(default_factory=Counter)
     sent: dict[tuple[str, str], int] = field(default_factory=dict)
     outcome_counts: Counter[tuple[str, str]] = field(default_factory=Counter)
-    verdict: Mapping[str, Any] = field(default_factory=dict)
+    verdicts: dict[str, Event] = field(default_factory=dict)
+    exit_code: int | None = None
 
     def feed(self, event: Event) -> None:
         """Update the metrics from one event."""
@@ -150,11 +150,12 @@ class RunMetrics:
             self.began = _unix_time(event)
         active_before = self.faults.active
         self.faults.feed(event)
-        newly_active = self.faults.active.keys() - active_before.keys()
-        for occurrence in newly_active:
+        for occurrence in (self.faults.active.keys() - active_before.keys()) | self.faults.instant.keys():
             self.activations[self.faults.occurrences[occurrence].step] += 1
         if kind == "run":
             self.run = event
+        elif kind == "workload":  # counters start at zero, so that Prometheus sees their first rise
+            self._count_requests({"load": event["load"], "nodes": {"": {"sent": 0}}})
         elif kind == "load":
             self._count_requests(event)
         elif kind == "healed":
@@ -162,20 +163,23 @@ class RunMetrics:
         elif kind == "end":
             self.ended = _unix_time(event)
         elif kind == "verdict":
-            self.verdict = event
+            self.verdicts[str(event["scenario"]["name"])] = event
+            self.exit_code = event["exit_code"]
         elif kind == "exit":
             if self.ended is None:  # the runner died, so the active faults are unknown
                 self._reset()
             self.exited_at = _unix_time(event)
 
     def _reset(self, left: int | None = None) -> None:
-        """Clear all but the last verdict; ``left`` is the number of unhealed changes to keep reporting."""
+        """Clear all but the last verdicts; ``left`` is the number of unhealed changes to keep reporting."""
         # Overwrite every field with that of a fresh instance.
-        vars(self).update(vars(RunMetrics(left=left, verdict=self.verdict)))
+        vars(self).update(vars(RunMetrics(left=left, verdicts=self.verdicts, exit_code=self.exit_code)))
 
     def families(self) -> list[Family]:
-        """Return every metric that has a sample, in a fixed order."""
-        families = (*self._run_metrics(), *self._fault_metrics(), *self._verdict_metrics())
+        """Return every metric that has a sample, in a fixed order. Verdict metrics repeat per scenario."""
+        families = [*self._run_metrics(), *self._fault_metrics()]
+        for scenario, verdict in self.verdicts.items():
+            families += (_labelled(family, scenario=scenario) for family in _verdict_metrics(verdict))
         return [family for family in families if family.samples]
 
     def _count_requests(self, event: Event) -> None:
@@ -204,8 +208,8 @@ class RunMetrics:
             yield _family("seatrial_run_info", ((labels, 1),))
         yield _gauge("seatrial_run_start_timestamp_seconds", self.began)
         yield _gauge("seatrial_run_end_timestamp_seconds", self.ended)
-        unhealed_change_count = self.left
-        yield _gauge("seatrial_left_behind", unhealed_change_count)
+        yield _gauge("seatrial_left_behind", self.left)
+        yield _gauge("seatrial_exit_code", self.exit_code)
         sent_by_load: Counter[str] = Counter()
         for (load, _node), sent in self.sent.items():
             sent_by_load[load] += sent
@@ -260,23 +264,15 @@ class RunMetrics:
                 affected.setdefault((occurrences[name].step, group_of[node]), set()).add(node)
         return affected
 
-    def _verdict_metrics(self) -> Iterable[Family]:
-        """Yield the metrics of the last verdict: outcome, expectations, fault evidence and workloads."""
-        verdict = self.verdict
-        if not verdict:
-            return
-        scenario = str(verdict["scenario"]["name"])
-        yield _family(
-            "seatrial_verdict",
-            tuple(
-                ({"scenario": scenario, "verdict": outcome}, verdict["verdict"] == outcome)
-                for outcome in VERDICTS
-            ),
-        )
-        yield _gauge("seatrial_exit_code", verdict["exit_code"])
-        yield from _expectation_metrics(verdict["expectations"])
-        yield _evidence_metric(verdict["faults"])
-        yield from _workload_metrics(verdict.get("workload") or {})
+
+def _verdict_metrics(verdict: Event) -> Iterable[Family]:
+    yield _family(
+        "seatrial_verdict",
+        tuple(({"verdict": outcome}, verdict["verdict"] == outcome) for outcome in VERDICTS),
+    )
+    yield from _expectation_metrics(verdict["expectations"])
+    yield _evidence_metric(verdict["faults"])
+    yield from _workload_metrics(verdict.get("workload") or {})
 
 
 def _expectation_metrics(expectations: Iterable[Mapping[str, Any]]) -> Iterable[Family]:
@@ -333,6 +329,10 @@ def _workload_metrics(loads: Mapping[str, Any]) -> Iterable[Family]:
 
 def _family(name: str, samples: tuple[Sample, ...]) -> Family:
     return Family(name, METRICS[name].kind, METRICS[name].about, samples)
+
+
+def _labelled(family: Family, **common: str) -> Family:
+    return replace(family, samples=tuple(({**common, **labels}, value) for labels, value in family.samples))
 
 
 def _gauge(name: str, value: float | None) -> Family:

@@ -132,8 +132,11 @@ class _Run:
         now = float(event.get("asked", event["t"])) + SLACK_S
         yield from self._end_notices(event, now)
         yield from self._start_notices(event)
-        if event["event"] == "model" and not self._is_healing:
-            yield from self._instantaneous_notices(event, now)
+        for name in self._faults.instant:
+            if name not in self._reported:
+                self._reported.add(name)
+                occurrence = self._faults.occurrences[name]
+                yield self._fault_notice(event, "fault-done", occurrence, occurrence.involved_nodes)
 
     def _end_notices(self, event: Event, now: float) -> Iterator[Notice]:
         """Yield a notice for each announced fault that is neither active nor merely between two flaps."""
@@ -153,17 +156,6 @@ class _Run:
                 self._reported.add(name)
                 yield self._fault_notice(event, "fault-began", self._faults.occurrences[name], nodes)
             self._announced_nodes[name] = self._announced_nodes.get(name, frozenset()) | nodes
-
-    def _instantaneous_notices(self, event: Event, now: float) -> Iterator[Notice]:
-        """Yield one notice for each fault without a duration, such as a restart, that is due by ``now``."""
-        for name, occurrence in self._faults.occurrences.items():
-            if name in self._reported:
-                continue
-            if any(
-                interval.start == interval.end and interval.start <= now for interval in occurrence.intervals
-            ):
-                self._reported.add(name)
-                yield self._fault_notice(event, "fault-done", occurrence, occurrence.involved_nodes)
 
     def _fault_notice(
         self, event: Event, kind: str, occurrence: Occurrence, affected: frozenset[str]

@@ -61,13 +61,13 @@ class RunTrace:
         }
         if action == "run" and fields["run"] != self._name:
             self._start_run(fields, details)
-        elif action == "fault-began":
+        elif action in ("fault-began", "fault-done") and fields["trial"] not in self._fault_spans:
             self._fault_spans[fields["trial"]] = self._start_span(f"fault {fields['trial']}", details)
         # Link the log record to its fault's span if that is open, else the root.
         span = self._fault_spans.get(fields.get("trial", "")) or self._root_span
         self._add_log_record(document, details, span if fields["run"] else None)
         # ``finish`` may already have closed the fault's span.
-        if action == "fault-ended" and fields["trial"] in self._fault_spans:
+        if action in ("fault-ended", "fault-done") and fields["trial"] in self._fault_spans:
             self._end_span(self._fault_spans.pop(fields["trial"]))
         elif action == "end" and self._root_span:
             self._root_span["endTimeUnixNano"] = self._last_time_ns

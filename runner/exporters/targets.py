@@ -81,8 +81,9 @@ def _lines(where: str) -> ExporterFactory:
     """Append events to a file in the Elastic Common Schema: ``ecs:FILE``, or ``ecs:-`` for standard output.
 
     Each line is a JSON document. The events are those of the journal except measurements, plus
-    ``fault-began``, ``fault-ended`` and ``verdict``. Commands that run several trials add ``exit`` (a trial's
-    process exited), ``waiting``, ``gate`` (the decision) and ``stopped`` (why ``watch`` stopped).
+    ``fault-began``, ``fault-ended``, ``fault-done`` (an instantaneous fault, such as a restart) and
+    ``verdict``. Commands that run several trials add ``exit`` (a trial's process exited), ``waiting``,
+    ``gate`` (the decision) and ``stopped`` (why ``watch`` stopped).
 
     ``event.action`` is the event's name, and ``message`` a summary. The ``seatrial`` object has the
     searchable fields ``run``, ``scenario``, ``seed``, ``fault``, ``trial``, ``kind``, ``nodes`` and

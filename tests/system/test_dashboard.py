@@ -31,12 +31,14 @@ NAMES = {
     "Fault activations": {"split (partition)", "crash (kill)"},
     "Verdict": {"short: held"},
     "Exit code": {""},
-    "Expectations": {"before faults: held", "after faults: held"},
-    "Slowest recovery": {"after faults"},
-    "Evidence": {"split: yes", "crash: yes"},
+    "Expectations": {"short, before faults: held", "short, after faults: held"},
+    "Slowest recovery": {"short, after faults"},
+    "Evidence": {"short, split: yes", "short, crash: yes"},
     "Requests": {f"payments: {word}" for word in ("sent", "acknowledged", "refused", "unknown")},
-    "Latency": {f"payments {phase}, p{p}" for phase in ("before", "during", "after") for p in (50, 95, 99)},
-    "Lost writes": {"payments"},
+    "Latency": {
+        f"short, payments {phase}, p{p}" for phase in ("before", "during", "after") for p in (50, 95, 99)
+    },
+    "Lost writes": {"short, payments"},
     "Verdicts": {f"short: {word}" for word in ("held", "violated", "inconclusive")},
 }
 

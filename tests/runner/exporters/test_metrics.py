@@ -9,6 +9,8 @@ from pathlib import Path
 import pytest
 import yaml
 
+from runner.exporters.elastic_common_schema import Documents
+from runner.exporters.metric_definitions import METRICS
 from runner.exporters.metrics import Metrics
 from runner.exporters.prometheus import MetricsEndpoint, Textfile, exposition
 from tests.builders.prometheus import prometheus
@@ -71,11 +73,39 @@ def test_verdict_metrics_persist_during_the_next_run():
     assert values(metrics, "seatrial_fault_in_force") == {}
     assert values(metrics, "seatrial_verdict")["halves", "violated"] == 1
     assert values(metrics, "seatrial_expectation_answers") == {
-        ("after split", "held"): 2, ("after split", "violated"): 1, ("after split", "unknown"): 0
-    }  # fmt: skip
-    assert values(metrics, "seatrial_recovery_seconds") == {("after split",): 2.5}
-    assert values(metrics, "seatrial_fault_evidence") == {("split", "yes"): 2, ("split", "unknown"): 1}
-    assert values(metrics, "seatrial_load_latency_seconds")["pay", "before", "99"] == 0.5
+        ("halves", "after split", answer): count
+        for answer, count in [("held", 2), ("violated", 1), ("unknown", 0)]
+    }
+    assert values(metrics, "seatrial_recovery_seconds") == {("halves", "after split"): 2.5}
+    assert values(metrics, "seatrial_fault_evidence") == {
+        ("halves", "split", "yes"): 2,
+        ("halves", "split", "unknown"): 1,
+    }
+    assert values(metrics, "seatrial_load_latency_seconds")["halves", "pay", "before", "99"] == 0.5
+
+
+def test_each_scenario_keeps_its_own_last_verdict():
+    other = {**VERDICT, "scenario": {"name": "other"}, "verdict": "held", "exit_code": 0}
+    metrics = fed(run(), VERDICT, run("two", scenario="other"), other)
+    shown = {labels for labels, value in values(metrics, "seatrial_verdict").items() if value}
+    assert shown == {("halves", "violated"), ("other", "held")}
+    assert {labels[0] for labels in values(metrics, "seatrial_recovery_seconds")} == {"halves", "other"}
+    assert values(metrics, "seatrial_exit_code") == {(): 0}
+
+
+def test_counters_are_zero_before_their_first_event():
+    metrics = fed(run(), step(), event("workload", 1.0, load="pay"))
+    for name in (name for name, definition in METRICS.items() if definition.kind == "counter"):
+        assert set(values(metrics, name).values()) == {0}, name
+
+
+def test_each_instantaneous_fault_is_counted_and_indexed_once():
+    rolling = step(spans=[[2.0, 2.0, ["v1"]], [3.0, 3.0, ["v2"]], [9.0, 9.0, ["v3"]]])
+    events = [run(), rolling, model(2.0), rolling, model(3.0), model(4.0), event("heal", 5.0), model(9.5)]
+    assert values(fed(*events), "seatrial_fault_begun_total") == {("split", "partition"): 2}
+    documents = Documents()
+    indexed = [d for one in events for d in documents.of(one) if d["event"]["action"] == "fault-done"]
+    assert [document["seatrial"]["nodes"] for document in indexed] == [["v1"], ["v2"]]
 
 
 def test_workload_requests_are_counted_by_outcome():
@@ -206,20 +236,33 @@ def test_the_textfile_renews_its_timestamp_without_events(tmp_path):
     assert len(timestamps) == 2
 
 
-def test_the_documented_alert_is_not_suppressed_by_a_stale_textfile(tmp_path):
+def check_documented_alert(folder, name, cases):
+    """Have promtool evaluate a rule of the manual. A case is (series, whether it fires at minute 80)."""
     if not shutil.which("promtool"):
         pytest.skip("promtool is missing (Debian: prometheus)")
     page = (Path(__file__).parents[3] / "docs/monitoring.md").read_text()
-    (rule,) = yaml.safe_load(page[page.index("- alert: ChainStalled") :].partition("```")[0])
+    (rule,) = yaml.safe_load(page[page.index(f"- alert: {name}") :].partition("```")[0])
     tests = []
-    for timestamps, alerts in [("0+60x20", []), ("_", []), ("0+0x20", [{"labels": "{}", "value": 0}])]:
-        series = {"chain_height": "5+0x20", "seatrial_fault_in_force": "1+0x20"}
-        series["seatrial_textfile_updated_timestamp_seconds"] = timestamps
+    for series, fires in cases:
         inputs = [{"series": name, "values": values} for name, values in series.items()]
-        check = {"expr": rule["expr"], "eval_time": "20m", "exp_samples": alerts}
+        samples = [{"labels": "{}", "value": 1}] * fires
+        check = {"expr": f"count({rule['expr']})", "eval_time": "80m", "exp_samples": samples}
         tests.append({"interval": "1m", "input_series": inputs, "promql_expr_test": [check]})
-    (tmp_path / "test.yaml").write_text(json.dumps({"tests": tests}))
-    done = subprocess.run(
-        ["promtool", "test", "rules", tmp_path / "test.yaml"], capture_output=True, text=True
-    )
+    (folder / "test.yaml").write_text(json.dumps({"tests": tests}))
+    done = subprocess.run(["promtool", "test", "rules", folder / "test.yaml"], capture_output=True, text=True)
     assert done.returncode == 0, done
+
+
+def test_the_documented_alert_is_not_suppressed_by_a_stale_textfile(tmp_path):
+    series = {"chain_height": "5+0x80", "seatrial_fault_in_force": "1+0x80"}
+    updated = "seatrial_textfile_updated_timestamp_seconds"
+    cases = [("0+60x80", False), ("_", False), ("0+0x80", True)]
+    check_documented_alert(
+        tmp_path, "ChainStalled", [({**series, updated: at}, fires) for at, fires in cases]
+    )
+
+
+def test_the_documented_alert_fires_on_a_first_violation_even_if_its_zero_was_not_scraped(tmp_path):
+    counter = 'seatrial_verdicts_total{scenario="new",verdict="violated"}'
+    cases = [("_x77 0 1 1 1", True), ("_x78 1 1 1", True), ("0+0x80", False), ("0 1+0x80", False)]
+    check_documented_alert(tmp_path, "SeatrialViolation", [({counter: v}, fires) for v, fires in cases])
