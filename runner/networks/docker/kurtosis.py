@@ -43,6 +43,8 @@ def services(engine: DockerEngine, enclave: str) -> list[Container]:
             if other_enclaves
             else "check 'kurtosis enclave ls', and the network's 'engine'"
         )
+        # Older versions label only the enclave's network with its name.
+        remedy += " (enclaves made by Kurtosis before 1.19 are not supported)"
         raise Missing(
             f"the Docker engine has no service of the Kurtosis enclave '{enclave}'; {remedy}", key="enclave"
         )

@@ -98,6 +98,7 @@ def test_a_readiness_check_uses_each_nodes_own_port(port, waiting):
     [
         ({"enclave": "three"}, "enclave 'three'; available: one, two"),
         ({"services": []}, "kurtosis enclave ls"),
+        ({"services": [("el-1", {"com.kurtosistech.enclave-id": "e"})]}, "1.19"),
         ({"cl": {"find": {"name": "beacon"}}}, "in enclave 'one'; available: cl-1-teku-geth, "),
         ({"project": "chain"}, "remove one"),
     ],
