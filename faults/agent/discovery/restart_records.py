@@ -7,17 +7,21 @@ written before the kill, so that the node can be restarted even if the agent die
 from __future__ import annotations
 
 import os
-from collections.abc import Mapping
+import time
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from faults.agent.discovery import host_command
+from faults.agent.discovery.container_cgroups import CONTAINER, POD
+from faults.agent.discovery.container_engines import look_up
 from faults.agent.discovery.location import NodeLocation, namespace_of
-from faults.agent.discovery.lookup import Description, NotFound, find
+from faults.agent.discovery.lookup import Description, NotFound, command_line, find
 from faults.agent.processes.members import ExcludedProcesses, Member, members
 from faults.agent.processes.spawn import Identity, Stdio, result_of, spawn
-from faults.agent.undo import UndoLog
+from faults.agent.undo import Record, UndoLog
 
 _RESTART_TIMEOUT_S = 30.0
+_SETTLE_S, _SETTLE_TRIES = 1.5, 3
 
 
 class RestartRecord:
@@ -149,6 +153,33 @@ def _rerun_command_line(record: Mapping[str, Any]) -> str | None:
     error = result_of(child.status)
     os.close(child.status)
     return f"{record['node']} could not be started again: {error}" if error else None
+
+
+def still_down(undone: Sequence[Record]) -> list[Record]:
+    """Return the undone ``down`` records whose node did not start, or exited again at once."""
+    down = [record for record in undone if record["what"] == "down"]
+    for _ in range(_SETTLE_TRIES):
+        if down:
+            time.sleep(_SETTLE_S)
+            down = [record for record in down if _is_missing(record)]
+    return down
+
+
+def _is_missing(record: Record) -> bool:
+    method, value = record["find"]
+    if method == POD or _is_running(record):  # the cluster reports on pods
+        return False
+    if method == CONTAINER:
+        try:
+            look_up(value)
+        except LookupError:  # it was removed on purpose
+            return False
+    if "back" in record:
+        return True
+    # A pid file may be stale, because the wrapper that wrote it was not run again.
+    inode, arguments = int(record["inode"]), " ".join(record["argv"][1:] or record["argv"])
+    neighbours = members([inode], ExcludedProcesses())[inode]
+    return not any(not record["shared"] or arguments in command_line(process.pid) for process in neighbours)
 
 
 def _is_running(record: Mapping[str, Any]) -> bool:

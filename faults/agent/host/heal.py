@@ -11,6 +11,7 @@ import time
 from collections.abc import Mapping
 from typing import Any
 
+from faults.agent.discovery.restart_records import still_down
 from faults.agent.host.relay import connect
 from faults.agent.host.state_folder import (
     EVENTS,
@@ -65,7 +66,10 @@ def heal(path: str, within: str | None = None) -> dict[str, Any]:
     # Add the terminated daemon's records, unless they are already reported. ``n`` is a record's number.
     reported_numbers = {record.get("n") for record in (*undone, *result["left"])}
     undone_by_daemon = [record for record in daemon_records if record["n"] not in reported_numbers]
-    result["undone"] = [*undone_by_daemon, *undone]
+    undone = [*undone_by_daemon, *undone]
+    down = still_down(undone)
+    result["undone"] = [record for record in undone if record not in down]
+    result["left"] += [{**record, "why": "it is still down after a restart; see its log"} for record in down]
     for name in (UNDONE, EVENTS, SOCKET):  # this discards events that no client collected
         folder.remove(name)
     if not undo.open():  # keep the undo log only while it has records that are not undone

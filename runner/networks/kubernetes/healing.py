@@ -79,8 +79,8 @@ def _heal_namespace(
         version = lease["metadata"]["resourceVersion"]
         cluster.delete(LEASES, NAME, namespace, preconditions={"resourceVersion": version})
         undone.append(f"the namespace lock of {holder or 'an unknown run'}")
-    undone.extend(_replace_backed_off_pods(cluster, namespace, groups))
-    return state_directories.HealResult(undone=tuple(undone))
+    replaced, still_down = _replace_backed_off_pods(cluster, namespace, groups)
+    return state_directories.HealResult(undone=(*undone, *replaced), left=tuple(still_down))
 
 
 def _heal_chaos_mesh(
@@ -123,14 +123,25 @@ def _heal_host(agents: AgentPods, host: str) -> state_directories.HealResult:
         )
 
 
-def _replace_backed_off_pods(cluster: Cluster, namespace: str, groups: Sequence[Group]) -> Iterator[str]:
-    """Report the groups' pods in CrashLoopBackOff after kills, replacing those that have no data to lose."""
+def _replace_backed_off_pods(
+    cluster: Cluster, namespace: str, groups: Sequence[Group]
+) -> tuple[list[str], list[str]]:
+    """Replace the pods that kills left in CrashLoopBackOff, unless they would lose data.
+
+    Return the messages about the replaced pods, and about those that are still down.
+    """
+    replaced, still_down = [], []
     items, _ = cluster.list(PODS, namespace)
     for pod in map(pods.read, items):
         if not any(pods.matching([pod], group.find) for group in groups):
             continue
         if pod.awaits_restart and pod.is_replaceable and not pod.keeps_data:
             cluster.renew(pod.name, namespace)
-            yield f"{pod.name} was kept down: deleted the pod, so that its {pod.workload_kind} replaces it"
+            replaced.append(
+                f"{pod.name} was kept down: deleted the pod, so that its {pod.workload_kind} replaces it"
+            )
         elif pod.awaits_restart:
-            yield f"{pod.name} was kept down: the cluster will restart it within five minutes"
+            still_down.append(f"{pod.name} is still down (the cluster will restart it within five minutes)")
+        elif pod.wrong and not pod.leaving and any(count for count, _ in pod.exits.values()):
+            still_down.append(f"{pod.name} is still down ({pod.wrong})")
+    return replaced, still_down

@@ -492,3 +492,17 @@ def test_undo_log_stays_consistent_after_a_kill_during_a_write(tmp_path: Path) -
             again.done(row["n"])
         assert again.open() == read_open(str(tmp_path)) == []
         again.close()
+
+
+@pytest.mark.parametrize("stays_up", [True, False])
+def test_heal_reports_a_node_that_is_still_down(tmp_path: Path, monkeypatch: Any, stays_up: bool) -> None:
+    monkeypatch.setattr("faults.agent.discovery.restart_records._SETTLE_S", 0.05)
+    pid_file, folder = tmp_path / "pid", StateFolder(str(tmp_path / "s"))
+    with subprocess.Popen(["sleep", "60"], start_new_session=True) as node:
+        start_command = ["/bin/sh", "-c", f"echo {node.pid if stays_up else ''} >{pid_file}"]
+        UndoLog(folder.path).record_undo(
+            "down", node="n1", find=["pidfile", str(pid_file)], back=start_command
+        )
+        result = heal_module.heal(str(tmp_path / "s"))
+        node.kill()
+    assert (len(result["undone"]), len(result["left"])) == (stays_up, not stays_up)

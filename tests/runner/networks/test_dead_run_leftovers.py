@@ -179,8 +179,8 @@ def test_heal_reverts_and_lists_the_leftovers_of_a_dead_run_in_a_cluster(cluster
     assert reports["namespace net"].undone == (
         "the namespace lock of run one of me",
         "n-0 was kept down: deleted the pod, so that its StatefulSet replaces it",
-        "n-1 was kept down: the cluster will restart it within five minutes",
     )
+    assert [text.split()[0] for text in reports["namespace net"].left] == ["n-1", "n-2"]
     assert cluster.deleted == [(JOBS, "agent-h1"), (LEASES, "seatrial"), (PODS, "n-0")]
 
 
@@ -261,5 +261,5 @@ def test_heal_needs_access_to_chaos_mesh_only_if_it_is_used_and_installed(
 ):
     cluster.chaos_error = ApiError("refused", status)
     reports = dict(healing.heal(network))
-    assert all(not report.left for report in reports.values()) == is_healed
+    assert ("namespace net" in reports) == is_healed
     assert ((LEASES, "seatrial") in cluster.deleted) == is_healed

@@ -64,7 +64,7 @@ def test_pods_are_never_force_deleted():
     driver._cluster, driver._watcher = cluster, SimpleNamespace(pod_of=lambda name: pod)
     driver._replace_restarted_pod("v-0")
     driver._skip_restart_backoff("v-0")
-    assert [*_replace_backed_off_pods(cluster, "net", [Group("g", (), find={"statefulset": "v"})])] == [
+    assert _replace_backed_off_pods(cluster, "net", [Group("g", (), find={"statefulset": "v"})])[0] == [
         "v-0 was kept down: deleted the pod, so that its StatefulSet replaces it"
     ]
     assert len(cluster.graces) == 3
