@@ -313,11 +313,14 @@ def fork(
 ) -> Planted | NotPlanted:
     """Edit a journal so that the new blocks that a node reports in ``[at, until)`` have other hashes.
 
-    ``facts`` limits the fork to some facts, and ``one_block`` to the first new block of each.
+    ``facts`` limits the fork to some facts, and ``one_block`` to the first new block of each. A real conflict
+    extends to the block's descendants, so that is the first height that another node reported too, if any.
     """
     tips = _tips(events, [node], at, counters=())
     tip_heights = {f: tip[0] for f, tip in tips.items() if is_point(tip) and (facts is None or f in facts)}
     only_heights: dict[str, float] = {}
+    if one_block:
+        only_heights = _first_shared_heights(events, node, at, tip_heights)
     forked_facts: set[str] = set()
 
     def fork_blocks(fact: str, old: Blocks, _key: str = "") -> Blocks:
@@ -357,6 +360,24 @@ def fork(
     if began is None:
         return NO_EFFECT if tip_heights else UNOBSERVED
     return Planted(planted_events, began, frozenset(forked_facts))
+
+
+def _first_shared_heights(
+    events: Events, node: str, at: float, tips: Mapping[str, float]
+) -> dict[str, float]:
+    """Return fact → the lowest height above ``tips`` that ``node``, from ``at`` on, and another reported."""
+    own: set[tuple[str, float]] = set()
+    others: set[tuple[str, float]] = set()
+    for event in (event for event in events if event["event"] == "sample"):
+        for name, entry in event["nodes"].items():
+            for fact, tip in tips.items():
+                blocks = [(entry.get("facts") or {}).get(fact), *(entry.get("points") or {}).get(fact, ())]
+                heights = {(fact, b[0]) for b in blocks if is_point(b) and b[0] > tip and b[1] != EMPTY}
+                if name != node or event["t"] >= at:
+                    (own if name == node else others).update(heights)
+        if len({fact for fact, _ in own & others}) == len(tips):
+            break
+    return dict(sorted(own & others, reverse=True))
 
 
 def _other_hash(node: str, digest: Any) -> str:

@@ -47,6 +47,15 @@ def test_a_planted_defect_violates_the_matching_predicate_and_leaves_the_faults_
     assert events == before
 
 
+def test_a_conflict_is_planted_at_a_height_that_another_node_reported_too():
+    def facts(t, node):
+        height = int(t) if node == "n2" else int(t) // 4 * 4
+        return {"finalized": [height, f"h{height}"]}
+
+    planted = plant(Journal(World(NODES, facts), 40).events(), "conflict", "n2", 25)
+    assert judge(scenario(expect("always", CHECKS["conflict"])), planted.events).verdict == "violated"
+
+
 @pytest.mark.parametrize("defect", DEFECTS)
 def test_events_before_the_planted_defect_are_unchanged(defect):
     events = run()
