@@ -14,7 +14,7 @@ _COMPANIONS = {
     "etcd": ("known-bugs/install.sh",),
     "ethereum": ("geth",),
     "gates": ("devnet",),
-    "known-bugs": ("etcd", "geth", "litecoin", "nats", "redis"),
+    "known-bugs": ("avalanche", "etcd", "geth", "litecoin", "nats", "redis"),
     "docker": _PORTABLE,
     "kubernetes": _PORTABLE,
     "local": _PORTABLE,

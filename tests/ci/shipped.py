@@ -9,6 +9,7 @@ _UPGRADE = "networks/test_upgrades.py::test_gate_launches_the_real_release"
 _BY_FOLDER = {
     ".": _DEVNET + "[../{name}]",
     "devnet": _DEVNET + "[{name}]",
+    "avalanche": "networks/test_avalanche.py::test_the_gate_plans_every_scenario",  # CI has no avalanchego
     "cosmos": _UPGRADE + "[cosmos]",
     "deploy": "system/test_deploy.py::test_the_shipped_gate",
     "known-bugs": "networks/test_known_bugs.py::test_scenario_reproduces_the_symptom*[{name}]",
@@ -32,6 +33,7 @@ _BY_FILE = {
     "gates/launch.yaml": "system/test_examples.py::test_the_launch_gate",
     "geth/f.yaml": "networks/test_geth.py::test_verdict_matches_the_node_logs_when_a_signer_is_killed",
     "geth/load.yaml": "networks/test_geth.py::test_accepted_transactions_are_included_once_unless_the_chain",
+    "known-bugs/avalanche-power-loss.yaml": "networks/test_avalanche.py::test_recorded_losses",
     "litecoin/f.yaml": "networks/test_litecoin.py::test_disk_loss_scenario_holds_and_changes_the_preset",
     "litecoin/halves.yaml": "networks/test_litecoin.py::test_partition_scenario_holds",
     "nats/load.yaml": "networks/test_nats.py::test_run_is_violated_exactly_when_the_stream_replicas_diverge",

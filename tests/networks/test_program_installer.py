@@ -73,8 +73,8 @@ def test_missing_go_toolchain_is_reported(program_cache):
 @pytest.mark.quick
 def test_install_hints_in_the_examples_match_the_commands_of_the_program_installer():
     files = bundled_examples.root().glob("*/network.yaml")
-    # CI installs no Ethereum clients: it replays their recordings.
-    networks = [yaml.safe_load(file.read_text()) for file in files if file.parent.name != "ethereum"]
+    recorded = ("avalanche", "ethereum")  # CI does not install these programs
+    networks = [yaml.safe_load(file.read_text()) for file in files if file.parent.name not in recorded]
     hints = {name: hint for network in networks for name, hint in network.get("needs", {}).items()}
     assert {"cometbft", "etcd"} <= set(hints)
     for name, hint in hints.items():

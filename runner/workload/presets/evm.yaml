@@ -4,6 +4,6 @@ about: >-
   it in a block, with 'find.behind' blocks above it. The default 'timeout' is 30 s.
 source: https://ethereum.github.io/execution-apis
 tried: live
-ran_against: go-ethereum 1.13.15 with Clique, and 1.17.3 with Prysm 7.1.6
+ran_against: avalanchego 1.13.5, go-ethereum 1.13.15 with Clique, and 1.17.3 with Prysm 7.1.6
 send: {rpc: eth_sendRawTransaction, ports: {http: 8545}}
 find: {rpc: eth_getBlockByNumber, params: [0x$height, true], ports: {http: 8545}, coded: hex, value: $key}
