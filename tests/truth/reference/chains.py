@@ -162,6 +162,9 @@ def prefix_intact(scope: Scope, check: Check, tick: int) -> Truth:
 
     def one(name: str) -> Truth:
         intact = conjoin([since(name, anchor) for anchor in anchors])
+        is_capped = str(check.fields.get("share")).startswith(("exactly", "at most"))
+        if is_capped and scope.states[max(0, tick - LOOKUP - scope.script.startup)][name].stopped:
+            return BORDERLINE  # it cannot exceed the share before its first lookup has returned
         # The prefix may also reach to a later fault that began before the window.
         later = [k for k in starts if anchors[-1] < k < scope.first]
         return intact if intact != TRUE or all(since(name, k) == TRUE for k in later) else BORDERLINE

@@ -168,6 +168,8 @@ def _throughout(scope: Scope, values: list[Truth]) -> Truth:
             false=failing > scope.resolution or inside.count(FALSE) == counted > 0,
         )
     doubtful = longest(value != TRUE for value in values)
+    if doubtful and any(c.name == "prefix_intact" and not c.negated for c in scope.expectation.checks):
+        doubtful += tolerated  # a replaced block is never tolerated
     ended = scope.phase != "always" or all(value == TRUE for value in values[-scope.poll :])
     return graded(
         true=ended and TRUE in inside and (not doubtful or doubtful + scope.resolution < tolerated),
