@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
-# Installs releases of etcd, NATS, CometBFT, Consul and ZooKeeper where Seatrial finds them. Needs no root.
-# Consul comes from conda-forge and ZooKeeper from Maven Central. For the others, the script
+# Installs releases of etcd, NATS, CometBFT, Consul, ZooKeeper and PySyncObj where Seatrial finds them. Needs no root.
+# Consul comes from conda-forge, ZooKeeper from Maven Central and PySyncObj from PyPI. For the others, the script
 # unpacks Debian's package if it has the exact version, and otherwise builds the Go module.
 set -euo pipefail
 programs=${SEATRIAL_PROGRAMS:-${XDG_CACHE_HOME:-$HOME/.cache}/seatrial/programs}
 
 usage() {
-  echo "usage: $0 NAME-VERSION...  (NAME is etcd, nats-server, cometbft, consul or zookeeper; for example etcd-3.5.16)" >&2
+  echo "usage: $0 NAME-VERSION...  (NAME is etcd, nats-server, cometbft, consul, zookeeper or pysyncobj; for example etcd-3.5.16)" >&2
   exit 2
 }
 
@@ -61,13 +61,23 @@ SCRIPT
   chmod +x zookeeper
 }
 
+# Install the library, and write a script that starts a Python which finds it.
+pysyncobj_from_pypi() {
+  python3 -m pip install -q --no-deps --target "$programs/$release-library" "pysyncobj==$version" >&2
+  cat >pysyncobj <<'SCRIPT'
+#!/bin/sh
+PYTHONPATH=$0-library exec python3 "$@"
+SCRIPT
+  chmod +x pysyncobj
+}
+
 [ $# -gt 0 ] || usage
 mkdir -p "$programs"
 programs=$(cd "$programs" && pwd)
 scratch=$(mktemp -d "$programs/building-XXXXXX")
 trap 'rm -rf "$scratch"' EXIT
 for release; do
-  [[ $release =~ ^(etcd|nats-server|cometbft|consul|zookeeper)-([0-9][0-9a-z.-]*)$ ]] || usage
+  [[ $release =~ ^(etcd|nats-server|cometbft|consul|zookeeper|pysyncobj)-([0-9][0-9a-z.-]*)$ ]] || usage
   name=${BASH_REMATCH[1]} version=${BASH_REMATCH[2]}
   if [ ! -x "$programs/$release" ]; then
     mkdir "$scratch/$release"
@@ -81,6 +91,7 @@ for release; do
     case $name in
       consul) from_conda ;;
       zookeeper) zookeeper_from_maven ;;
+      pysyncobj) pysyncobj_from_pypi ;;
       *) { [ -n "$suite" ] && from_debian "$suite" "${name%-server}-server"; } || from_go ;;
     esac
     mv "$name" "$programs/$release"

@@ -32,6 +32,8 @@ SYMPTOMS = {
     "nats-catchup": ("nats-server-2.15.1", "behind the highest"),
     "nats-deposed": ("nats-server-2.9.10", "is missing"),
     "nats-power-loss": ("nats-server-2.15.1", "is missing"),
+    "pysyncobj-deposed": ("pysyncobj-0.3.17", "height did not rise"),
+    "pysyncobj-forgotten-term": ("pysyncobj-0.3.11", "is missing|not linearizable"),
     "redis-power-loss": ("redis-server", "is missing at r1, r2, r3"),
     "zookeeper-snapshot": ("zookeeper-3.9.6", "code 1"),
 }
@@ -52,6 +54,7 @@ FIXED = {
     "etcd-early-ack": "etcd-3.5.16",
     "etcd-lease-revoked": "etcd-3.5.16",
     "nats-blackout": "nats-server-2.10.27",
+    "pysyncobj-forgotten-term": "pysyncobj-0.3.17",
 }
 """Scenario → a release that has the upstream fix."""
 
