@@ -8,10 +8,13 @@ from typing import Any, Unpack
 from runner.api import arguments, html_reports, loading, output
 from runner.api.arguments import Assignments, File
 from runner.api.campaign_session import CampaignOptions, CampaignResult, Session, parse_budget
-from runner.api.errors import error_of
+from runner.api.errors import InputError, error_of
+from runner.campaigns import resume
+from runner.campaigns.explore.continuation import last_trial, read_earlier
 from runner.campaigns.explore.findings import Counterexample
 from runner.campaigns.explore.inputs import load_space, parse_reset, why_no_disk_faults
 from runner.campaigns.explore.operations import needing_exec
+from runner.campaigns.explore.report import gap_lines
 from runner.campaigns.explore.search import FOUND, Interrupted, Search, SearchError
 from runner.campaigns.explore.tally import SearchTally, read_tally
 from runner.campaigns.gate.gate_file import shared_network
@@ -35,7 +38,9 @@ class SearchResult(CampaignResult):
 
     def __init__(self, search: Search, ended_by: str = "") -> None:
         # ``ended_by`` says why the search was aborted, and is empty if it finished.
-        tally = read_tally(search.folder, search.evidence_gap(), search.speculative_kinds())
+        tally = read_tally(
+            search.folder, search.evidence_gap(), search.speculative_kinds(), after=search.earlier_trials
+        )
         self.folder, self.findings, self.ended_by = search.folder, tuple(search.findings), ended_by
         self._text = ended_by or _describe(search, tally)
         if ended_by:
@@ -77,10 +82,15 @@ def explore(
 ) -> SearchResult:
     """Run random fault schedules until one violates an expectation, then shrink that schedule.
 
-    Raises InputError, RunError or NotHealedError. KeyboardInterrupt propagates after the heal.
+    If ``out`` is a search's folder, continue that search. Raises InputError, RunError or NotHealedError.
+    KeyboardInterrupt propagates after the heal.
     """
     session, seed = Session(options), arguments.integer("seed", seed)
     per_network = arguments.integer("per_network", per_network, maximum=50)
+    if last_trial(arguments.path(scenario)):
+        raise InputError(
+            f"{scenario} is a search's folder; to continue it, pass the scenario and --out {scenario}"
+        )
     (loaded,) = loading.load(
         [arguments.path(scenario)], network=session.network, allow_exec=session.allow_exec,
         params=arguments.assignments("params", params), sets=arguments.assignments("overrides", overrides),
@@ -92,6 +102,7 @@ def explore(
         max_steps = arguments.integer("steps", steps, maximum=8) or 4
         space = load_space(faults_file, max_steps, loaded, allow_exec=session.allow_exec)
         reset_command = parse_reset(reset) if is_shared else None
+        earlier = read_earlier(session.out, loaded.name) if last_trial(session.out) else None
     if reset and not is_shared:
         output.note("--reset is ignored, because each trial starts its own network")
 
@@ -110,7 +121,7 @@ def explore(
     search = Search(
         loaded,
         space,
-        session.create_folder(f"{loaded.name} explored"),
+        session.out if earlier else session.create_folder(f"{loaded.name} explored"),
         seed if seed is not None else random.SystemRandom().randrange(2**31),
         jobs,
         reset=reset_command,
@@ -120,11 +131,13 @@ def explore(
         per_network=per_network or default_per_network,
         keep_going=keep_going,
     )
+    if earlier:
+        search.continue_from(earlier)
     if not faults:
         _record_skipped_faults(search, loaded, session)
 
     try:
-        with session.running(), between_batches:
+        with session.running(), resume.locked(search.folder, session.note), between_batches:
             _run_search(search, max_trials, within_s)
     except Interrupted as interruption:
         return session.finish(SearchResult(search, _with_trials(f"interrupted ({interruption})", search)))
@@ -156,26 +169,33 @@ def _run_search(search: Search, max_trials: int | None, within_s: float | None) 
 def _with_trials(reason: str, search: Search) -> str:
     """Return the reason why a search ended early, followed by its trial counts and its folder."""
     finding = f"; {FOUND} in that folder has a failing schedule" if search.findings else ""
-    return f"{reason}; the trials so far ({read_tally(search.folder)}) are in {search.folder}{finding}"
+    tally = read_tally(search.folder, after=search.earlier_trials)
+    return f"{reason}; the trials so far ({tally}) are in {search.folder}{finding}"
 
 
 def _describe(search: Search, tally: SearchTally) -> str:
     """Summarise a search for the terminal: its coverage, and each finding or why there is none."""
-    trials, report_file = count(search.trials, "trial"), search.folder / FILE
+    trials, report_file = count(search.trials - search.earlier_trials, "trial"), search.folder / FILE
     schedules = count(search.coverage.schedules, "schedule")
     injected = sum(row.injected for row in search.coverage.faults.values())
     verified = sum(row.verified for row in search.coverage.faults.values())
     lines = [f"ran {schedules} with {count(injected, 'fault')} ({verified} verified)"]
+    if search.earlier_trials:
+        lines[0] += f", including {count(search.earlier_trials, 'trial')} of earlier searches"
+    lines += gap_lines(search.gaps())
     if unverified := search.coverage.unverified():
         lines.append(
             f"unverified, so not tested: {', '.join(f'{kind} ({n})' for kind, n in unverified.items())}"
         )
     lines += [f"skipped: {reason}" for reason in search.coverage.skipped]
+    lines += [f"no longer occurs: {finding.reason}; {finding.file}" for finding in search.resolved]
     if not search.findings and tally.inconclusive_reason:
         lines.append(f"INCONCLUSIVE ({tally}): {tally.inconclusive_reason}; {report_file}")
     elif not search.findings:
         scope = " under the verified faults" if unverified else ""
         lines.append(f"no violation found in {trials} ({tally}){scope}; {report_file}")
+    if search.findings:
+        lines += [f"unresolved failure in {reason}" for reason in search.unresolved]
     for finding in search.findings:
         lines += _finding_lines(finding, trials)
     return "\n".join(map(clean, lines))
@@ -200,5 +220,7 @@ def _finding_lines(finding: Counterexample, trials: str) -> list[str]:
         lines.append(f"{count(finding.duplicates, 'other schedule')} had the same symptom")
     if finding.hazards:
         lines.append(f"beyond the usual fault model ({', '.join(finding.hazards)}): this need not be a bug")
+    if finding.limit:
+        lines.append(finding.limit)
     lines += [f"report for the upstream tracker: {finding.report}", str(finding.file)]
     return lines

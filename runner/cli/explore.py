@@ -29,7 +29,8 @@ EPILOG = (
     "\b\nExamples:\n"
     "  seatrial explore scenarios/devnet/explore.yaml\n"
     "  seatrial explore halves.yaml --budget 30m --jobs 4 --keep-going\n"
-    "  seatrial explore halves.yaml --faults mine.yaml     generate schedules from these steps\n\n"
+    "  seatrial explore halves.yaml --faults mine.yaml     generate schedules from these steps\n"
+    "  seatrial explore halves.yaml --out runs/20261221-101500-halves-explored   continue a search\n\n"
     "\b\nExit codes: 0 no violation found, 1 violation found (see found.yaml), 2 bad input,\n"
     "3 inconclusive, 4 interrupted or could not run,\n5 a fault could not be healed."
 )
@@ -90,7 +91,7 @@ def explore(
         bool,
         typer.Option(
             "--keep-going",
-            help="Spend the whole budget, and write further findings to found-2.yaml and so on. "
+            help="Spend the whole budget, also after a reproduced finding. "
             "Failures with the same cause, apart from heights, keys and numbers, count as duplicates "
             "and are not shrunk again. Outages under different kinds of fault are separate findings.",
         ),
@@ -109,7 +110,12 @@ def explore(
     param: Params = [],  # noqa: B006
     sets: Sets = [],  # noqa: B006
     out: Annotated[
-        Path, typer.Option("--out", metavar="DIR", help="Directory in which to create the search's folder.")
+        Path,
+        typer.Option(
+            "--out",
+            metavar="DIR",
+            help="Directory for the search's folder, or an earlier search's folder to continue.",
+        ),
     ] = Path("runs"),
     export: Export = [],  # noqa: B006
     allow_exec: AllowExec = False,

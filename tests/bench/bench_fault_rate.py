@@ -1,11 +1,11 @@
-"""How 'seatrial explore' spends its time on three etcd members under a write workload, with one job.
+"""How 'seatrial explore' spends its time on five etcd members under a write workload, with one job.
 
 ``short`` has only the short default faults, because a workload with ``to`` gets no long outages. ``default``
 is the whole default mix. ``baseline`` is ``short`` with a fresh network for each schedule.
 The time is wall time from the start of the search to the end of its last trial. A search is stopped when it
 begins to shrink. A recovery lasts until the 'after' expectations are met, without their hold.
-Targets: 700 verified faults per hour with ``short``. With ``default``, 75% of the time in a fault or a
-recovery, and at most 10% inconclusive trials.
+Targets: 700 verified faults per hour with ``short``. With ``default``, 600 per hour, 80% of the
+orderings in one hour, 75% of the time in a fault or a recovery, and at most 10% inconclusive trials.
 """
 
 from __future__ import annotations
@@ -20,6 +20,7 @@ from math import inf
 from pathlib import Path
 
 from runner.campaigns.explore import pace
+from runner.campaigns.explore.report import read_search
 from runner.campaigns.explore.trials import stored_verdict
 from runner.judge.early_result import is_proved
 from runner.predicates.visibility import subtract
@@ -34,7 +35,7 @@ network:
   quorum: 1/2
   observe: etcd
   nodes:
-    count: 3
+    count: 5
     lists: {cluster: {of: nodes, each: "$name=http://$address:2380"}}
     run: [etcd, --name, $name, --data-dir, $data, --listen-peer-urls, "http://$address:2380",
           --initial-advertise-peer-urls, "http://$address:2380", --initial-cluster, $cluster]
@@ -82,6 +83,7 @@ def describe(search: Path) -> str:
         f"{3600 * faults / seconds:.0f} verified faults per hour ({faults} in {seconds:.0f} s), "
         f"{busy / seconds:.0%} of the time in a fault or a recovery, "
         f"{outcomes['inconclusive']} of {outcomes.total()} trials inconclusive"
+        + "".join(f"; {line}" for line in read_search(search, search)["gaps"])
     )
 
 
@@ -106,6 +108,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("budget", nargs="?", default="15m")
     parser.add_argument("--seed", default="1")
+    parser.add_argument("--members", default="5")
     parser.add_argument("--mix", choices=MIXES, action="append", help="default: all")
     parser.add_argument("--search", type=Path, metavar="FOLDER", help="describe a finished search instead")
     options = parser.parse_args()
@@ -113,7 +116,8 @@ def main() -> None:
         print(describe(options.search))
         return
     for mix in options.mix or MIXES:
-        print(mix, measure(["--budget", options.budget, "--seed", options.seed, *MIXES[mix]]), flush=True)
+        arguments = ["--budget", options.budget, "--seed", options.seed, *MIXES[mix]]
+        print(mix, measure([*arguments, "--set", f"network.nodes.count={options.members}"]), flush=True)
 
 
 if __name__ == "__main__":

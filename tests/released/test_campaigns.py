@@ -6,12 +6,19 @@ from dataclasses import replace
 
 import pytest
 
+from runner.api.searches import SearchResult
 from runner.campaigns import resume
+from runner.campaigns.explore.continuation import last_trial, read_earlier
+from runner.campaigns.explore.search import Search
+from runner.campaigns.explore.search_space import SearchSpace
 from runner.campaigns.gate import baselines, state
 from runner.campaigns.gate.decision import decide
 from runner.campaigns.gate.gate_file import read_gate
 from tests.released.test_released import HERE, called
 from tests.runner.campaigns.builders import put
+from tests.runner.campaigns.reference_model import KillTrials
+from tests.runner.campaigns.scripted_project import Project
+from tests.runner.campaigns.test_explore import KILL
 
 SIGNED, INTERRUPTED = (f"{name}/20261225-023957-release" for name in ("gate", "interrupted"))
 KINDS = ("gate", "interrupted", "sweep", "explore")
@@ -40,6 +47,25 @@ def test_summary_and_report_read_the_campaigns_of_each_release(release, kind, tm
     run = json.loads(capsys.readouterr().out)["trials"][0]["run"]
     assert called("report", str(folder), "--out", str(stored / "page.html")) == 0
     assert run in (stored / "page.html").read_text()
+
+
+@pytest.mark.parametrize("release", ["655a1e8", "7b6cc70a", "30c1310d"])
+def test_a_search_continues_in_the_folder_of_each_release_and_keeps_its_findings(release, tmp_path):
+    [folder] = (unpack(release, tmp_path) / "explore").iterdir()
+    found, trials = [file.read_text() for file in folder.glob("found*.yaml")], last_trial(folder)
+    project = Project(tmp_path, lambda: "held")
+    search = Search(
+        project.scenario(), SearchSpace([KILL], 1), folder, 1, processes=lambda: KillTrials(project)
+    )
+    search.continue_from(read_earlier(folder, "crash"))
+    search.run(most=1, within_s=None)
+    result = SearchResult(search)
+    assert (search.trials, result.data["outcomes"]["held"], result.exit_code) == (
+        trials + 1,
+        1,
+        3 if found else 0,
+    )
+    assert [file.read_text() for file in folder.glob("earlier-*.yaml")] == found
 
 
 def test_verify_accepts_an_unmodified_signed_gate_and_lists_files_outside_its_manifest(stored, capsys):

@@ -18,7 +18,7 @@ def test_known_bug_is_found_shrunk_and_confirmed(tmp_path):
     ended = seatrial("explore", "scenarios/devnet/explore.yaml", *words, "--out", str(tmp_path), within_s=300)
     assert ended.code == 1, str(ended)
     report = json.loads(ended.out)
-    found = report["found"]
+    found = max(report["findings"], key=lambda finding: finding["confirmed"]["broke"])
     assert len(found["timeline"]) == 1
     assert found["confirmed"]["broke"] >= 2
     assert yaml.safe_load(Path(found["file"]).read_text())["timeline"] == found["timeline"]

@@ -29,8 +29,11 @@ class Availability(NamedTuple):
 
     def expectations(self) -> list[dict[str, Any]]:
         """Return the expectation that the search adds to the scenario's own, if any."""
-        fields = {"within": f"{self.within_s:g}s", **({"fact": self.fact} if self.fact else {})}
-        return [] if self.is_stated else [{"always": {"available": fields}, "name": "availability"}]
+        return [] if self.is_stated else [{"always": self.condition(), "name": "availability"}]
+
+    def condition(self) -> dict[str, Any]:
+        """Return the predicate in scenario syntax."""
+        return {"available": {"within": f"{self.within_s:g}s", **({"fact": self.fact} if self.fact else {})}}
 
     def outage_durations(self) -> list[str]:
         """Return two outage durations: just beyond ``within_s``, and twice that, to fit other faults."""
@@ -44,13 +47,7 @@ def availability_of(scenario: Scenario) -> Availability | None:
     deadlines of its ``after`` expectations.
     """
     units = scenario.network.units
-    predicates = [
-        (expectation, part.predicate)
-        for expectation in scenario.expect
-        for part in conjuncts(expectation.that)
-        if isinstance(part, Named)
-    ]
-
+    predicates = _predicates(scenario)
     # An 'always' expectation takes precedence.
     always_first = sorted(predicates, key=lambda pair: pair[0].phase != "always")
     for expectation, predicate in always_first:
@@ -59,6 +56,26 @@ def availability_of(scenario: Scenario) -> Availability | None:
                 predicate.within.seconds(units), predicate.fact, is_stated=expectation.phase == "always"
             )
     return _derived_availability(scenario, predicates)
+
+
+def chosen_limit(scenario: Scenario) -> str:
+    """Describe the availability limit if Seatrial chose it, with the way to change it; otherwise ""."""
+    availability = availability_of(scenario)
+    if not availability or any(isinstance(predicate, Available) for _, predicate in _predicates(scenario)):
+        return ""
+    return (
+        f"the limit of {availability.within_s:g} s during faults was chosen by Seatrial, so this need not "
+        "be a bug; to set your own, expect {always: {available: DURATION}}"
+    )
+
+
+def _predicates(scenario: Scenario) -> list[tuple[Expectation, Predicate]]:
+    return [
+        (expectation, part.predicate)
+        for expectation in scenario.expect
+        for part in conjuncts(expectation.that)
+        if isinstance(part, Named)
+    ]
 
 
 def _derived_availability(

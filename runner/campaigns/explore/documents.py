@@ -87,7 +87,7 @@ def trial_text(scenario: Scenario, timeline: Timeline, seed: int) -> str:
 def finding_text(scenario: Scenario, timeline: Timeline, seed: int, about: str, folder: Path) -> str:
     """Return the scenario file that reproduces a finding: a generated timeline that caused a violation.
 
-    The summary ``about`` becomes a comment at the top. The file has no absolute paths. It works in the
+    Any summary ``about`` becomes a comment at the top. The file has no absolute paths. It works in the
     search's ``folder``, or beside the original scenario.
     """
     document = with_timeline(scenario, timeline)
@@ -105,9 +105,8 @@ def finding_text(scenario: Scenario, timeline: Timeline, seed: int, about: str, 
     regression_hint = (
         f"To keep it as a regression test, copy this file into the folder of {Path(scenario.file).name}."
     )
-    return _text(
-        document, seed, [*comment(f"Found by 'seatrial explore': {about}"), *comment(regression_hint)]
-    )
+    heading = comment(f"Found by 'seatrial explore': {about}") if about else []
+    return _text(document, seed, [*heading, *comment(regression_hint)])
 
 
 def _text(document: Mapping[str, Any], seed: int, heading: Sequence[str]) -> str:

@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
+from runner.campaigns.explore.hazards import cuts_power
+from runner.campaigns.explore.search_space import Schedule
+from runner.campaigns.explore.symptoms import Symptom
+from runner.chaostoolkit.translation.yaml_writer import comment
 from runner.judge.early_result import is_proved
-from runner.predicates.available import Available
-from runner.records.verdict import ExpectationVerdict, FaultVerdict
+from runner.records.verdict import FaultVerdict
 
 FILE = "search.json"
 MAX_MISSES = 2
@@ -32,13 +34,24 @@ class Counterexample:
     """Seconds from the start of the search to the violation."""
     duplicates: int = 0
     """The number of other schedules that failed with the same symptom."""
-    symptom: str = ""
+    symptom: Symptom = field(default_factory=lambda: Symptom("", ""))
     run: Path | None = None
     """The folder of a trial that failed in this way."""
     error_line: str = ""
     """A node's name and the most severe line of its log, if any."""
-    is_aged: bool = False
-    """Whether it ran on volumes whose start-up files had reached the disk."""
+    violations: tuple[str, ...] = ()
+    """The reasons of all symptoms of that trial."""
+    limit: str = ""
+    """Describes the violated limit if Seatrial chose it, not the scenario."""
+    needs_exec: bool = False
+    scenario_text: str = ""
+    schedule: Schedule = ()
+
+    @property
+    def text(self) -> str:
+        """The content of ``file``."""
+        heading = comment(f"Found by 'seatrial explore': {self.reason} ({self.status})")
+        return "\n".join([*heading, self.scenario_text])
 
     @property
     def report(self) -> Path:
@@ -55,6 +68,22 @@ class Counterexample:
         )
         return text + (f"; beyond the usual fault model: {', '.join(self.hazards)}" if self.hazards else "")
 
+    def order(self) -> tuple[bool, bool, float, int, float]:
+        """Return a sort key that puts the worst finding first, and those that need not be bugs last."""
+        return bool(self.hazards), bool(self.limit), self.symptom.rank, -self.reproductions, self.after_s
+
+    def explains(self, other: Counterexample) -> bool:
+        """Return whether ``other`` has the same symptom, under faults that are at least as harsh."""
+        return self.symptom.key == other.symptom.key and self._conditions() <= other._conditions()
+
+    def _conditions(self) -> set[str]:
+        power = ["power_loss"] if any(map(cuts_power, self.timeline)) else []
+        return {*self.hazards, *power, *self.symptom.outage_under}
+
+    def succeeding(self, earlier: Counterexample) -> Counterexample:
+        """Return this finding as the replacement of an earlier version."""
+        return replace(self, after_s=earlier.after_s, duplicates=earlier.duplicates)
+
     def to_json(self) -> dict[str, Any]:
         """Serialize the finding."""
         return {
@@ -63,39 +92,13 @@ class Counterexample:
             "reason": self.reason,
             "confirmed": {"broke": self.reproductions, "tried": self.confirmation_runs},
             "beyond_fault_model": list(self.hazards),
+            "chosen_limit": self.limit,
+            "violations": list(self.violations),
             "found_after_s": round(self.after_s, 1),
             "duplicates": self.duplicates,
             "error_line": self.error_line,
             "report": str(self.report),
         }
-
-
-def symptom_of(violation: ExpectationVerdict, faults: Collection[FaultVerdict] = ()) -> str:
-    """Return a key that is equal for violations that look like the same bug, to recognize duplicates.
-
-    The key consists of the expectation's phase and the violation's first cause. Details that vary between
-    trials, such as heights, keys and hashes, are removed.
-
-    All violations of ``available`` look alike, so their key also has the kinds of the ``faults`` that were
-    active at the time.
-    """
-    cause = violation.causes[0]
-    output = re.sub(r"\w*\d\w*", "#", cause.output)  # mask every word that contains a digit
-    kinds: list[str] = []
-    if cause.condition == Available.name and violation.failed_s is not None:
-        kinds = sorted({fault.kind for fault in faults if _is_active(fault, violation.failed_s)})
-    general_cause = replace(cause, height=None, key="", output=output)
-    return repr((violation.phase, general_cause, *kinds))
-
-
-def _is_active(fault: FaultVerdict, at_s: float) -> bool:
-    """Return whether one of the fault's intervals contains the time ``at_s``."""
-    started = (
-        interval
-        for interval in fault.intervals
-        if interval.started_s is not None and interval.started_s <= at_s
-    )
-    return any(interval.ended_s is None or at_s <= interval.ended_s for interval in started)
 
 
 @dataclass
@@ -117,6 +120,10 @@ class Coverage:
     """Why faults were left out."""
     no_effect: dict[str, int] = field(default_factory=dict)
     """How often each kind of fault ran as planned without a verified effect."""
+    ran: list[str] = field(default_factory=list)
+    """The labels of the steps that ran, which tell apart wipes and operations."""
+    orderings: dict[str, int] = field(default_factory=dict)
+    """How often each ordering was verified."""
 
     def add(self, schedules: int, faults: Collection[FaultVerdict]) -> None:
         """Count the schedules and faults that a trial started."""

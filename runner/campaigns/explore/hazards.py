@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping
 from typing import Any
 
-from runner.campaigns.explore.search_space import SearchSpace, kind_of
+from runner.campaigns.explore.search_space import Schedule, SearchSpace, kind_of
 from runner.plan.changes import honest_quorum, twin_originals
 from runner.plan.model import Plan
 
@@ -18,6 +18,22 @@ def hazards(timeline: Iterable[Mapping[str, Any]]) -> tuple[str, ...]:
 def hazardous_defaults(space: SearchSpace, labels: Collection[str]) -> set[int]:
     """Return the indexes of the default step templates that have one of these labels."""
     return {template for template in space.defaults if _hazard(space.templates[template]) in labels}
+
+
+def label_of(step: Mapping[str, Any]) -> str:
+    """Return the kind of a step's fault, with any hazard or operation, as in "kill (disk wipe)"."""
+    request = step.get("request")
+    detail = request.get("operation") if isinstance(request, Mapping) else _hazard(step)
+    return f"{kind_of(step)} ({detail})" if detail and isinstance(detail, str) else kind_of(step)
+
+
+def labels_of(space: SearchSpace, steps: Schedule | None = None) -> set[str]:
+    """Return the labels of some steps, or of all templates. The user's steps are known only by their kind."""
+    if not space.defaults:
+        return space.kinds() if steps is None else set(map(space.kind, steps))
+    templates = range(len(space.templates)) if steps is None else [step.template for step in steps]
+    outage = [] if space.outages.isdisjoint(templates) else ["long outage"]
+    return {*outage, *(label_of(space.templates[template]) for template in templates)}
 
 
 def cuts_power(step: Mapping[str, Any]) -> bool:

@@ -48,6 +48,7 @@ def load_space(
         templates = [*_default_steps(scenario, allow_exec=allow_exec), *outages]
     # The search space marks the default steps and the long outages by their indexes in ``templates``.
     default_indexes = frozenset(() if faults else range(len(templates)))
+    availability = availability_of(scenario)
     return SearchSpace(
         templates,
         steps,
@@ -55,6 +56,7 @@ def load_space(
         units=scenario.network.units,
         defaults=default_indexes,
         outages=frozenset(range(len(templates) - len(outages), len(templates))),  # they come last
+        service=availability.condition() if availability else {},
     )
 
 

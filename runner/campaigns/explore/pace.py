@@ -137,7 +137,7 @@ def measure(scenario: Scenario, events: Iterable[Event], rounds: Sequence[Sequen
                 judge.follow_recovery(expectation, start, end) for expectation in recovery_expectations
             ]
         timings.recoveries.extend(_pop_recovered(waiting, timeline_start))
-        leaders = _leaders(snapshot, judge.history.roster)
+        leaders = claimed_leaders(snapshot, judge.history.roster)
         timings.elections.extend(elections.feed(snapshot.t - timeline_start, leaders))
     return timings
 
@@ -162,7 +162,7 @@ def _pop_recovered(waiting: dict[float, list[LiveRecovery]], timeline_start: flo
     return recoveries
 
 
-def _leaders(snapshot: Snapshot, roster: Roster) -> set[str]:
+def claimed_leaders(snapshot: Snapshot, roster: Roster) -> set[str]:
     """Return the responding nodes that claim to be the leader.
 
     Some networks report ``leader`` as a boolean. Others report the leader's name, ID or address; a node then

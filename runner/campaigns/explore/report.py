@@ -26,6 +26,7 @@ def read_search(folder: Path, report_folder: Path) -> dict[str, Any] | None:
             "unresolved": list(data.get("unresolved", ())),
             "schedules": coverage["schedules"],
             "skipped": list(coverage["skipped"]),
+            "gaps": gap_lines(coverage),
             "faults": [
                 (kind, row["injected"], row["verified"], ", ".join(row["nodes"]))
                 for kind, row in sorted(coverage["faults"].items())
@@ -35,6 +36,15 @@ def read_search(folder: Path, report_folder: Path) -> dict[str, Any] | None:
         raise SetupError(
             f"{folder / FILE} is damaged ({error}); remove it to report only the trials"
         ) from None
+
+
+def gap_lines(coverage: Mapping[str, Any]) -> list[str]:
+    """Describe the kinds of fault that never ran, and the share of orderings that did."""
+    lines = [f"never ran: {', '.join(coverage['never_ran'])}"] if coverage.get("never_ran") else []
+    if possible := coverage.get("possible_orderings"):
+        tried = possible - len(coverage["untried_orderings"])
+        lines.append(f"orderings of two faults tried: {tried} of {possible} ({100 * tried // possible}%)")
+    return lines
 
 
 def _finding(finding: Mapping[str, Any], folder: Path, report_folder: Path) -> dict[str, Any]:
@@ -48,6 +58,8 @@ def _finding(finding: Mapping[str, Any], folder: Path, report_folder: Path) -> d
         status += f" Other schedules with this symptom: {finding['duplicates']}."
     if hazards := finding["beyond_fault_model"]:
         status += f" Beyond the usual fault model ({', '.join(hazards)}): this need not be a bug."
+    if limit := finding.get("chosen_limit"):
+        status += f" Note: {limit}."
     return {
         "file": name,
         "link": quote(os.path.relpath(folder / name, report_folder)),

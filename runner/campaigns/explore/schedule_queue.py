@@ -4,21 +4,37 @@ from __future__ import annotations
 
 import math
 import random
+from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
+from runner.campaigns.explore import outages
 from runner.campaigns.explore.documents import plan_timeline
-from runner.campaigns.explore.hazards import cuts_power, hazardous_defaults, hazards, power_loss_defaults
+from runner.campaigns.explore.findings import Coverage
+from runner.campaigns.explore.hazards import (
+    cuts_power,
+    hazardous_defaults,
+    hazards,
+    label_of,
+    power_loss_defaults,
+)
 from runner.campaigns.explore.masking import masked_step
 from runner.campaigns.explore.operations import membership_changes
+from runner.campaigns.explore.orderings import planned_orderings
 from runner.campaigns.explore.pace import Pace
 from runner.campaigns.explore.search_space import Schedule, SearchSpace, in_rounds, kind_of
 from runner.campaigns.explore.trials import SearchError
+from runner.plan.changes import phases
 from runner.plan.model import Plan
 from runner.scenario.model import Scenario
 
 MAX_GENERATION_ATTEMPTS = 200
 """The search gives up after this many consecutive duplicate or unplannable schedules."""
+GUIDED_ATTEMPTS = 8
+"""Later attempts are not guided, because the untried steps may be those that cannot be planned."""
+NEW_KIND_WEIGHT = 4
+"""How many untried orderings an untried kind of fault is worth."""
+MAX_OUTAGE_STEPS = 24
 FIRST_TRIAL = 4
 """Schedules in the first trial. Trials grow from there, since a short one is quicker to shrink."""
 UNTRIED_PROBABILITY = 0.9
@@ -45,15 +61,15 @@ class Budget:
     seconds: float | None
     now: Callable[[], float]
 
-    def left(self, used: int, scale: int = 1) -> float:
+    def left(self, used: int, scale: float = 1) -> float:
         """Estimate how many more schedules fit after ``used``, if durations are multiplied by ``scale``."""
         left_s = math.inf if self.seconds is None else self.seconds - self.now()
         by_time = left_s / (TYPICAL_SCHEDULE_S * scale)
         return min(by_time, math.inf if self.schedules is None else self.schedules - used)
 
-    def spent(self, used: int) -> float:
-        """Return the spent fraction of the budget: of the schedules or of the time, whichever is larger."""
-        return max(used / (self.schedules or math.inf), self.now() / (self.seconds or math.inf))
+    def spent(self, used: int, ahead_s: float = 0) -> float:
+        """Return the fraction of the schedules or of the time that is spent ``ahead_s`` from now."""
+        return max(used / (self.schedules or math.inf), (self.now() + ahead_s) / (self.seconds or math.inf))
 
 
 class ScheduleQueue:
@@ -83,6 +99,23 @@ class ScheduleQueue:
         """Whether the power losses of the current trial wait for an aged network."""
         self._left_out: set[int] = set()
         """Templates that the current trial does not use."""
+        self.uses: Counter[str] = Counter()
+        """How often each ordering, kind and variant of a fault was drawn, plus how often it was verified."""
+        self.schedule_s = 0.0
+        """The measured time per schedule, with its share of the trial's start and end."""
+        self._overdue: set[int] = set()
+        """Templates that an earlier search never reached, which are not postponed again."""
+
+    def continue_from(self, coverage: Coverage, trials: int) -> None:
+        """Draw other schedules than the earlier ``trials``, and first those that their coverage lacks."""
+        self._rng = random.Random(f"{self._seed}/{trials}")
+        ran = {*coverage.ran, *coverage.faults}
+        self.uses.update({**coverage.orderings, **dict.fromkeys(ran, NEW_KIND_WEIGHT)})
+        self._overdue = {n for n, step in enumerate(self._space.templates) if label_of(step) not in ran}
+        self._untried = self._overdue | self._space.outages
+
+    def _slowness(self) -> float:
+        return max(self._pace.scale(), self.schedule_s / TYPICAL_SCHEDULE_S)
 
     def trials(self, per_network: int, jobs: int) -> Iterator[Schedule]:
         """Yield the fault schedule of each trial, until the budget or the search space is exhausted.
@@ -101,7 +134,7 @@ class ScheduleQueue:
             self._ages_volumes = bool(self._space.defaults) and self._rng.random() < AGED_PROBABILITY
             # Trials start short, because a short one is quicker to shrink, and grow with the schedules used.
             growing_size = FIRST_TRIAL + self._used
-            affordable = self._budget.left(self._used, self._pace.scale())
+            affordable = self._budget.left(self._used, self._slowness())
             rounds = self._fill_trial(min(max_rounds, growing_size, affordable))
             if not rounds:
                 return
@@ -114,7 +147,7 @@ class ScheduleQueue:
         """Take up to ``limit`` schedules with distinct step names. At most one has a lasting effect."""
         rounds: list[Schedule] = []
         has_final = False
-        while len(rounds) < limit and (schedule := self._next(has_final=has_final)):
+        while len(rounds) < limit and (schedule := self._next(len(rounds), has_final=has_final)):
             self._used += 1
             used_names = {self._space.name(step) for steps in rounds for step in steps}
             repeats_name = not used_names.isdisjoint(map(self._space.name, schedule))
@@ -140,7 +173,7 @@ class ScheduleQueue:
     def _plan(self, schedule: Schedule) -> tuple[Plan | None, str]:
         """Return a schedule's plan, or None and the reason why it cannot be planned."""
         # Roles are resolved at run time, so an arbitrary node stands in for the check.
-        timeline = self._space.timeline(tuple(replace(step, role="") for step in schedule))
+        timeline = self._space.timeline(tuple(replace(step, role="", cue="") for step in schedule))
         return plan_timeline(self._scenario, timeline, self._seed)
 
     def _random_subset(self) -> set[int]:
@@ -162,7 +195,7 @@ class ScheduleQueue:
         self._used -= len(schedules)
         self._returned += [tuple(replace(step, round=0, scale=1) for step in steps) for steps in schedules]
 
-    def _next(self, *, has_final: bool) -> Schedule | None:
+    def _next(self, position: int, *, has_final: bool) -> Schedule | None:
         """Return a requeued schedule or a new random one; None if no new schedule is found.
 
         ``has_final`` means that the trial already has a schedule with a lasting effect, which must run last.
@@ -172,7 +205,7 @@ class ScheduleQueue:
             schedule = self._returned.pop(0)
             if not any(step.template in self.excluded for step in schedule):
                 return schedule
-        unavailable = self.excluded | self._postponed()
+        unavailable = self.excluded | self._postponed(position) - self._overdue
         if has_final:
             unavailable |= hazardous_defaults(self._space, HAZARDS_FROM)
         return self._generate(unavailable)
@@ -190,6 +223,7 @@ class ScheduleQueue:
         for attempt in range(attempts):
             # Prefer to start with a template that has not started a schedule yet.
             untried = sorted(self._untried - unavailable)
+            untried = [n for n in untried if not self.uses[label_of(self._space.templates[n])]] or untried
             first_template = None
             if untried and self._rng.random() < UNTRIED_PROBABILITY:
                 first_template = self._rng.choice(untried)
@@ -199,17 +233,55 @@ class ScheduleQueue:
             is_early_attempt = attempt < MAX_GENERATION_ATTEMPTS // 4
             if is_early_attempt and len(unavailable | self._left_out) < template_count:
                 left_out = self._left_out - {first_template}
-            generated = self._space.generate(self._rng, unavailable | left_out, first_template)
-            schedule = self._aged(generated)
-            rejection = self._admit(schedule)
-            if not rejection:
+            novelty = self._novelty if attempt < GUIDED_ATTEMPTS else None
+            schedule = self._space.generate(self._rng, unavailable | left_out, first_template, novelty)
+            if schedule[0].template in self._space.outages:
+                schedule = self._filled_outage(schedule, unavailable)
+            schedule = self._aged(schedule)
+            if not (rejection := self._admit(schedule)):
                 self._untried -= {first_template}
+                self.uses.update(self._features(schedule).keys())
                 return schedule
         if not self._seen:
             raise SearchError(
                 f"none of {MAX_GENERATION_ATTEMPTS} random fault schedules can be planned: {rejection}"
             )
         return None
+
+    def _features(self, schedule: Schedule) -> dict[str, float]:
+        """Return the weight of each ordering, kind and variant in a schedule. Variants ignore durations."""
+        steps = [{**self._space.written(step), "for": None} for step in schedule]
+        return {
+            **dict.fromkeys([*planned_orderings(self._space, schedule), *map(repr, steps)], 1),
+            **dict.fromkeys(map(label_of, steps), NEW_KIND_WEIGHT),
+        }
+
+    def _novelty(self, schedule: Schedule) -> float:
+        return sum(weight / (1 + self.uses[name]) ** 2 for name, weight in self._features(schedule).items())
+
+    def _filled_outage(self, steps: Schedule, without: set[int]) -> Schedule:
+        """Return a long outage with as many schedules as fit in it, if it leaves a quorum."""
+        space, outage = self._space, steps[0]
+        without = without | space.outages | hazardous_defaults(space, HAZARDS_FROM)
+        plan, _ = self._plan(steps)
+        has_quorum = plan and all(phase.quorate for phase in phases(plan))
+        if not has_quorum or space.most_steps == 1 or len(without) == len(space.templates):
+            return steps
+        drawn, rejections = self.uses.copy(), 0
+        while (
+            outages.has_room(space, steps) and len(steps) < MAX_OUTAGE_STEPS and rejections < GUIDED_ATTEMPTS
+        ):
+            longer = outages.appended(space, steps, space.generate(self._rng, without, novelty=self._novelty))
+            if self._check(longer)[1]:
+                rejections += 1
+            else:
+                self.uses.update(self._features(longer[len(steps) :]).keys())
+                steps = longer
+        self.uses = drawn  # the caller counts the whole round
+        if outage.template in self._untried:  # a crash could hide that the nodes never catch up
+            return steps
+        ended = steps + outages.ending(space, outage, without, self._rng)
+        return steps if self._check(ended)[1] else ended
 
     def _aged(self, schedule: Schedule) -> Schedule:
         """Return the schedule, with its steps delayed if it has a power loss that would come too early.
@@ -225,12 +297,13 @@ class ScheduleQueue:
             return tuple(replace(step, aged=True) for step in schedule)
         return schedule
 
-    def _postponed(self) -> set[int]:
+    def _postponed(self, position: int) -> set[int]:
         """Return the indexes of the default faults that must wait until more of the budget is spent.
 
-        These faults can destroy data: a full disk, a disk wipe and a power loss.
+        These faults can destroy data: a full disk, a disk wipe and a power loss. ``position`` is that of the
+        schedule in its trial, which may run long after it is drawn.
         """
-        spent = self._budget.spent(self._used)
+        spent = self._budget.spent(self._used, (position + 1) * TYPICAL_SCHEDULE_S * self._slowness())
         labels = [label for label, threshold in HAZARDS_FROM.items() if spent < threshold]
         power_losses = power_loss_defaults(self._space) if spent < POWER_LOSS_FROM else set()
         return hazardous_defaults(self._space, labels) | power_losses
@@ -246,19 +319,24 @@ class ScheduleQueue:
         steps = {self._space.name(step): step for step in schedule}
         return masked_step(plan, lambda name, other: steps[name].may_share_target(steps[other]))
 
-    def _admit(self, schedule: Schedule) -> str:
-        """Register a new schedule and return "", or return why it cannot be used.
-
-        A schedule with a lasting effect is also marked as final: it must be the last in its trial.
-        """
+    def _check(self, schedule: Schedule) -> tuple[Plan | None, str]:
+        """Return a schedule's plan, or None and the reason why it cannot be used."""
+        if len({step.tag for step in schedule}) < len(schedule):
+            return None, "two steps have the same tag"
         plan, problem = self._plan(schedule)
         if plan is None:
-            return problem
+            return None, problem
         if masked := self._masked_default(schedule, plan):
-            return f"the other steps would hide the effect of '{masked}'"
-        changes = membership_changes(plan.scenario)
-        if len(changes) > 1 and self._space.defaults:
-            return "it changes the membership twice"  # which may remove a node that is no longer a member
+            return None, f"the other steps would hide the effect of '{masked}'"
+        if len(membership_changes(plan.scenario)) > 1 and self._space.defaults:
+            return None, "it changes the membership twice"  # which may remove a node that is no member
+        return plan, ""
+
+    def _admit(self, schedule: Schedule) -> str:
+        """Register a new schedule, as final if it has a lasting effect; or return why it cannot be used."""
+        plan, problem = self._check(schedule)
+        if plan is None:
+            return problem
         fingerprint = repr(
             (
                 [(step.template, step.picks, step.at_s, step.role) for step in schedule],
@@ -268,7 +346,9 @@ class ScheduleQueue:
         if fingerprint in self._seen:
             return "it is a duplicate"
         self._seen.add(fingerprint)
-        changes_membership_for_good = any(change.reversal is None for change in changes)
+        changes_membership_for_good = any(
+            change.reversal is None for change in membership_changes(plan.scenario)
+        )
         has_lasting_fault = self._has_lasting_fault(schedule, plan)
         if changes_membership_for_good or has_lasting_fault:
             self._final.add(schedule)

@@ -4,24 +4,31 @@ from __future__ import annotations
 
 import json
 import random
-from collections.abc import Iterator, Sequence
-from contextlib import closing, suppress
+from collections import Counter
+from collections.abc import Iterator
+from contextlib import closing
 from dataclasses import asdict, dataclass, field, replace
-from itertools import chain, islice
-from pathlib import Path
+from itertools import chain
 from typing import Any
 
-from runner.campaigns.explore.documents import finding_text, plan_timeline, with_aged_volumes
+from runner.campaigns.explore.continuation import (
+    UNCHECKED,
+    Earlier,
+    archive_unknown,
+    last_trial,
+    stored_cases,
+)
 from runner.campaigns.explore.findings import FILE, Counterexample, Coverage
 from runner.campaigns.explore.hazards import (
     cuts_power,
     hazardous_defaults,
-    hazards,
+    labels_of,
     power_loss_defaults,
-    twin_hazards,
 )
+from runner.campaigns.explore.investigation import CONFIRMATION_RUNS, FOUND, Case, Investigator
 from runner.campaigns.explore.laggards import first_laggard
-from runner.campaigns.explore.pace import Pace, measure
+from runner.campaigns.explore.orderings import possible_orderings, verified_orderings
+from runner.campaigns.explore.pace import MAX_SCALE, Pace, measure
 from runner.campaigns.explore.progress_timer import repeating
 from runner.campaigns.explore.schedule_queue import (
     HAZARDS_FROM,
@@ -29,52 +36,55 @@ from runner.campaigns.explore.schedule_queue import (
     Budget,
     ScheduleQueue,
 )
-from runner.campaigns.explore.search_space import Schedule, in_rounds, is_aged, kind_of, rounds_of
+from runner.campaigns.explore.search_space import Schedule, in_rounds, kind_of, rounds_of
 from runner.campaigns.explore.shrink import shrink_schedule
 from runner.campaigns.explore.simulate import can_simulate, fails_in_simulation
-from runner.campaigns.explore.trials import Interrupted, SearchError, Trial, TrialRunner
-from runner.campaigns.explore.upstream_report import error_lines, upstream_report
-from runner.campaigns.gate.folder import TRIALS
-from runner.engine.clock import RunClock
+from runner.campaigns.explore.trials import Interrupted, SearchError, Trial
 from runner.judge.early_result import is_proved
 from runner.judge.host_stalls import REMEDY as MORE_RESOURCES
-from runner.plan.model import Plan
-from runner.records.journal import JournalError, Reader
 from runner.records.run_directory import RunDirectory
 from runner.records.verdict import FaultVerdict
 
-__all__ = ["FOUND", "MAX_GENERATION_ATTEMPTS", "Counterexample", "Interrupted", "Search", "SearchError"]
+__all__ = [
+    "CONFIRMATION_RUNS", "FOUND", "MAX_GENERATION_ATTEMPTS", "Counterexample", "Interrupted", "Search",
+    "SearchError",
+]  # fmt: skip
 
-FOUND = "found.yaml"
-CONFIRMATION_RUNS = 3
 PROGRESS_EVERY_S = 25.0
-MAX_SHRINKING_TRIALS = 20
+SHRINKING_SHARE = 0.1
+"""The part of a time budget after which ``keep_going`` stops shrinking one finding, ..."""
+MIN_SHRINKING_S = 180.0
+"""... unless that is less than this."""
 NEED_DISK_USE = ("crash_point", "fsync", "power_loss")
 SIMULATION_BUDGET_S = 180.0
 """Time limit for simulations, which matters on a busy machine."""
 
 
 @dataclass
-class Search(TrialRunner):
+class Search(Investigator):
     """One search. Each trial runs up to ``per_network`` schedules; ``keep_going`` spends the whole budget."""
 
     per_network: int = 1
     keep_going: bool = False
-    findings: list[Counterexample] = field(default_factory=list)
-    """One finding per symptom, the most convincing first."""
     coverage: Coverage = field(default_factory=Coverage)
+    """Includes the earlier searches in the folder."""
     unresolved: list[str] = field(default_factory=list)
     """Failures that are no violation, because of unverified faults or host stalls."""
     pace: Pace = field(default_factory=Pace, kw_only=True)
-    _clock: RunClock = field(default_factory=RunClock)
-    _failures: dict[Schedule, Trial] = field(default_factory=dict)
-    """The latest violated trial of each schedule that failed."""
-    _must_not_recover: bool = False
-    """Whether the current failure is a failed recovery, which shrinking must not trade for another bug."""
-    _shrink_attempts: dict[str, Schedule | None] = field(default_factory=dict)
-    """Timeline tried while shrinking the current failure → its failing part, or None if it did not fail."""
+    earlier_trials: int = field(default=0, kw_only=True)
+    _recent: Coverage = field(default_factory=Coverage)
+    """The coverage without the earlier searches, which may have tested another program."""
+    _searching_s: float = 0.0
+    """The time spent on new schedules."""
     _reruns: list[Schedule] = field(default_factory=list)
     """The beginnings of trials, up to a schedule after which a node lagged."""
+
+    def continue_from(self, earlier: Earlier) -> None:
+        """Take over the coverage and the findings of the earlier searches in the folder."""
+        self.trials = self.earlier_trials = last_trial(self.folder)
+        self.coverage = replace(earlier.coverage, skipped=[])
+        self.seed = self.seed if earlier.seed is None else earlier.seed  # the findings' targets depend on it
+        self._cases = [Case(finding, is_earlier=True) for finding in earlier.cases]
 
     def run(self, *, most: int | None, within_s: float | None, rehearsals: int = 0) -> Counterexample | None:
         """Return a schedule that breaks the network, or None. Raises Interrupted and SearchError.
@@ -88,27 +98,58 @@ class Search(TrialRunner):
             )
         budget = Budget(most, within_s, self._clock.now)
         queue = ScheduleQueue(self.scenario, self.space, self.seed, budget, self.pace)
+        if self.keep_going and within_s:
+            self._allowance_s = max(MIN_SHRINKING_S, SHRINKING_SHARE * within_s)
         simulated_failures = self._simulated_failures(
             rehearsals if can_simulate(self.scenario.network) else 0
         )
         with repeating(self._note_progress, PROGRESS_EVERY_S):
-            while self.keep_going or not any(map(self._ends_search, self.findings)):
+            if self.earlier_trials:
+                self._resume(queue)
+            while self.keep_going or not any(map(self._ends_search, self._cases)):
                 trials_before = self.trials
                 failure = self._next_failure(simulated_failures, queue)
-                if failure and not failure.failed:  # not a violation, because a fault was unverified
-                    failure = self._retry_with_verified_faults(failure)
-                if failure:
-                    self._investigate(failure, queue)
-                elif self.trials == trials_before:  # the budget or the search space is exhausted
+                if failure and not failure.failed:
+                    self._retry_with_verified_faults(failure)
+                elif failure and failure.uncounted_failure:
+                    self._leave_unresolved(failure)
+                for finding in self._investigate():
+                    queue.rare |= self._repeating_templates(finding)
+                if self.trials == trials_before:  # the budget or the search space is exhausted
                     break
         self._save()
         return next(iter(self.findings), None)
+
+    def _resume(self, queue: ScheduleQueue) -> None:
+        queue.continue_from(self.coverage, self.earlier_trials)
+        if not self._cases:
+            archive_unknown(self.folder)
+        self._publish()
+        self._recheck_earlier()
+        self._investigate()
+        for finding in self.findings:
+            queue.rare |= self._repeating_templates(finding)
+        self.unresolved += [
+            f"{file.name}, an earlier finding that this search could not check; run it, then remove it"
+            for file in sorted(self.folder.glob(f"{UNCHECKED}-*.yaml"))
+        ]
+
+    def gaps(self) -> dict[str, Any]:
+        """Return the kinds of fault that never ran, and the orderings that were never verified."""
+        possible = possible_orderings(self.space)
+        return {
+            "never_ran": sorted(labels_of(self.space) - {*self.coverage.ran, *self.coverage.faults}),
+            "possible_orderings": len(possible),
+            "untried_orderings": [name for name in possible if name not in self.coverage.orderings],
+        }
 
     def to_json(self) -> dict[str, Any]:
         """Serialize the findings and the coverage."""
         return {
             "findings": [finding.to_json() for finding in self.findings],
-            "coverage": asdict(self.coverage),
+            "coverage": {**asdict(self.coverage), **self.gaps()},
+            "earlier_trials": self.earlier_trials,
+            "resolved": [finding.to_json() for finding in self.resolved],
             "pace": self.pace.to_json(),
             "unresolved": self.unresolved,
             "took_s": round(self._clock.now(), 1),
@@ -120,9 +161,9 @@ class Search(TrialRunner):
             return self.unresolved[0]
         if self.space.defaults:  # the user requested no particular fault
             return ""
-        if never_verified := [kind for kind, row in self.coverage.faults.items() if not row.verified]:
+        if never_verified := [kind for kind, row in self._recent.faults.items() if not row.verified]:
             return f"requested faults were never verified: {', '.join(never_verified)}"
-        if never_injected := sorted(self.space.kinds() - self.coverage.faults.keys()):
+        if never_injected := sorted(self.space.kinds() - self._recent.faults.keys()):
             return (
                 f"requested faults were never injected: {', '.join(never_injected)}; "
                 "raise --budget, or remove them from --faults"
@@ -137,10 +178,20 @@ class Search(TrialRunner):
         counts = f"schedules finished: {self.coverage.schedules}, findings: {len(self.findings)}"
         self.note(f"after {self._clock.now():.0f} s, at trial {self.trials}; {counts}")
 
-    def _ends_search(self, finding: Counterexample) -> bool:
-        """Return whether a finding is confirmed and needs no default fault beyond the fault model."""
-        is_reproduced = bool(finding.reproductions)
-        return is_reproduced and not (finding.hazards and self.space.defaults)
+    def _ends_search(self, case: Case) -> bool:
+        """Return whether a finding is new, confirmed, and due to no fault or limit that is too harsh."""
+        finding = case.finding
+        is_doubtful = self._is_beyond_model(finding) or finding.limit
+        return bool(finding.reproductions) and not case.is_earlier and not is_doubtful
+
+    def _repeating_templates(self, finding: Counterexample) -> set[int]:
+        """Return the default faults that would use up the budget by repeating a finding."""
+        templates = hazardous_defaults(self.space, finding.hazards)
+        if finding.reproductions and any(map(cuts_power, finding.timeline)):
+            templates |= power_loss_defaults(self.space)
+        if finding.reproductions and len(finding.schedule) == 1:
+            templates |= self.space.outages & {finding.schedule[0].template}
+        return templates
 
     def _next_failure(
         self, simulated_failures: Iterator[Schedule | None], queue: ScheduleQueue
@@ -151,6 +202,7 @@ class Search(TrialRunner):
         runs several schedules, its *rounds*, in sequence on one network. Trials may end early or run in
         parallel, so the rounds without a result are put back into the queue.
         """
+        latest_s = self._clock.now()
         unfinished: list[Schedule] = []  # taken from the queue, but without a result so far
 
         def schedules() -> Iterator[Schedule]:
@@ -161,7 +213,7 @@ class Search(TrialRunner):
                 yield from self._take_reruns()
                 yield schedule
 
-        with closing(self._run_schedules(chain(simulated_failures, schedules()))) as trials:
+        with closing(self._trials(chain(simulated_failures, schedules()), is_new=True)) as trials:
             for trial in trials:
                 rounds_reached = len(rounds_of(trial.executed_schedule))
                 if trial.schedule in unfinished:
@@ -169,6 +221,9 @@ class Search(TrialRunner):
                     unreached_rounds = rounds_of(trial.schedule)[rounds_reached:]
                     queue.put_back(unreached_rounds)
                 self._learn_from(trial, rounds_reached, queue)
+                self._searching_s += self._clock.now() - latest_s
+                latest_s = self._clock.now()
+                queue.schedule_s = self._searching_s * self.parallel / max(1, self._recent.schedules)
                 # A failure is "uncounted" if it is not a violation, because a fault was unverified.
                 if trial.failed or trial.uncounted_failure:
                     unfinished_rounds = [steps for schedule in unfinished for steps in rounds_of(schedule)]
@@ -177,11 +232,17 @@ class Search(TrialRunner):
         return None
 
     def _learn_from(self, trial: Trial, rounds_reached: int, queue: ScheduleQueue) -> None:
-        """Update the search's coverage and plans from a finished trial, and save the search.
-
-        ``rounds_reached`` is the number of schedules that the trial ran.
-        """
+        """Update the coverage and the plans from a trial that ran ``rounds_reached`` schedules, and save."""
         self.coverage.add(rounds_reached, trial.faults)
+        self._recent.add(rounds_reached, trial.faults)
+        started = {fault.name.partition(".")[0] for fault in trial.faults}
+        steps = tuple(step for step in trial.executed_schedule if self.space.name(step) in started)
+        self.coverage.ran = sorted({*self.coverage.ran, *labels_of(self.space, steps)})
+        orderings = verified_orderings(
+            self.scenario, self.space, self._journal(trial), self._faults_by_round(trial)
+        )
+        self.coverage.orderings = dict(Counter(self.coverage.orderings) + Counter(orderings))
+        queue.uses.update(orderings)
         self._skip_useless_faults(trial, queue)
         self._measure_pace(trial)
         self._rerun_if_a_node_lagged(trial)
@@ -190,13 +251,8 @@ class Search(TrialRunner):
             self.note(f"possible finding in {self.unresolved[-1]}; {MORE_RESOURCES}")
         self._save()
 
-    def _retry_with_verified_faults(self, trial: Trial) -> Trial | None:
-        """Try to reproduce a failed recovery as a violation; return the violated rerun, or None.
-
-        The ``trial`` itself does not count as violated, because some of its faults were unverified. So up to
-        three variants of it are run. If none is violated, the failure is recorded as unresolved. A *round* is
-        one of the schedules that a trial runs in sequence.
-        """
+    def _retry_with_verified_faults(self, trial: Trial) -> None:
+        """Try to turn a failed recovery with unverified faults into a violation, or leave it unresolved."""
         self.note("the network did not recover, but some faults were unverified; retrying without them")
         last_round = rounds_of(trial.executed_schedule)[-1]
         variants = (
@@ -204,12 +260,13 @@ class Search(TrialRunner):
             self._verified_steps(trial, trial.executed_schedule),  # all rounds, without them
             in_rounds([last_round]),  # the whole last round, whose faults may be verified this time
         )
-        candidates = (variant for variant in dict.fromkeys(variants) if variant and self._can_plan(variant))
-        with closing(self._run_schedules(candidates)) as reruns:
-            failure = next((rerun for rerun in reruns if rerun.failed), None)
-        if failure is None:
-            self.unresolved.append(f"trial {trial.result.trial.number}: {trial.uncounted_failure}")
-        return failure
+        candidates = (variant for variant in dict.fromkeys(variants) if variant and self._plan(variant)[0])
+        with closing(self._trials(candidates, is_new=True)) as reruns:
+            if not any(rerun.failed and rerun.recovered is False for rerun in reruns):
+                self._leave_unresolved(trial)
+
+    def _leave_unresolved(self, trial: Trial) -> None:
+        self.unresolved.append(f"trial {trial.result.trial.number}: {trial.uncounted_failure}")
 
     def _verified_steps(self, trial: Trial, steps: Schedule) -> Schedule:
         """Return the steps without those that had an unverified fault in the trial."""
@@ -217,16 +274,12 @@ class Search(TrialRunner):
         return in_rounds(rounds_of(tuple(step for step in steps if self.space.name(step) not in unverified)))
 
     def _skip_useless_faults(self, trial: Trial, queue: ScheduleQueue) -> None:
-        """Stop generating the faults on which further trials would be wasted, and report each reason once.
-
-        These are the default faults that a host refused in this trial, and the kinds of fault that repeatedly
-        had no effect. Schedules are generated from step templates, so a fault is skipped by excluding the
-        index of its template.
-        """
+        """Stop generating the default faults that a host refused, and the kinds that have no effect."""
         skip_reasons = dict(trial.unsupported)
         for index, template in enumerate(self.space.templates):
-            is_requested = index not in self.space.defaults
-            if reason := self.coverage.why_useless(kind_of(template), is_requested=is_requested):
+            kind, is_requested = kind_of(template), index not in self.space.defaults
+            reason = self._recent.why_useless(kind, is_requested=is_requested)
+            if reason and (is_requested or self._is_long_enough(kind, trial)):
                 skip_reasons[index] = reason
         for index in sorted(skip_reasons.keys() - queue.excluded):
             queue.excluded.add(index)
@@ -234,6 +287,23 @@ class Search(TrialRunner):
             if reason not in self.coverage.skipped:
                 self.coverage.skipped.append(reason)
                 self.note(f"skipping a fault: {reason}")
+
+    def _is_long_enough(self, kind: str, trial: Trial) -> bool:
+        """Return whether a fault without effect may be dropped. One that awaits a sync is first longer."""
+        if kind not in ("crash_point", "fsync") or self.pace.scale() == MAX_SCALE:
+            return True
+        if kind not in self.space.stretches:
+            self.space.stretches[kind] = MAX_SCALE // self.pace.scale()
+            self.note(f"lengthening {kind} faults, as the nodes rarely sync their files")
+        stretched = {self.space.name(step) for step in trial.executed_schedule if step.stretch > 1}
+        effects = [
+            f.effective
+            for f in trial.faults
+            if f.kind == kind and f.name in stretched and f.ended_by == "plan"
+        ]
+        if any(effects):
+            self._recent.no_effect[kind] = 0
+        return bool(effects) and not any(effects)
 
     def _measure_pace(self, trial: Trial) -> None:
         """Learn from a trial how slow the network is, so that later faults last long enough for it.
@@ -248,9 +318,7 @@ class Search(TrialRunner):
         if not self.space.defaults or not trial.faults or not trial.result.run:
             return
         previous_scale = self.pace.scale()
-        with suppress(OSError, JournalError):  # the trial's result already reports a damaged journal
-            journal = Reader(RunDirectory(self.folder / TRIALS / trial.result.run).journal)
-            self.pace.add(measure(self.scenario, journal, self._faults_by_round(trial)))
+        self.pace.add(measure(self.scenario, self._journal(trial), self._faults_by_round(trial)))
         if self.pace.scale() != previous_scale:
             self.note(
                 f"multiplying durations by {self.pace.scale()} to suit the network's recoveries and elections"
@@ -273,273 +341,19 @@ class Search(TrialRunner):
         reads_back = any(workload.find for workload in self.scenario.workload)
         if trial.failed or not reads_back or not trial.faults or not trial.result.run:
             return
-        with suppress(OSError, JournalError):  # the trial's result already reports a damaged journal
-            journal = Reader(RunDirectory(self.folder / TRIALS / trial.result.run).journal)
-            if laggard := first_laggard(self.scenario, journal, self._faults_by_round(trial)):
-                index, node = laggard
-                self.note(
-                    f"{node} had not caught up after schedule {index + 1}; rerunning up to that schedule"
-                )
-                self._reruns.append(in_rounds(rounds_of(trial.executed_schedule)[: index + 1]))
+        if laggard := first_laggard(self.scenario, self._journal(trial), self._faults_by_round(trial)):
+            index, node = laggard
+            self.note(f"{node} had not caught up after schedule {index + 1}; rerunning up to that schedule")
+            self._reruns.append(in_rounds(rounds_of(trial.executed_schedule)[: index + 1]))
 
     def _take_reruns(self) -> Iterator[Schedule]:
         """Yield and remove the queued reruns."""
         while self._reruns:
             yield self._reruns.pop(0)
 
-    def _investigate(self, failure: Trial, queue: ScheduleQueue) -> None:
-        """Record a failure as a finding, then shrink its schedule and rerun it to confirm the failure.
-
-        Two kinds of failure are only recorded. The first repeats an earlier finding. The second occurs only
-        with a *hazard*, a fault that a system need not survive, such as a disk wipe. That second rule applies
-        only if the search uses default faults (``space.defaults``), which the user did not request.
-        """
-        self._failures[failure.executed_schedule] = failure
-        counterexample = self._finding(
-            failure.executed_schedule, reproductions=0, reruns=0, after_s=self._clock.now()
-        )
-        earlier_findings = self.findings
-        self._record(earlier_findings, counterexample)  # an interrupted search must not lose its finding
-        if self._is_known(counterexample, earlier_findings):
-            self.note("the failure has the symptom of an earlier finding; continuing the search")
-            return
-        if counterexample.hazards and self.space.defaults:
-            failure_without_hazards = self._without_hazards(failure)
-            if failure_without_hazards is None:
-                self._set_aside(counterexample, queue)
-                return
-            failure = failure_without_hazards
-        self.note(f"found a failure in trial {failure.result.trial.number}; shrinking the fault schedule")
-        smallest, reproductions = self._shrink_and_confirm(failure)
-        counterexample = self._finding(
-            smallest, reproductions=reproductions, reruns=CONFIRMATION_RUNS, after_s=counterexample.after_s
-        )
-        self._record(earlier_findings, counterexample)  # replaces the unshrunk finding recorded above
-        if not reproductions:
-            self.note("the failure did not reproduce; continuing the search")
-        elif self.space.defaults and any(map(cuts_power, counterexample.timeline)):
-            # Nodes that sync lazily fail after most power losses, which would use up the budget.
-            queue.rare |= power_loss_defaults(self.space)
-
-    def _is_known(self, counterexample: Counterexample, earlier_findings: Sequence[Counterexample]) -> bool:
-        """Return whether a counterexample duplicates an earlier finding.
-
-        A finding that was rerun and never reproduced does not count.
-        """
-        for finding in earlier_findings:
-            failed_to_reproduce = finding.confirmation_runs and not finding.reproductions
-            if not failed_to_reproduce and self._is_duplicate(finding, counterexample):
-                return True
-        return False
-
-    def _without_hazards(self, failure: Trial) -> Trial | None:
-        """Check whether a failure also occurs without its hazards; return the rerun if it fails, else None.
-
-        A hazard is a step that a system need not survive, such as a disk wipe. A round is one of the
-        schedules that a trial runs in sequence.
-        """
-        # If the failure ended the trial, the earlier rounds had passed, so only the last one is rerun. But a
-        # violation in the workload's data (a cause with a request's ``key``) may stem from any round.
-        is_data_violation = failure.violation and any(cause.key for cause in failure.violation.causes)
-        failure_ended_trial = failure.result.ended in ("violated", "abort")
-        suspects = failure.executed_schedule
-        if failure_ended_trial and not is_data_violation:
-            suspects = rounds_of(failure.executed_schedule)[-1]
-        steps = tuple(step for step in suspects if not hazards([self.space.written(step)]))
-        # Forget the attempts to shrink an earlier failure, and accept any kind of violation.
-        self._shrink_attempts.clear()
-        self._must_not_recover = False
-        failing_schedule = self._first_failure([in_rounds(rounds_of(steps))] if steps else [])
-        return self._failures[failing_schedule] if failing_schedule else None
-
-    def _set_aside(self, counterexample: Counterexample, queue: ScheduleQueue) -> None:
-        """Report a finding that needs a hazard, and make later trials use those hazards only rarely.
-
-        A hazard is a fault that a system need not survive, such as a disk wipe.
-        """
-        queue.rare |= hazardous_defaults(self.space, counterexample.hazards)
-        self.note(
-            f"saved a finding beyond the usual fault model ({', '.join(counterexample.hazards)}); continuing"
-        )
-
-    def _shrink_and_confirm(self, failure: Trial) -> tuple[Schedule, int]:
-        """Shrink a failing schedule, and return it with the number of reruns that reproduced the failure.
-
-        Shrinking removes steps and simplifies their values, and it can go too far. If only one rerun fails,
-        the same number of steps is tried with the original values. If no rerun fails, the whole original
-        schedule is tried. That alternative is returned if it fails more often.
-        """
-        self._shrink_attempts.clear()  # the attempts to shrink an earlier failure
-        # If the network failed to recover, only trials that also fail to recover show the same bug.
-        self._must_not_recover = failure.recovered is False
-        original = failure.executed_schedule
-        failing_round = self._retry_suspect_round(failure)
-        smallest = shrink_schedule(failing_round or original, self._first_failure, self.parallel)
-        reproductions = self._confirm(smallest)
-        unsimplified = self._before_simplification(original, smallest)
-        if reproductions == 1 and self.space.timeline(unsimplified) != self.space.timeline(smallest):
-            self.note("the shrunk schedule rarely fails; retrying it with its original values")
-            if (unsimplified_reproductions := self._confirm(unsimplified)) > reproductions:
-                return unsimplified, unsimplified_reproductions
-        if not reproductions and self.space.timeline(smallest) != self.space.timeline(original):
-            self.note("the shrunk schedule did not reproduce the failure; retrying the original schedule")
-            if reproductions := self._confirm(original):
-                return original, reproductions
-        return smallest, reproductions
-
-    def _before_simplification(self, original: Schedule, smallest: Schedule) -> Schedule:
-        """Return the failing schedule that shrinking had reached before it simplified any values.
-
-        Shrinking first removes steps, and then simplifies the values of the remaining ones. So the wanted
-        schedule is the earliest failing one that has as few steps as the end result, ``smallest``.
-        """
-        attempts = (original, *self._shrink_attempts.values())  # in order; None if the attempt did not fail
-        return next(schedule for schedule in attempts if schedule and len(schedule) == len(smallest))
-
-    def _retry_suspect_round(self, failure: Trial) -> Schedule | None:
-        """Rerun only the round of a trial that probably caused its failure; return it if it fails again.
-
-        A round is one of the schedules that a trial runs in sequence on the same network.
-        """
-        original = failure.executed_schedule
-        rounds = [in_rounds([steps]) for steps in rounds_of(original)]
-        # A failure to recover always belongs to the last round. Otherwise, prefer the round with the step
-        # during which a write was lost (``failure.suspect``).
-        suspect = rounds[-1]
-        if not self._must_not_recover:
-            for steps in rounds:
-                if any(self.space.name(step) == failure.suspect for step in steps):
-                    suspect = steps
-                    break
-        # A fresh network may elect another leader, so first target the leader by role instead of by name.
-        variants = (self.space.aimed_at_leader(suspect), suspect)
-        return self._first_failure([variant for variant in variants if variant != original])
-
-    def _confirm(self, schedule: Schedule) -> int:
-        """Rerun a schedule ``CONFIRMATION_RUNS`` times, and return the number of violated runs."""
-        return sum(trial.failed for trial in self._run_schedules(iter([schedule] * CONFIRMATION_RUNS)))
-
-    def _first_failure(self, schedules: Sequence[Schedule]) -> Schedule | None:
-        """Run candidate schedules until one breaks the network; return its executed part, or None.
-
-        Trials are slow, so each result is cached under the text of the schedule's timeline, and no timeline
-        runs twice. At most ``MAX_SHRINKING_TRIALS`` timelines are tried for one failure.
-        """
-        by_timeline = {repr(self.space.timeline(schedule)): schedule for schedule in schedules}
-        for timeline in by_timeline:
-            if cached_failure := self._shrink_attempts.get(timeline):
-                return cached_failure
-        untried = (
-            schedule
-            for key, schedule in by_timeline.items()
-            if key not in self._shrink_attempts and self._can_plan(schedule)
-        )
-        trials_left = max(0, MAX_SHRINKING_TRIALS - len(self._shrink_attempts))
-        with closing(self._run_schedules(islice(untried, trials_left))) as trials:
-            for trial in trials:
-                # When shrinking a failed recovery, a violated trial that recovered shows a different bug.
-                is_other_bug = self._must_not_recover and trial.recovered
-                failed = trial.failed and not is_other_bug
-                timeline = repr(self.space.timeline(trial.schedule))
-                self._shrink_attempts[timeline] = trial.executed_schedule if failed else None
-                if failed:
-                    self._failures[trial.executed_schedule] = trial
-                    return trial.executed_schedule
-        return None
-
-    def _plan(self, schedule: Schedule) -> tuple[Plan | None, str]:
-        return plan_timeline(self.scenario, self.space.timeline(schedule), self.seed)
-
-    def _can_plan(self, schedule: Schedule) -> bool:
-        plan, _ = self._plan(schedule)
-        return bool(plan)
-
-    # -- findings
-
-    def _finding(self, schedule: Schedule, reproductions: int, reruns: int, after_s: float) -> Counterexample:
-        """Build the finding for a schedule that failed, from its latest violated trial.
-
-        The schedule was rerun ``reruns`` times, and failed again in ``reproductions`` of them. ``after_s`` is
-        the time from the start of the search to the violation.
-        """
-        timeline = self.space.timeline(schedule)
-        plan, _ = self._plan(schedule)
-        labels = hazards(timeline) + twin_hazards(plan)
-        trial = self._failures[schedule]
-        # The empty path is a placeholder: ``_record`` names the file after the finding's rank.
-        counterexample = Counterexample(
-            file=Path(),
-            timeline=timeline,
-            reason=trial.reason,
-            reproductions=reproductions,
-            confirmation_runs=reruns,
-            hazards=labels,
-            after_s=after_s,
-        )
-        run = self.folder / TRIALS / trial.result.run if trial.result.run else None
-        errors = [f"{node}: {lines[0]}" for node, lines in error_lines(run).items()] if run else []
-        return replace(
-            counterexample,
-            symptom=self._symptom(trial),
-            run=run,
-            error_line=errors[0] if errors else "",
-            is_aged=is_aged(trial.schedule),
-        )
-
-    def _is_duplicate(self, earlier: Counterexample, counterexample: Counterexample) -> bool:
-        """Return whether a counterexample only repeats an earlier finding.
-
-        The same symptom is still a new finding if it occurs under milder faults. For example, the earlier
-        finding lost a write after a power loss, and this one loses a write without any. The same applies to
-        hazards: faults that a system need not survive, such as a disk wipe.
-        """
-        if any(map(cuts_power, earlier.timeline)) and not any(map(cuts_power, counterexample.timeline)):
-            return False
-        has_all_earlier_hazards = set(earlier.hazards) <= set(counterexample.hazards)
-        return earlier.symptom == counterexample.symptom and has_all_earlier_hazards
-
-    def _record(self, earlier: Sequence[Counterexample], counterexample: Counterexample) -> None:
-        """Set the findings to ``earlier`` and ``counterexample``, and write a scenario for each."""
-        ranked = self._ranked_findings(earlier, counterexample)
-        for stale in self.findings[len(ranked) :]:
-            stale.file.unlink(missing_ok=True)
-            stale.report.unlink(missing_ok=True)
-        self.findings = [
-            replace(finding, file=self.folder / (FOUND if number == 1 else f"found-{number}.yaml"))
-            for number, finding in enumerate(ranked, 1)
-        ]
-        for finding in self.findings:
-            self._write_finding(finding)
-        self._save()
-
-    def _ranked_findings(
-        self, earlier: Sequence[Counterexample], new: Counterexample
-    ) -> list[Counterexample]:
-        """Return the ``earlier`` findings and the ``new`` one, the most convincing first.
-
-        If the new finding duplicates an earlier one, only the one that was reproduced more often is kept.
-        """
-        duplicate = next((finding for finding in earlier if self._is_duplicate(finding, new)), None)
-        if duplicate:
-            better = new if new.reproductions > duplicate.reproductions else duplicate
-            new = replace(better, duplicates=duplicate.duplicates + 1)
-        others = [finding for finding in earlier if finding is not duplicate]
-        # Rank reproduced findings first, then those within the fault model, then the earliest.
-        return sorted(
-            [*others, new],
-            key=lambda finding: (not finding.reproductions, bool(finding.hazards), finding.after_s),
-        )
-
-    def _write_finding(self, finding: Counterexample) -> None:
-        """Write the scenario that reproduces a finding, and its bug report."""
-        summary = f"{finding.reason} ({finding.status})"
-        scenario = with_aged_volumes(self.scenario) if finding.is_aged else self.scenario
-        text = finding_text(scenario, finding.timeline, self.seed, summary, self.folder)
-        RunDirectory(self.folder).write(finding.file, text)
-        RunDirectory(self.folder).write(finding.report, upstream_report(finding, text, finding.run))
-
     def _save(self) -> None:
-        data = {"schema": 0, "seed": self.seed, **self.to_json()}
+        data = {"schema": 0, "seed": self.seed, "scenario": self.scenario.name, **self.to_json()}
+        data["cases"] = stored_cases([case.finding for case in self._cases])
         RunDirectory(self.folder).write(self.folder / FILE, json.dumps(data, indent=2) + "\n")
 
     # -- simulation
@@ -550,7 +364,7 @@ class Search(TrialRunner):
         At most ``limit`` random schedules are simulated. Yield None after each one without a new failure, so
         that the caller can attend to its trials.
         """
-        rng, yielded, spent_s = random.Random(self.seed), set[Schedule](), 0.0
+        rng, yielded, spent_s = random.Random(self.seed + self.earlier_trials), set[Schedule](), 0.0
         # Leave out the default faults that a system need not survive, such as a disk wipe.
         excluded_templates = hazardous_defaults(self.space, HAZARDS_FROM)
         for number in range(1, limit + 1):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import random
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import groupby
 from typing import Any, Literal
@@ -21,8 +21,10 @@ RECOVERY_CRASH_PROBABILITY = 0.6
 """The fraction of the steps just after a heal that crash a recovering node."""
 OUTAGE_PROBABILITY = 0.2
 """The fraction of the schedules that begin with a long outage."""
-CATCH_UP_PROBABILITY = 0.3
-"""The fraction of those whose last step is timed by the end of that outage."""
+LONGEST_DISK_WAIT_S = 30.0
+"""The longest that scaling makes a step wait for a node to sync its files."""
+CANDIDATES = 6
+"""The random steps among which a guided schedule takes the least tried."""
 AGE_S = 40
 """By this time, Linux has written the files that a node created at its start."""
 CRASHES = ("kill", "restart", "power_loss")
@@ -30,7 +32,7 @@ _SMALLEST_SIDE = {"halves": "b", "thirds": "c", "minority": "small"}
 
 Role = Literal["", "leader", "follower"]
 _FIRST_ROLES: tuple[Role, ...] = ("leader", "leader", "follower", "")
-_LAST_ROLES: tuple[Role, ...] = ("leader", "")
+_LATER_ROLES: tuple[Role, ...] = ("leader", "leader", "follower", "", "")
 
 
 @dataclass(frozen=True)
@@ -56,17 +58,16 @@ class GeneratedStep:
     """Multiplies the step's start time and durations, for a slow network."""
     spares: int = 0
     """The tag of a long outage in progress, whose targets this step does not hit."""
+    cue: Literal["", "service", "return"] = ""
+    """During that outage, the step waits until the quorum works, or is timed by the outage's end."""
+    stretch: int = 1
+    """Multiplies only the step's duration."""
 
     def may_share_target(self, other: GeneratedStep) -> bool:
-        """Return whether the schedule leaves it open if two steps hit the same node.
-
-        For example, one step kills the leader and the other pauses a random node. Only the run shows whether
-        that node is the leader. Return False if neither step targets a role, or if the schedule already
-        settles the question.
-        """
+        """Return whether only the run can show if two steps hit the same node, because of a role."""
         is_same_step = other.tag == self.tag
         shares_target = other.tag == self.same_as or self.tag == other.same_as
-        avoids_target = other.tag == self.spares
+        avoids_target = other.tag == self.spares or self.tag == other.spares
         is_settled = is_same_step or shares_target or avoids_target
         return bool(self.role or other.role) and not is_settled
 
@@ -88,89 +89,65 @@ class SearchSpace:
     defaults: frozenset[int] = frozenset()
     """Templates that the user did not request, which the search may postpone or skip."""
     outages: frozenset[int] = frozenset()
-    """Templates of long outages. One only begins a schedule, whose other steps then hit the other nodes."""
+    """Templates of long outages, each of which is generated as a schedule of one step."""
+    service: Mapping[str, Any] = field(default_factory=dict)
+    """The condition that a quorum works during an outage."""
+    stretches: dict[str, int] = field(default_factory=dict)
+    """The ``stretch`` of new steps by kind, which the search raises for faults that had no effect."""
 
     def generate(
-        self, rng: random.Random, without: Collection[int] = (), first: int | None = None
+        self,
+        rng: random.Random,
+        without: Collection[int] = (),
+        first: int | None = None,
+        novelty: Callable[[Schedule], float] | None = None,
     ) -> Schedule:
-        """Generate a random schedule of fault steps, sorted by start time.
+        """Generate a random schedule, sorted by start time.
 
-        ``without`` has the indexes of templates that must not be chosen. ``first`` is the index of the
-        template for the first step; by default, that is random too.
-
-        A long outage can only be the first step, and the other steps then hit the remaining nodes. An outage
-        that is requested with ``first`` runs alone: any other step would restart the time in which the quorum
-        must become available.
+        ``without`` has the templates to avoid, and ``first`` that of the first step (default: random).
+        ``novelty`` rates a later step together with its predecessor; the best of ``CANDIDATES`` is taken.
         """
         outages = sorted(self.outages.difference(without))
         usable = [n for n in range(len(self.templates)) if n not in without and n not in outages]
         sizes = range(1, self.most_steps + 1)
         # Strongly prefer long schedules: each costs one recovery, so they test more in the same time.
         (size,) = rng.choices(sizes, [n**4 for n in sizes])
-        step_count = 1 if first in outages or not usable else size
         # A tag is part of the step's name, which seeds the choice of its targets.
-        first_tag, *later_tags = rng.sample(range(1, 10_000), step_count)
+        first_tag, *later_tags = rng.sample(range(1, 10_000), size)
         if first is not None:
-            opening = self._opening(first, first_tag, rng)
-        elif outages and (not usable or rng.random() < OUTAGE_PROBABILITY):
-            opening = self._random_outage(outages, first_tag, rng)
+            steps = [self._opening(first, first_tag, rng)]
         else:
-            opening = self._random_step(usable, (), rng, at_s=0, tag=first_tag, is_last=size == 1)
-        steps = [opening]
-        for tag in later_tags:
-            is_last = len(steps) == size - 1
-            if is_last and opening.template in outages and rng.random() < CATCH_UP_PROBABILITY:
-                # Start the last step just after the outage's heal, while its nodes catch up. Move the outage
-                # to the end of the list, so that ``_random_step`` treats it as the previous step.
-                steps = [*steps[1:], opening]
-                at_s = round(self._end_s(opening) + rng.choice(AFTER_HEAL_S), 3)
-            else:
-                at_s = self._start_after(steps[-1], rng)
-            steps.append(self._random_step(usable, steps, rng, at_s=at_s, tag=tag, is_last=is_last))
+            is_outage = outages and (not usable or rng.random() < OUTAGE_PROBABILITY)
+            step = self.new_step(rng.choice(outages if is_outage else usable), rng, 0, first_tag)
+            steps = [self._aim(step, (), rng, prefers_same_victim=False)]
+        for tag in later_tags if usable and steps[0].template not in outages else ():
+            previous = steps[-1]
+            at_s = self._start_after(previous, rng)
+            # A step that follows a heal often crashes the previous victim while it recovers.
+            crashes = [n for n in usable if kind_of(self.templates[n]) in CRASHES]
+            hits_recovery = (
+                at_s > self.end_s(previous) and bool(crashes) and rng.random() < RECOVERY_CRASH_PROBABILITY
+            )
+            candidates = []
+            for _ in range(CANDIDATES if novelty else 1):
+                step = self.new_step(rng.choice(crashes if hits_recovery else usable), rng, at_s, tag)
+                step = self._aim(step, steps, rng, prefers_same_victim=hits_recovery)
+                candidates.append((novelty((previous, step)) if novelty else 0, step))
+            steps.append(max(candidates, key=lambda candidate: candidate[0])[1])
         return from_start(steps)
 
-    def _random_outage(self, outages: Sequence[int], tag: int, rng: random.Random) -> GeneratedStep:
-        """Generate a long outage as a schedule's first step.
-
-        ``outages`` has the indexes of the templates to choose from. ``tag`` is the new step's ID.
-        """
-        template = rng.choice(outages)
-        step = GeneratedStep(template, self._picks(self.templates[template], rng), at_s=0, tag=tag)
-        # A step that picks one node may be aimed at the leader or a follower.
-        return self._aim(step, earlier=(), rng=rng, is_last=False, prefers_same_victim=False)
-
-    def _random_step(
-        self,
-        templates: Sequence[int],
-        earlier: Sequence[GeneratedStep],
-        rng: random.Random,
-        *,
-        at_s: float,
-        tag: int,
-        is_last: bool,
-    ) -> GeneratedStep:
-        """Generate a step that starts at ``at_s``, from one of the ``templates`` (indexes).
-
-        A step that starts after the previous step's heal often crashes that step's victim while it recovers.
-        """
-        crashes = [n for n in templates if kind_of(self.templates[n]) in CRASHES]
-        follows_heal = bool(earlier) and at_s > self._end_s(earlier[-1])
-        hits_recovery = follows_heal and bool(crashes) and rng.random() < RECOVERY_CRASH_PROBABILITY
-        template = rng.choice(crashes if hits_recovery else templates)
-        step = GeneratedStep(template, self._picks(self.templates[template], rng), at_s, tag)
-        return self._aim(step, earlier, rng, is_last=is_last, prefers_same_victim=hits_recovery)
+    def new_step(self, template: int, rng: random.Random, at_s: float, tag: int) -> GeneratedStep:
+        """Generate a step with random options and a random target."""
+        stretch = self.stretches.get(kind_of(self.templates[template]), 1)
+        return GeneratedStep(template, self._picks(self.templates[template], rng), at_s, tag, stretch=stretch)
 
     def _opening(self, template: int, tag: int, rng: random.Random) -> GeneratedStep:
-        """Generate a schedule's first step from the template with this index. ``tag`` identifies the step.
-
-        If possible, the step targets the leader. It then takes the first option of each choice, because a
-        randomly picked duration would mostly be short. Otherwise its options are random.
-        """
-        random_step = GeneratedStep(template, self._picks(self.templates[template], rng), at_s=0, tag=tag)
-        first_options = (0,) * len(random_step.picks)
-        leader_step = replace(random_step, picks=first_options, role="leader")
-        nodes_report_leader = self.election_s is not None
-        return leader_step if nodes_report_leader and self._picks_any_node(leader_step) else random_step
+        """Generate a first step: if possible on the leader, with first options, as random ones are short."""
+        random_step = self.new_step(template, rng, 0, tag)
+        leader_step = replace(random_step, picks=(0,) * len(random_step.picks), role="leader")
+        return (
+            leader_step if self.election_s is not None and self.picks_any_node(leader_step) else random_step
+        )
 
     def _picks(self, template: Mapping[str, Any], rng: random.Random) -> tuple[int, ...]:
         """Choose a random option for each ``{any: [...]}`` in a template; return the options' indexes.
@@ -187,15 +164,8 @@ class SearchSpace:
         return tuple(picks)
 
     def _start_after(self, previous: GeneratedStep, rng: random.Random) -> float:
-        """Choose a random start time for the step that follows ``previous``.
-
-        The new step either overlaps the previous one, or starts just after its end, while nodes still
-        recover. After a long outage it always overlaps. After a step without a duration it never does.
-        """
-        duration_s = self._end_s(previous) - previous.at_s
-        # An overlapping step starts within the first 70% of the previous one.
-        if previous.template in self.outages:
-            return round(previous.at_s + rng.uniform(0.05, 0.7) * duration_s, 1)
+        """Choose a start that overlaps ``previous``, or follows its end while nodes still recover."""
+        duration_s = self.duration_s(previous)
         if not duration_s or rng.random() < AFTER_HEAL_PROBABILITY:
             return round(previous.at_s + duration_s + rng.choice(AFTER_HEAL_S), 3)
         return round(previous.at_s + rng.uniform(0.1, 0.7) * min(duration_s, self.spread_s), 1)
@@ -206,47 +176,19 @@ class SearchSpace:
         earlier: Sequence[GeneratedStep],
         rng: random.Random,
         *,
-        is_last: bool,
         prefers_same_victim: bool,
     ) -> GeneratedStep:
-        """Decide which node a step hits, if its template picks one random node. Return the updated step.
-
-        There are three possibilities:
-
-        - The previous step's victim (``same_as``). This is chosen by chance, or if ``prefers_same_victim``.
-        - The leader or a follower (``role``). This is chosen by chance, for the first or last step only.
-        - A random node, except the targets of a long outage in progress (``spares``).
-
-        ``earlier`` has the schedule's steps so far. Any other kind of step is returned unchanged.
-        """
-        if not self._picks_any_node(step):
+        """Aim a step that picks one node at the previous victim or a role, or leave its target random."""
+        active = (other for other in earlier if self.end_s(other) >= step.at_s)
+        # While a fault of the same kind is active, its victim cannot be chosen.
+        if not self.picks_any_node(step) or any(self.kind(other) == self.kind(step) for other in active):
             return step
-        active = [other for other in earlier if self._end_s(other) >= step.at_s]
-        outage = next((other for other in active if other.template in self.outages), None)
-        step = replace(step, spares=outage.tag if outage else 0)
-        # While a fault of the same kind is active, the target stays arbitrary.
-        if any(self.kind(other) == self.kind(step) for other in active):
+        has_victim = earlier and self._victim_of(earlier[-1])
+        if has_victim and (prefers_same_victim or rng.random() < SAME_VICTIM_PROBABILITY):
+            return replace(step, same_as=earlier[-1].tag, role=earlier[-1].role)
+        if self.election_s is None:
             return step
-        previous = earlier[-1] if earlier else None
-        if previous is not None and previous is not outage:
-            victim = self._victim_of(previous)
-            if victim and (prefers_same_victim or rng.random() < SAME_VICTIM_PROBABILITY):
-                return replace(step, same_as=previous.tag, role=previous.role, spares=previous.spares)
-        return self._with_random_role(step, rng, is_first=not earlier, is_last=is_last)
-
-    def _with_random_role(
-        self, step: GeneratedStep, rng: random.Random, *, is_first: bool, is_last: bool
-    ) -> GeneratedStep:
-        """Aim a schedule's first or last step at the leader or a follower, or by chance leave it unchanged.
-
-        A step in the middle gets no role: waiting for an election takes an unknown time, which would reorder
-        the steps. A step with a role no longer avoids the targets of an outage (``spares``).
-        """
-        nodes_report_leader = self.election_s is not None
-        if not nodes_report_leader or not (is_first or is_last):
-            return step
-        role = rng.choice(_FIRST_ROLES if is_first else _LAST_ROLES)
-        return replace(step, role=role, spares=0) if role else step
+        return replace(step, role=rng.choice(_LATER_ROLES if earlier else _FIRST_ROLES))
 
     def aimed_at_leader(self, schedule: Schedule) -> Schedule:
         """Return a failed trial's schedule with its first victim replaced by "the current leader".
@@ -279,13 +221,13 @@ class SearchSpace:
         empty unless the step picks its targets at random, or is a partition with a known smallest side.
         """
         if self._selects_freely(step):
-            has_one_target = step.role or self._picks_any_node(step)
+            has_one_target = step.role or self.picks_any_node(step)
             return {"of": self.name(step)} if has_one_target else {"of": self.name(step), "pick": 1}
         # The victim of a partition is a node on its smallest side.
         side = _SMALLEST_SIDE.get(str(self.written(step).get("partition")))
         return {"of": f"{self.name(step)}.{side}", "pick": 1} if side else {}
 
-    def _picks_any_node(self, step: GeneratedStep) -> bool:
+    def picks_any_node(self, step: GeneratedStep) -> bool:
         """Return whether a step targets exactly one node, chosen at random from all nodes."""
         return self._selects_freely(step) and self.written(step)[self.kind(step)]["pick"] == 1
 
@@ -302,9 +244,10 @@ class SearchSpace:
 
     def duration_s(self, step: GeneratedStep) -> float:
         """Return a step's duration before scaling; 0 if it has none."""
-        return self._seconds(self.written(step).get("for"))
+        return self._seconds(self.written(step).get("for")) * step.stretch
 
-    def _end_s(self, step: GeneratedStep) -> float:
+    def end_s(self, step: GeneratedStep) -> float:
+        """Return a step's planned end before scaling."""
         return step.at_s + self.duration_s(step)
 
     def _scaled(self, fields: Mapping[str, Any], scale: int) -> dict[str, Any]:
@@ -345,31 +288,40 @@ class SearchSpace:
             for step in steps:
                 start = self._start_fields(step, steps, is_later_round=round_index > 0)
                 name = {"name": self.name(step)} if step.tag else {}
-                fields = self._scaled(self._targeted(step, steps), step.scale)
-                timeline.append({**start, **fields, **name})
+                fields = self._scaled(self._targeted(step, steps), step.scale * step.stretch)
+                if step.stretch > 1 or (step.scale > 1 and "crash_point" in fields):
+                    fields["for"] = f"{min(LONGEST_DISK_WAIT_S, self._seconds(fields['for'])):g}s"
+                timeline.append({**start, **self._wait_fields(step, steps), **fields, **name})
         return timeline
 
     def _start_fields(self, step: GeneratedStep, steps: Schedule, *, is_later_round: bool) -> dict[str, Any]:
-        """Return the timeline fields that say when a step starts. ``steps`` are those of its round.
-
-        A round is a set of steps that begins once the network has recovered from the previous round. ``at``
-        takes the first of these forms that applies:
-
-        - ``end of kill-17 + 0.3s``, if the step closely follows another step's heal.
-        - ``kill-17 + 2s``, if the round's first step waits an unknown time for a recovery or for a leader.
-        - A plain time, such as ``2s``. An ``aged`` step first lets the network warm up for ``AGE_S``.
-
-        The step's ``scale`` stretches its times for a slow network.
-        """
-        if after_heal := self._after_heal(step, steps):
+        """Return a step's ``at``, relative to the last earlier step that waits an unknown time."""
+        earlier = steps[: steps.index(step)]
+        if step.cue == "return":
+            earlier = earlier[:1]
+        elif after_heal := self._after_heal(step, steps):
             return {"at": after_heal}
-        first = steps[0]
-        first_step_waits = is_later_round or bool(first.role)
-        if step is not first and first_step_waits:
-            return {"at": f"{self.name(first)} + {(step.at_s - first.at_s) * step.scale:g}s"}
+        anchors = [other for other in earlier if other.cue != "return" and self._wait_fields(other, steps)]
+        if earlier and (anchors or is_later_round or earlier[0].role):
+            anchor = anchors[-1] if anchors else earlier[0]
+            return {"at": f"{self.name(anchor)} + {round(step.at_s - anchor.at_s, 3) * step.scale:g}s"}
         warm_up_s = AGE_S if step.aged else 0
         at = f"{step.at_s * step.scale + warm_up_s:g}s"
         return {"at": at, "after_recovery": True} if is_later_round else {"at": at}
+
+    def _wait_fields(self, step: GeneratedStep, steps: Schedule) -> dict[str, Any]:
+        """Return the ``when`` and ``within`` of a step that waits for a leader, or for a working quorum."""
+        outage = _step_with_tag(step.spares, steps)
+        conditions: list[Mapping[str, Any]] = [self.service] if outage and step.cue == "service" else []
+        if step.role and not _step_with_tag(step.same_as, steps):
+            conditions.append(
+                {"is": "leader", "share": "any", **({"but": self.name(outage)} if outage else {})}
+            )
+        if not conditions:
+            return {}
+        # Allow for an election after the last fault of the round has ended.
+        within_s = (self.election_s or 0) + max(map(self.end_s, steps)) * step.scale
+        return {"when": conditions if conditions[1:] else conditions[0], "within": f"{within_s:.0f}s"}
 
     def _after_heal(self, step: GeneratedStep, steps: Schedule) -> str:
         """Return a step's start as ``end of OTHER + 0.3s`` if it follows the heal of one of ``steps``.
@@ -378,48 +330,36 @@ class SearchSpace:
         return "".
         """
         for other in reversed(steps):
-            delay_s = round(step.at_s - self._end_s(other), 3)
+            delay_s = round(step.at_s - self.end_s(other), 3)
             # Only a step with just a duration and a fault ends exactly at ``_end_s``.
             is_plain = self.written(other).keys() == {"for", self.kind(other)}
             has_name = bool(other.tag)
-            has_duration = self._end_s(other) > other.at_s
+            has_duration = self.end_s(other) > other.at_s
             if has_name and is_plain and has_duration and delay_s in AFTER_HEAL_S:
                 return f"end of {self.name(other)} + {delay_s * step.scale:g}s"
         return ""
 
     def _targeted(self, step: GeneratedStep, steps: Schedule) -> dict[str, Any]:
-        """Return a step's timeline fields, with a node selector for the target that the search chose.
-
-        A template only says how many random nodes to ``pick``. The first of these attributes of the step that
-        applies makes the selector more specific:
-
-        - ``same_as``: target the victim of the step with this tag, which is among the round's ``steps``.
-        - ``role``: wait for a leader, then target it or a follower.
-        - ``victims``: target the nodes that the step hit in a failed trial.
-        - ``spares``: avoid the targets of the outage with this tag.
-
-        A template without ``pick``, or with its own ``where`` filter, keeps its selector.
-        """
+        """Return a step's timeline fields, with a selector for the target that the search chose."""
         fields, kind = self.written(step), self.kind(step)
-        fault = fields.get(kind)
-        if not isinstance(fault, Mapping) or "pick" not in fault or "where" in fault:
+        fault, outage = fields.get(kind), _step_with_tag(step.spares, steps)
+        if not isinstance(fault, Mapping):
             return fields
+        spared = {"but": self.name(outage)} if outage and "but" not in fault else {}
+        if "pick" not in fault or "where" in fault:
+            return {**fields, kind: {**fault, **spared}}
         without_pick = {key: value for key, value in fault.items() if key != "pick"}
         source = _step_with_tag(step.same_as, steps)
         if source and (victim := self._victim_of(source)):
             return {**fields, kind: {**without_pick, **victim}}
         if step.role:
-            # Allow for an election after the last fault of the round has ended.
-            within_s = (self.election_s or 0) + max(map(self._end_s, steps)) * step.scale
-            wait_for_leader = {"when": {"is": "leader", "share": "any"}, "within": f"{within_s:.0f}s"}
             where = "leader" if step.role == "leader" else {"not": "leader"}
-            return {**wait_for_leader, **fields, kind: {**fault, "pick": 1, "where": where}}
-        if step.victims and "repeat" not in fields:
+            return {**fields, kind: {**fault, "pick": 1, "where": where, **spared}}
+        # On a fresh network, an outage of a role may hit one of the former victims.
+        if step.victims and "repeat" not in fields and not (outage and outage.role):
             victims = step.victims[:1] if fault["pick"] == 1 else step.victims
             return {**fields, kind: {**without_pick, "of": list(victims)}}
-        if outage := _step_with_tag(step.spares, steps):
-            return {**fields, kind: {**fault, "but": self.name(outage)}}
-        return fields
+        return {**fields, kind: {**fault, **spared}}
 
 
 def kind_of(step: Mapping[str, Any]) -> str:

@@ -8,51 +8,46 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import partial
-from itertools import combinations
 
 from runner.campaigns.explore.search_space import GeneratedStep, Schedule, from_start, in_rounds, rounds_of
 
 MAX_SHRUNK_ROUNDS = 3
+CHUNK = 4
+"""A round with more steps loses this many at once, then half as many, before single steps are tried."""
 
 Edit = Callable[[Schedule], Schedule]
 FailureFinder = Callable[[Sequence[Schedule]], "Schedule | None"]
 """Runs schedules, in parallel if possible, and returns the first that breaks the network."""
 
 
-def shrink_schedule(schedule: Schedule, breaks: FailureFinder, jobs: int = 1) -> Schedule:
+def shrink_schedule(
+    schedule: Schedule, breaks: FailureFinder, jobs: int = 1, *, each_choice: bool = True
+) -> Schedule:
     """Return the smallest variant of a schedule that was seen to break the network.
 
-    A schedule may consist of several rounds: sub-schedules that run in turn on one network. First reduce the
-    number of rounds, then the number of steps, and finally simplify the remaining steps.
-
-    ``breaks`` runs variants, up to ``jobs`` at once, and returns the first that fails, or None.
+    ``breaks`` runs variants, up to ``jobs`` at once. If the simplest values do not fail together,
+    ``each_choice`` tries them one at a time, which is too slow for live trials.
     """
     schedule = _fewer_rounds(schedule, breaks)
-    # If the failure needs several rounds, only try to remove single steps, and only from a few rounds.
+    rounds = len(rounds_of(schedule))
+    if rounds > MAX_SHRUNK_ROUNDS:
+        return schedule
+    if rounds == 1 and len(schedule) > CHUNK:  # it may be a long outage that fails by itself
+        schedule = breaks([schedule[:1]]) or schedule
+    for size in (CHUNK, CHUNK // 2, 1):
+        if size == 1 or len(schedule) > CHUNK:
+            chunks = [schedule[max(0, end - size) : end] for end in range(len(schedule), 0, -size)]
+            removals = [partial(_without, removed=chunk) for chunk in chunks]
+            schedule = _keep_failing_edits(removals, schedule, breaks, jobs)
     if len(rounds_of(schedule)) > 1:
-        is_affordable = len(rounds_of(schedule)) <= MAX_SHRUNK_ROUNDS
-        removals = [partial(_without, tag=step.tag) for step in schedule] if is_affordable else []
-        return _keep_failing_edits(removals, schedule, breaks, jobs)
-    # Find the smallest subset of the steps that fails.
-    for size in range(1, len(schedule)):
-        failing = breaks(list(combinations(schedule, size)))
-        if failing is not None:
-            schedule = failing
-            break
-    return _simpler_steps(schedule, breaks, jobs)
-
-
-def _simpler_steps(schedule: Schedule, breaks: FailureFinder, jobs: int) -> Schedule:
-    """Return the schedule with the simplest settings and the earliest start with which it was seen to fail.
-
-    A step's ``picks`` has the index of the chosen option for each of its choices; option 0 is the simplest.
-    ``breaks`` runs variants, up to ``jobs`` at once, and returns the first that fails, or None.
-    """
-    # Simplify all choices at once or, if that does not fail, one at a time.
+        return schedule
+    # Option 0 of each choice is the simplest.
     simplest = from_start([replace(step, picks=(0,) * len(step.picks)) for step in schedule])
     failing = breaks([simplest]) if simplest != schedule else None
-    if failing is not None:
-        return failing
+    return failing or (_simpler_choices(schedule, breaks, jobs) if each_choice else schedule)
+
+
+def _simpler_choices(schedule: Schedule, breaks: FailureFinder, jobs: int) -> Schedule:
     choices = [
         (step_index, choice) for step_index, step in enumerate(schedule) for choice in range(len(step.picks))
     ]
@@ -65,11 +60,9 @@ def _simpler_steps(schedule: Schedule, breaks: FailureFinder, jobs: int) -> Sche
 
 
 def _fewer_rounds(schedule: Schedule, breaks: FailureFinder) -> Schedule:
-    """Remove rounds from a failing schedule for as long as it still fails, and return the result.
+    """Remove rounds for as long as the schedule still fails.
 
-    Rounds are sub-schedules that run in turn on one network. The last round is the likeliest cause, so it is
-    tried alone first. A lost write may be noticed much later, so the last two rounds and each half are tried
-    too. ``breaks`` runs the candidates and returns the first that fails, or None.
+    The last round is the likeliest cause, but a lost write may be noticed much later.
     """
     rounds = rounds_of(schedule)
     while len(rounds) > 1:
@@ -90,11 +83,7 @@ def _fewer_rounds(schedule: Schedule, breaks: FailureFinder) -> Schedule:
 def _keep_failing_edits(
     edits: Sequence[Edit], schedule: Schedule, breaks: FailureFinder, jobs: int
 ) -> Schedule:
-    """Try simplifying ``edits`` on a failing schedule, and keep those after which it still fails.
-
-    Return the schedule with the kept edits applied. The edits are tried in batches of ``jobs``. ``breaks``
-    runs the edited schedules of a batch, and returns the first that fails, or None.
-    """
+    """Try ``edits`` in batches of ``jobs``, and keep those after which the schedule still fails."""
     while True:
         # Drop the edits that would empty the schedule, or that no longer change it.
         edits = [edit for edit in edits if edit(schedule) not in ((), schedule)]
@@ -109,9 +98,10 @@ def _keep_failing_edits(
             edits = edits[jobs:]
 
 
-def _without(schedule: Schedule, tag: int) -> Schedule:
-    """Return the schedule without the step that has this tag."""
-    return tuple(step for step in schedule if step.tag != tag)
+def _without(schedule: Schedule, removed: Schedule) -> Schedule:
+    """Return the schedule without some steps, whose victims may have changed since."""
+    identities = {(step.tag, step.template, step.at_s) for step in removed}
+    return tuple(step for step in schedule if (step.tag, step.template, step.at_s) not in identities)
 
 
 def _with_first_option(schedule: Schedule, step_index: int, choice: int) -> Schedule:

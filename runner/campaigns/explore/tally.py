@@ -54,16 +54,20 @@ def survived_most_faults(verdict: Verdict | None, speculative: Collection[str] =
     )
 
 
-def read_tally(folder: Path, gap: str = "", speculative: Collection[str] = ()) -> SearchTally:
+def read_tally(
+    folder: Path, gap: str = "", speculative: Collection[str] = (), *, after: int = 0
+) -> SearchTally:
     """Count the trials in a search's folder by outcome, and say why the search is inconclusive, if it is.
 
     Finding no failure means little if the history has a problem, most trials were inconclusive, or none
     passed. If none of these applies, use the caller's own reason, ``gap``, which may be empty.
 
-    ``speculative`` lists the kinds of fault that may stay unverified.
+    ``speculative`` lists the kinds of fault that may stay unverified. Only the trials ``after`` that number
+    count, as an earlier search may have tested another program.
     """
     history = read_history(folder)
-    results = history.results
+    results = [result for result in history.results if result.trial.number > after]
+    cancelled = sum(result.trial.number > after for result in history.interrupted)
     outcomes = {
         outcome: sum(result.outcome == outcome for result in results)
         for outcome in ("held", "violated", "inconclusive")
@@ -87,4 +91,4 @@ def read_tally(folder: Path, gap: str = "", speculative: Collection[str] = ()) -
         inconclusive_reason = f"most trials were inconclusive: {most_common_reason}"
     elif not passed:
         inconclusive_reason = "no trial finished; raise --budget"
-    return SearchTally({**outcomes, "cancelled": len(history.interrupted)}, inconclusive_reason)
+    return SearchTally({**outcomes, "cancelled": cancelled}, inconclusive_reason)

@@ -5,15 +5,15 @@ from __future__ import annotations
 import math
 import shutil
 from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from pathlib import Path
 from typing import Any
 
-from runner.campaigns import trial_records
 from runner.campaigns.explore.documents import trial_text, with_aged_volumes
-from runner.campaigns.explore.findings import symptom_of
 from runner.campaigns.explore.search_space import Schedule, SearchSpace, is_aged, rounds_of
+from runner.campaigns.explore.symptoms import Symptom, symptoms_of, untyped_symptom
 from runner.campaigns.gate.folder import TRIALS
 from runner.campaigns.gate.gate_file import shared_network
 from runner.campaigns.gate.tally import short_list
@@ -26,9 +26,9 @@ from runner.engine.trial_request import TrialRequest
 from runner.input_files import read_json
 from runner.judge.host_stalls import REMEDY as MORE_RESOURCES
 from runner.judge.outcome import UNVERIFIED
-from runner.networks.drivers import nodes_of
+from runner.judge.state.occurrences import Event
 from runner.records.exit_codes import ABORTED, BAD_INPUT, NOT_HEALED
-from runner.records.migration.verdicts import symptom
+from runner.records.journal import JournalError, Reader
 from runner.records.run_directory import RunDirectory, folder_name
 from runner.records.verdict import ExpectationVerdict, FaultVerdict, Verdict
 from runner.scenario.model import Scenario
@@ -119,19 +119,15 @@ class Trial:
 
     @property
     def suspect(self) -> str:
-        """The name of the fault that probably made the network lose writes, or "" if there is none.
-
-        The suspect is the last fault that began before the first lost write was acknowledged. A fault up to
-        ``UNREPLICATED_S`` later counts too, because the write may not have been replicated yet. If a workload
-        lost no writes, its duplicated writes are used instead.
-        """
+        """The name of the fault that probably made the network lose or duplicate writes, or ""."""
         loads = self.verdict.workload.values() if self.verdict else ()
         lost_writes = [write for load in loads for write in load.astray]
-        first_lost_s = min((write.acknowledged_s for write in lost_writes), default=-math.inf)
-        earlier_faults = _started_faults(self.verdict, until_s=first_lost_s + UNREPLICATED_S)
-        if not earlier_faults:
-            return ""
-        return max(earlier_faults, key=lambda fault: fault.intervals[0].started_s or 0.0).name
+        return self.fault_before(min((write.acknowledged_s for write in lost_writes), default=-math.inf))
+
+    def fault_before(self, at_s: float) -> str:
+        """Return the name of the last fault that began by ``UNREPLICATED_S`` after a time, or ""."""
+        earlier = _started_faults(self.verdict, until_s=at_s + UNREPLICATED_S)
+        return max(earlier, key=lambda fault: fault.intervals[0].started_s or 0.0).name if earlier else ""
 
 
 @dataclass
@@ -157,11 +153,13 @@ class TrialRunner:
     _inputs: Identity | None = None
     """The inputs of the conclusive trials; None until there is one."""
     allow_exec: bool = field(default=False, kw_only=True)
+    _symptoms_by_run: dict[str, list[Symptom]] = field(default_factory=dict, kw_only=True)
 
     @cached_property
     def _pool(self) -> TrialPool:
-        trial_records.create(self.folder, ())
-        return TrialPool(Processes(), folder=self.folder, blames=False)
+        pool = TrialPool(Processes(), folder=self.folder, blames=False)
+        pool.recover()
+        return pool
 
     def _run_schedules(self, schedules: Iterator[Schedule | None]) -> Generator[Trial, None, None]:
         """Run each schedule as a trial, and yield the trials as they finish.
@@ -294,33 +292,45 @@ class TrialRunner:
         """
         # Step name → targets. An occurrence of a repeated step is named STEP.NUMBER.
         victims = {fault.name.partition(".")[0]: fault.targets for fault in faults}
-        steps = [replace(step, victims=victims.get(self.space.name(step), ())) for step in schedule]
+        steps = [replace(step, victims=victims.get(self.space.name(step), step.victims)) for step in schedule]
         started_rounds = [step.round for step in steps if self.space.name(step) in victims]
         # If no fault started, assume that a conclusive trial ran all rounds, and any other only the first.
         fallback_round = schedule[-1].round if is_conclusive else schedule[0].round
         last_round = max(started_rounds, default=fallback_round)
         return tuple(step for step in steps if step.round <= last_round)
 
-    def _symptom(self, trial: Trial) -> str:
-        """Return a key that is equal for trials that failed in the same way; "" if the trial did not fail.
+    def _cancelled_failures(self) -> Iterator[Trial]:
+        """Yield the trials that were violated although nobody waited for their result."""
+        running, self._running = self._running, {}
+        for entry in self._pool.history.entries.values() if running else ():
+            result = entry.result
+            if (schedule := running.get(entry.attempt.trial)) and result.outcome == "violated":
+                verdict = stored_verdict(self.folder / TRIALS / result.run)
+                executed = self._executed_steps(schedule, _started_faults(verdict), is_conclusive=True)
+                yield Trial(schedule, executed, result, verdict)
 
-        The judge does not call a failed recovery a violation if a fault could not be verified. All such
-        trials share the key ``uncounted``.
-        """
+    def _journal(self, trial: Trial) -> Iterator[Event]:
+        """Yield a trial's events. Its result already reports a damaged journal."""
+        if trial.result.run:
+            with suppress(OSError, JournalError):
+                yield from Reader(RunDirectory(self.folder / TRIALS / trial.result.run).journal)
+
+    def _symptoms(self, trial: Trial) -> list[Symptom]:
+        """Return the ways in which a trial was violated, the worst first."""
         if not trial.failed:
-            return "uncounted" if trial.uncounted_failure else ""
-        violation = trial.violation
-        if violation and violation.causes:
-            return symptom_of(violation, trial.faults)
-        # Without a recorded cause, derive the key from the text of the reason.
-        node_names = {node.name for node in nodes_of(self.scenario.network)}
-        return symptom(trial.reason, node_names)
+            return []
+        run = trial.result.run
+        if not run or run not in self._symptoms_by_run:
+            typed = symptoms_of(self.scenario, trial.verdict, self._journal(trial)) if trial.verdict else []
+            self._symptoms_by_run[run] = typed or [untyped_symptom(self.scenario, trial.reason)]
+        return self._symptoms_by_run[run]
 
     def _discard_node_data(self, trial: Trial) -> None:
         """Keep the nodes' data only for the first failure of each symptom, or a search fills the disk."""
-        failure = self._symptom(trial)
-        if failure and failure not in self._symptoms_with_data:
-            self._symptoms_with_data.add(failure)
+        keys = {symptom.key for symptom in self._symptoms(trial)}
+        keys |= {"uncounted"} if trial.uncounted_failure else set()
+        if keys - self._symptoms_with_data:
+            self._symptoms_with_data |= keys
         elif trial.result.run:
             shutil.rmtree(self.folder / TRIALS / trial.result.run / "data", ignore_errors=True)
 

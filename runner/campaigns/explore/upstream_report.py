@@ -4,12 +4,17 @@ from __future__ import annotations
 
 import re
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
+from dataclasses import dataclass, field
+from itertools import islice
 from pathlib import Path
 
 from runner.campaigns.explore.findings import Counterexample
+from runner.campaigns.explore.search_space import kind_of
+from runner.judge.state.occurrences import Event
 from runner.records.journal import JournalError, Reader
+from runner.reports.html.log_reading import NodeLogs, printable
 
 MAX_NODES = 5
 MAX_LINES = 8
@@ -17,6 +22,11 @@ MAX_FATAL_LINES = 20
 """The first frames of a stack trace often belong to the logging library."""
 MAX_WARNINGS = 3
 MAX_LINE_CHARS = 400
+LINES_AROUND = 8
+"""The log lines that are quoted from before a failure, and as many from after it."""
+LOG_BYTES = 1 << 18
+START_UP_LINES = 200
+_VERSION = re.compile(r"(?i)(?<!go.)(?<!api.)(?<!protocol.)version\W{1,4}v?\d+\.\d+|\bv\d+\.\d+\.\d+")
 _FATAL = re.compile(r"\b(?:panic|fatal|FATAL|FTL|CRIT|Caused by)\b|\bC \|")
 _ERROR = re.compile(r'\b(?:ERROR|ERR|\w*Exception)\b|level"?[=:] ?"?error|^E\[|\bE \|')
 _WARNING = re.compile(r'\b(?:WARN|WARNING|WRN)\b|level"?[=:] ?"?warn|\bW \|')
@@ -31,8 +41,8 @@ def error_lines(run: Path) -> dict[str, list[str]]:
     nodes_with_fatal: dict[str, list[str]] = {}
     nodes_with_errors: dict[str, list[str]] = {}
     nodes_with_warnings: dict[str, list[str]] = {}
-    nodes, _ = _nodes_and_programs(run)
-    for node in nodes:
+    summary = _summarize(_events(run))
+    for node in summary.nodes:
         fatal_lines, last_errors, warnings = _notable_lines(run / "logs" / f"{node}.log")
         if fatal_lines:
             nodes_with_fatal[node] = fatal_lines
@@ -41,7 +51,7 @@ def error_lines(run: Path) -> dict[str, list[str]]:
         elif warnings:
             nodes_with_warnings[node] = warnings
     by_severity = nodes_with_fatal | nodes_with_errors | nodes_with_warnings
-    crashed = {node: by_severity[node] for node in _crashed(run) if node in by_severity}
+    crashed = {node: by_severity[node] for node in summary.crashed if node in by_severity}
     return crashed | by_severity  # the keys of the left operand come first
 
 
@@ -62,63 +72,101 @@ def _notable_lines(log: Path) -> tuple[list[str], list[str], list[str]]:
     return fatal_lines, list(last_errors), list(warnings)
 
 
-def _crashed(run: Path) -> Iterator[str]:
-    """Yield the node of each unexpected exit in a run."""
-    with suppress(JournalError, OSError):
-        for event in Reader(run / "journal.jsonl"):
-            if event["event"] == "exited" and event.get("expected") is False:
-                yield event["node"]
-
-
 def _lines(log: Path) -> Iterator[str]:
-    """Yield a log's lines, truncated and without control characters; nothing if it is unreadable."""
+    """Yield a log's lines, truncated and redacted; nothing if it is unreadable."""
     with suppress(OSError), log.open(errors="replace") as stream:
-        yield from (_UNPRINTABLE.sub("", line.rstrip()[:MAX_LINE_CHARS]) for line in stream)
+        yield from (printable(_UNPRINTABLE.sub("", line))[:MAX_LINE_CHARS] for line in stream)
 
 
-def _nodes_and_programs(run: Path) -> tuple[list[str], list[str]]:
-    """Read a run's node names and one description per program from its journal.
+@dataclass
+class _Summary:
+    """What a report needs from a journal. ``zero`` is the start of the timeline on the run's clock."""
 
-    A list is empty if the journal cannot be read as far as the event that has it.
-    """
-    nodes: list[str] = []
+    nodes: list[str] = field(default_factory=list)
+    crashed: dict[str, float] = field(default_factory=dict)
+    programs: list[str] = field(default_factory=list)
+    reported_versions: set[str] = field(default_factory=set)
+    zero: float = 0.0
+    end: float = 0.0
+
+
+def _events(run: Path) -> Iterator[Event]:
     with suppress(JournalError, OSError):
-        for event in Reader(run / "journal.jsonl"):
-            if event["event"] == "run":
-                nodes = [node["name"] for node in event.get("nodes", ())]
-            elif event["event"] == "programs":
-                return nodes, [
-                    ", ".join(f"{key}: {value}" for key, value in program.items() if value)
-                    for program in event["programs"]
-                ]
-            elif event["event"] == "steady":
-                break  # programs are journalled at start-up, so the rest need not be read
-    return nodes, []
+        yield from Reader(run / "journal.jsonl")
 
 
-def upstream_report(finding: Counterexample, scenario_text: str, run: Path | None) -> str:
-    """Format a finding. ``run`` is the folder of a trial that showed it."""
+def _summarize(journal: Iterable[Event]) -> _Summary:
+    summary = _Summary()
+    for event in journal:
+        if event["event"] == "run":
+            summary.nodes = [node["name"] for node in event.get("nodes", ())]
+        elif event["event"] == "programs":
+            rows = ({**row, "program": Path(row["program"]).name} for row in event["programs"])
+            summary.programs = [", ".join(f"{k}: {v}" for k, v in row.items() if v) for row in rows]
+        elif event["event"] == "exited" and event.get("expected") is False:
+            summary.crashed.setdefault(event["node"], event["t"])
+        elif event["event"] == "steady":
+            summary.zero = event["zero"]
+        elif event["event"] == "sample":
+            summary.end = event["t"]
+            versions = (entry.get("facts", {}).get("version") for entry in event["nodes"].values())
+            summary.reported_versions.update(str(version) for version in versions if version)
+    return summary
+
+
+def upstream_report(finding: Counterexample) -> str:
+    """Format a finding, with evidence from its trial's folder."""
+    kinds = ", ".join(dict.fromkeys(map(kind_of, finding.timeline)))
     parts = [
-        "# Violation under injected faults",
+        f"# {finding.symptom.title} (faults: {kinds})",
         _fenced(finding.reason),
-        f"The failure was {finding.status}.",
+        f"The failure was {finding.status}." + (f" Note: {finding.limit}." if finding.limit else ""),
     ]
-    programs: list[str] = []
-    if run:
-        _, programs = _nodes_and_programs(run)
-    if programs:
-        parts += ["## Versions", _fenced("\n".join(programs))]
-        parts.append("If these are wrappers, add the version of the program that they start.")
-    parts += [
+    if others := [reason for reason in finding.violations if reason != finding.reason]:
+        parts += ["## Other violations in the same run", _fenced("\n".join(others))]
+    command = f"seatrial run {finding.file.name}{' --allow-exec' if finding.needs_exec else ''}"
+    reproduction = [
         "## Reproduction",
-        f"Save this scenario as `{finding.file.name}` beside the files that it names, "
-        f"and run `seatrial run {finding.file.name}`.",
-        _fenced(scenario_text, "yaml"),
+        f"Save this scenario as `{finding.file.name}` beside the files that it names, and run `{command}`.",
+        _fenced(finding.text, "yaml"),
     ]
-    lines_by_node = error_lines(run) if run else {}
-    for node, lines in list(lines_by_node.items())[:MAX_NODES]:
-        parts += [f"## Errors in the log of `{node}`", _fenced("\n".join(lines))]
+    if run := finding.run:
+        logs = NodeLogs(run / "logs")
+        summary = _summarize(logs.observe(_events(run)))
+        parts += [*_versions(run, summary), *reproduction, *_log_sections(finding, run, summary, logs)]
+    else:
+        parts += reproduction
     return "\n\n".join(parts) + "\n"
+
+
+def _versions(run: Path, summary: _Summary) -> list[str]:
+    """Format the programs, and the version that the nodes reported or logged, as those may be wrappers."""
+    versions = [f"the nodes report: {version}" for version in sorted(summary.reported_versions)]
+    for node in () if versions else summary.nodes[:1]:
+        start_up = islice(_lines(run / "logs" / f"{node}.log"), START_UP_LINES)
+        versions += [f"{node} logs: {line}" for line in islice(filter(_VERSION.search, start_up), 2)]
+    hint = [] if versions else ["The nodes reported no version. Add it, if these names do not show it."]
+    return ["## Versions", _fenced("\n".join([*versions, *summary.programs])), *hint]
+
+
+def _log_sections(finding: Counterexample, run: Path, summary: _Summary, logs: NodeLogs) -> Iterator[str]:
+    """Format each node's lines around its crash or the failure, and any errors that are not among them."""
+    at_s = finding.symptom.at_s
+    failed_at = summary.end if at_s is None else summary.zero + at_s
+    errors, words = error_lines(run), set(re.findall(r"[\w-]+", finding.reason))
+    named = [node for node in summary.nodes if node in words]
+    for node in list(dict.fromkeys([*summary.crashed, *named, *errors, *summary.nodes]))[:MAX_NODES]:
+        t = summary.crashed.get(node, failed_at)
+        lines_before = MAX_FATAL_LINES if node in summary.crashed else LINES_AROUND
+        dated = sorted(logs.read(node, LOG_BYTES, [t]), key=lambda pair: pair[0])
+        before = sum(line_t <= t for line_t, _ in dated)
+        around = [line for _, line in dated[max(0, before - lines_before) : before + LINES_AROUND]]
+        if around:
+            yield f"## Log of `{node}` around {t - summary.zero:.1f} s"
+            yield _fenced("\n".join(around))
+        if not {*errors.get(node, ())} <= {line[:MAX_LINE_CHARS] for line in around}:
+            yield f"## Errors in the log of `{node}`"
+            yield _fenced("\n".join(errors[node]))
 
 
 def _fenced(text: str, language: str = "text") -> str:

@@ -16,7 +16,6 @@ from runner.api.trial import complete_trial
 from runner.campaigns import explore, trial_processes
 from runner.campaigns.errors import SetupError
 from runner.campaigns.explore.documents import finding_text, plan_timeline
-from runner.campaigns.explore.findings import symptom_of
 from runner.campaigns.explore.hazards import hazards, twin_hazards
 from runner.campaigns.explore.inputs import load_space
 from runner.campaigns.explore.report import read_search
@@ -33,6 +32,7 @@ from runner.campaigns.explore.search_space import (
     upgrades,
 )
 from runner.campaigns.explore.shrink import shrink_schedule
+from runner.campaigns.explore.symptoms import symptoms_of
 from runner.campaigns.explore.tally import survived_most_faults
 from runner.campaigns.explore.trials import Trial
 from runner.campaigns.model import GateTrial, Reset, Result
@@ -44,7 +44,7 @@ from runner.judge.judge import judge
 from runner.plan.validate.host_requirements import missing_capabilities, required_capabilities
 from runner.records.migration.verdicts import symptom
 from runner.records.run_directory import RunDirectory
-from runner.records.verdict import ExpectationVerdict, FaultVerdict, Verdict
+from runner.records.verdict import ExpectationVerdict, FaultVerdict, Interval, Verdict
 from runner.scenario import load
 from tests.builders import journals
 
@@ -229,11 +229,11 @@ def test_existing_network_is_reset_between_trials(tmp_path, monkeypatch):
     one, log = search(tmp_path), tmp_path / "log"
     quick(one, monkeypatch, log)
     one.reset = Reset(("sh", "-c", f"echo reset >> {log}"))
-    assert one._confirm(one.space.generate(random.Random(1))) == 0
+    assert not any(trial.failed for trial in one._confirm(one.space.generate(random.Random(1))))
     assert log.read_text().split() == ["trial", "reset", "trial", "reset", "trial"]
     one.reset = Reset(("sh", "-c", "echo no disk >&2; exit 3"))
     with pytest.raises(SearchError, match=r"could not be reset.*ended with status 3"):
-        one._confirm(one.space.generate(random.Random(1)))
+        one._confirm(one.space.generate(random.Random(2)))
 
 
 def test_finding_is_written_as_a_valid_scenario(tmp_path):
@@ -346,8 +346,8 @@ def test_failures_with_the_same_cause_have_the_same_symptom_regardless_of_node_a
             journals.names(3), lambda t, n: change(t, at) if n == victim else journals.chain(t)
         )
         expectation = journals.expect("always", "synced", {"agree": "head"}, "no_crash")
-        (result,) = judge(journals.scenario(expectation), journals.Journal(world, 30.0).events()).expectations
-        return symptom_of(replace(result, reason=f"reworded {victim}"))
+        verdict = judge(journals.scenario(expectation), journals.Journal(world, 30.0).events())
+        return [symptom.key for symptom in symptoms_of(journals.scenario(), verdict)]
 
     def fork(t, at):
         return journals.chain(t, "a", since=at)
@@ -364,7 +364,7 @@ def test_different_panics_are_different_symptoms():
         journal = journals.Journal(journals.World(journals.names(3)), 30.0)
         journal.add("exited", 20.0, node=node, pid=1, code=2, expected=False, text=text)
         verdict = judge(journals.scenario(journals.expect("always", "no_crash")), journal.events())
-        return symptom_of(verdict.expectations[0])
+        return symptoms_of(journals.scenario(), verdict)[0].key
 
     assert crash("n1", "panic: index 3") == crash("n2", "panic: index 17") != crash("n2", "panic: nil map")
 
@@ -452,17 +452,24 @@ def test_search_accepts_an_inconclusive_trial_only_if_an_unverified_fault_is_the
     assert survived_most_faults(verdict) == (gaps == ("fault",))
 
 
-def test_crash_points_are_dropped_if_the_nodes_never_reach_them(tmp_path):
+@pytest.mark.parametrize("is_reached_later", [False, True])
+def test_crash_points_are_dropped_only_if_a_longer_one_is_not_reached_either(tmp_path, is_reached_later):
     space = SearchSpace([KILL, {"for": "3s", "crash_point": {"pick": 1}}], defaults=frozenset({0, 1}))
     one = Search(load(MISSING).scenario, space, tmp_path, 7)
     queue = queued(one.scenario, space, 4)
-    for excluded in (set(), {1}):
-        one.coverage.add(
-            1, [FaultVerdict(k, k, ("n1",), effective=k == "kill") for k in ("kill", "crash_point")]
+    durations = []
+    for number in range(3):
+        assert not queue.excluded
+        steps = (space.new_step(1, random.Random(), 0, 1),)
+        durations += [step["for"] for step in space.timeline(steps)]
+        effective = is_reached_later and number == 2
+        fault = FaultVerdict("crash_point-1", "crash_point", ("n1",), (Interval(0),), effective=effective)
+        verdict = Verdict("", "", {}, 1, "inconclusive", 3, faults=(fault,))
+        one._learn_from(
+            Trial(steps, steps, Result(GateTrial("explore", 1), "", "inconclusive"), verdict), 1, queue
         )
-        one._skip_useless_faults(Trial((), (), Result(GateTrial("explore", 1), "", "inconclusive")), queue)
-        assert queue.excluded == excluded
-    assert kinds(space.timeline(next(queue.trials(4, 1)))) == {"kill"}
+    assert (durations, queue.excluded) == (["3s", "3s", "24s"], set() if is_reached_later else {1})
+    assert space.timeline((replace(steps[0], scale=8),))[0]["for"] == "30s"
 
 
 def test_file_damage_and_failing_fsync_are_labelled_as_hazards_but_kill_and_power_loss_are_not():

@@ -19,7 +19,7 @@ from runner.records.verdict import ExpectationVerdict, FaultVerdict, Interval, V
 from runner.scenario import load
 from tests.runner.campaigns.reference_model import KillTrials
 from tests.runner.campaigns.scripted_project import Project
-from tests.runner.campaigns.test_explore import KILL, MISSING, Scripted, kinds, queued
+from tests.runner.campaigns.test_explore import KILL, MISSING, Scripted, kinds
 
 PAUSE = {"for": "1s", "pause": {"pick": 1}}
 FSYNC = {"for": "1s", "fsync": {"pick": 1, "stall": True}}
@@ -27,9 +27,9 @@ WIPE = {"restart": {"pick": 1, "wipe": True}}
 
 
 class Modelled(Search):
-    """The fault ``stalls`` prevents recovery, ``loses`` violates safety, and ``fsync`` is never verified."""
+    """The fault ``stalls`` prevents recovery, and ``fsync`` is never verified."""
 
-    stalls = loses = starves = ""
+    stalls = starves = ""
 
     def _run_schedules(self, schedules):
         for schedule in schedules:
@@ -46,17 +46,16 @@ class Modelled(Search):
             if {self.stalls, "fsync"} <= used:
                 after = replace(after, verdict="unknown", remedy=UNVERIFIED)
             outcome = "inconclusive" if "fsync" in used else after.verdict
-            outcome, reason = ("violated", "lost") if self.loses in used else (outcome, "stuck")
             outage = [ExpectationVerdict("available", "always", "unknown", "outage", remedy=REMEDY)]
             expectations = (after, *(outage if self.starves in used else ()))
-            verdict = Verdict("", "", {}, 1, outcome, 0, (reason,), expectations, faults)
-            result = Result(GateTrial("explore", self.trials), "", outcome, 0, (reason,))
+            verdict = Verdict("", "", {}, 1, outcome, 0, ("stuck",), expectations, faults)
+            result = Result(GateTrial("explore", self.trials), "", outcome, 0, ("stuck",))
             yield Trial(schedule, schedule, result, verdict)
 
 
-def modelled(folder, space, *, stalls="", loses=""):
+def modelled(folder, space, *, stalls=""):
     search = Modelled(load(MISSING).scenario, space, folder, 7, per_network=4)
-    search.stalls, search.loses = stalls, loses
+    search.stalls = stalls
     return search
 
 
@@ -109,22 +108,14 @@ def test_search_reports_missing_evidence_if_a_trial_had_an_outage_under_cpu_pres
     assert search.evidence_gap() == "trial 1: available: outage"
 
 
-@pytest.mark.parametrize(("stalls", "loses"), [("kill", "pause"), ("pause", "kill")])
-def test_shrinking_keeps_the_cause_of_a_failed_recovery_when_the_schedule_triggers_two_bugs(
-    tmp_path, stalls, loses
-):
-    search = modelled(tmp_path, SearchSpace([KILL, PAUSE]), stalls=stalls, loses=loses)
-    assert kinds(search.run(most=4, within_s=None).timeline) == {stalls}
-
-
 def test_the_same_symptom_with_and_without_a_power_loss_gives_two_findings(tmp_path):
     space = SearchSpace([{"for": "1s", "power_loss": {"pick": 1}}, PAUSE], 1, defaults=frozenset({0, 1}))
     search = Scripted(load(MISSING).scenario, space, tmp_path, 1, keep_going=True)
     search.breaks, search.tried = lambda steps, before: "lost", Counter()
-    queue = queued(search.scenario, space, 6)
-    for trial in search._run_schedules([(GeneratedStep(template, (), 0),) for template in (0, 1, 1, 1)]):
-        search._investigate(trial, queue)
-    assert (queue.excluded, queue.rare) == (set(), {0})
+    for template in (0, 1, 1, 1):
+        list(search._trials([(GeneratedStep(template, (), 0),)], is_new=True))
+        search._investigate()
+    assert [search._repeating_templates(finding) for finding in search.findings] == [{0}, set()]
     assert [(kinds(f.timeline), f.duplicates) for f in search.findings] == [
         ({"power_loss"}, 0),
         ({"pause"}, 2),
@@ -138,7 +129,8 @@ def test_shrinking_restores_the_original_value_if_the_simpler_one_rarely_fails(t
     fails = iter([True, True, True, False, False, True, True, True])  # found, shrunk, 1 of 3, 3 of 3
     search.breaks, search.tried = lambda steps, before: next(fails), Counter()
     original = (GeneratedStep(0, (1,), 0),)
-    assert search._shrink_and_confirm(next(search._run_schedules([original]))) == (original, 3)
+    list(search._trials([original], is_new=True))
+    assert [(f.schedule, f.reproductions) for f in search._investigate()] == [(original, 3)]
 
 
 def test_node_data_is_kept_only_for_the_first_failure_of_a_symptom(tmp_path):

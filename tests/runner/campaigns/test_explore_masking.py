@@ -1,8 +1,5 @@
 """A default search avoids schedules in which one fault hides the effect of another."""
 
-import random
-from dataclasses import replace
-
 import pytest
 import yaml
 
@@ -10,7 +7,7 @@ from runner.campaigns.explore.documents import plan_timeline
 from runner.campaigns.explore.masking import masked_step
 from runner.campaigns.explore.schedule_queue import Budget, ScheduleQueue
 from runner.campaigns.explore.search_space import GeneratedStep, SearchSpace
-from tests.runner.campaigns.test_explore_strategy import space, store  # noqa: F401 - a fixture
+from tests.runner.campaigns.test_explore_strategy import store
 
 SLOW_LINKS = "{at: 0s, for: 4s, link: {of: nodes, delay: 1s}, name: hidden}"
 CRASH_POINT = "{at: 0s, for: 3s, crash_point: n1, name: hidden}"
@@ -66,17 +63,3 @@ def test_schedule_with_a_masked_fault_is_rejected_unless_the_user_requested_the_
     links = SearchSpace([too_short], 2, defaults=frozenset(defaults))
     queue = ScheduleQueue(store(), links, 1, Budget(1, None, lambda: 0.0))
     assert [len(trial) for trial in queue.trials(1, 1)] == [longest]
-
-
-def test_faults_generated_during_a_long_outage_spare_the_targets_of_the_outage(space):  # noqa: F811
-    checked = 0
-    for seed in range(200):
-        steps = tuple(replace(step, role="") for step in space.generate(random.Random(seed)))
-        if not any(step.spares for step in steps):
-            continue
-        plan, _ = plan_timeline(store(), space.timeline(steps), seed)
-        targets = {one.step: set(one.chosen.targets) for one in plan.occurrences} if plan else {}
-        for name in (space.name(step) for step in steps if step.spares):
-            checked += name in targets
-            assert not targets.get(name, set()) & targets.get(space.name(steps[0]), set())
-    assert checked > 10

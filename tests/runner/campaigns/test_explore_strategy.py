@@ -10,14 +10,15 @@ from pathlib import Path
 import pytest
 
 from faults.agent.storage import power
-from runner.campaigns.explore import search
+from runner.campaigns.explore import investigation, search
 from runner.campaigns.explore.availability import availability_of
 from runner.campaigns.explore.documents import plan_timeline, with_timeline
-from runner.campaigns.explore.findings import Counterexample, symptom_of
+from runner.campaigns.explore.findings import Counterexample
 from runner.campaigns.explore.hazards import cuts_power
 from runner.campaigns.explore.inputs import load_space
 from runner.campaigns.explore.schedule_queue import Budget, ScheduleQueue
 from runner.campaigns.explore.search_space import AGE_S, GeneratedStep, SearchSpace, choices_in, rounds_of
+from runner.campaigns.explore.symptoms import Symptom, symptoms_of
 from runner.campaigns.explore.upstream_report import error_lines, upstream_report
 from runner.judge.judge import judge
 from runner.records.verdict import FaultVerdict, Interval
@@ -68,20 +69,13 @@ def test_search_first_tries_each_long_outage_as_a_single_fault_on_the_leader(spa
     assert {(step["for"], "'where': 'leader'" in str(step)) for [step] in timelines} == {("40s", True)}
 
 
-def test_long_outage_is_generated_only_as_the_first_step_and_other_steps_overlap_or_follow_it(space):
-    schedules = [space.generate(random.Random(seed)) for seed in range(300)]
-    assert not any(step.template in space.outages for steps in schedules for step in steps[1:])
-    long = [steps for steps in schedules if steps[0].template in space.outages and len(steps) > 1]
-    follows = Counter(f"end of {space.name(steps[0])}" in str(space.timeline(steps)) for steps in long)
-    assert follows[False] > follows[True] > 3
-
-
 def test_search_varies_the_faults_per_trial_and_delays_most_power_losses_until_the_network_has_run_a_while(
     space,
 ):
     queue = ScheduleQueue(store(), space, 7, Budget(None, 1e9, lambda: 4e8))
     queue._untried.clear()
-    trials = [trial for trial, _ in zip(queue.trials(3, 1), range(30), strict=False)]
+    queue.excluded |= space.outages
+    trials = [trial for trial, _ in zip(queue.trials(3, 1), range(16), strict=False)]
     for trial in trials:
         plan, why = plan_timeline(store(), space.timeline(trial), 7)
         assert plan is not None, why
@@ -115,23 +109,27 @@ def test_search_reports_a_failure_from_a_default_disk_wipe_as_a_hazard_and_keeps
 
 
 def test_outages_count_as_the_same_symptom_only_if_the_same_fault_kind_was_active():
-    [outage] = judge(
+    verdict = judge(
         scenario(expect("always", {"available": "10s"})), served(lambda n, t: 15 < t < 40).events()
-    ).expectations
+    )
+    [outage] = verdict.expectations
 
     def symptom(active, earlier):
         spans = {active: Interval(outage.failed_s - 10, None, 99.0), earlier: Interval(0.0, None, 1.0)}
-        return symptom_of(outage, [FaultVerdict(kind, kind, ("n1",), (one,)) for kind, one in spans.items()])
+        faults = tuple(FaultVerdict(kind, kind, ("n1",), (one,)) for kind, one in spans.items())
+        [found] = symptoms_of(scenario(), replace(verdict, faults=faults))
+        return found.key, found.outage_under
 
     assert symptom("fsync", "kill") == symptom("fsync", "clock") != symptom("pause", "kill")
 
 
-def test_shrinking_stops_at_the_maximum_number_of_trials(tmp_path, monkeypatch):
-    monkeypatch.setattr(search, "MAX_SHRINKING_TRIALS", 2)
+def test_shrinking_stops_at_the_maximum_number_of_trials(tmp_path):
     one = Scripted(load(MISSING).scenario, SearchSpace([KILL]), tmp_path, 7)
     one.breaks, one.tried = lambda steps, before: False, Counter()
-    assert one._first_failure([(GeneratedStep(0, (), 0, tag),) for tag in range(1, 9)]) is None
-    assert one.trials == 2
+    assert (
+        one._first_failure([(GeneratedStep(0, (), 0, tag),) for tag in range(1, 30)], Symptom("", "")) is None
+    )
+    assert one.trials == investigation.MAX_SHRINKING_TRIALS
 
 
 def test_log_errors_of_a_crashed_node_are_listed_before_those_of_other_nodes(tmp_path):
@@ -158,19 +156,21 @@ def test_generated_bug_report_quotes_log_errors_as_plain_text(tmp_path):
     for node, text in logs.items():
         (tmp_path / "logs" / f"{node}.log").write_text(text)
     assert list(error_lines(tmp_path).items()) == [
-        ("n2", ["panic: ```x", "\tat main"]),
+        ("n2", ["panic: ```x", " at main"]),
         ("n1", ["[ERROR] no leader", "[WRN] stuck"]),
     ]
-    finding = Counterexample(Path("found.yaml"), [], "n2 crashed", 2, 3)
-    text = upstream_report(finding, "seatrial: 1", tmp_path)
+    finding = Counterexample(
+        Path("found.yaml"), [], "n2 crashed", 2, 3, run=tmp_path, scenario_text="seatrial: 1"
+    )
+    text = upstream_report(finding)
     for part in (
         "2 of 3",
         "sha256: abc",
-        "```yaml\nseatrial: 1\n```",
-        "````text\npanic: ```x\n\tat main\n````",
+        "\nseatrial: 1\n```",
+        "````text\nok\npanic: ```x\n at main\n````",
     ):
         assert part in text
-    assert "n1" not in upstream_report(replace(finding, confirmation_runs=0), "", None)
+    assert "n1" not in upstream_report(replace(finding, confirmation_runs=0, run=None))
 
 
 def test_progress_is_reported_while_a_trial_runs(tmp_path, monkeypatch):
@@ -189,8 +189,7 @@ def test_generated_scenario_syncs_the_disk_only_if_its_faults_are_delayed_until_
     runner.breaks, runner.tried = lambda steps, before: True, Counter()
     schedule = (GeneratedStep(0, (0,) * len(list(choices_in(KILL))), 0, 1, aged=aged),)
     runner._request(99, schedule)
-    [runner._failures[schedule]] = runner._run_schedules(iter([schedule]))
-    runner._record([], runner._finding(schedule, 3, 3, 0.0))
+    list(runner._trials(iter([schedule])))
     for file in (tmp_path / "schedules" / "99.yaml", tmp_path / "found.yaml"):
         assert ("[sync, -f, $data]" in file.read_text()) == aged
         assert not load(file).problems

@@ -73,6 +73,36 @@ def test_a_search_exits_0_only_if_enough_of_its_trials_held(call, project, kinds
     assert len(list(Path().glob("runs/*/attempts/*"))) == len(project.started)
 
 
+@pytest.mark.parametrize(
+    ("kinds", "code", "files"),
+    [
+        (["fork", "held"], 1, ["found.yaml"]),
+        (["held"], 1, ["found.yaml"]),
+        (["rebuild", "fork", "held"], 1, ["found.yaml"]),
+        (["rebuild", "held"], 0, ["resolved-1.yaml"]),
+        (["rebuild", "unobserved", "held"], 3, ["earlier-1.yaml"]),
+        (["rebuild", "held", "held", "held", "late"], 1, ["found.yaml", "resolved-1.yaml"]),
+    ],
+)
+def test_a_continued_search_drops_a_finding_only_if_changed_inputs_fixed_it(call, kinds, code, files):
+    command = "explore s.yaml --budget 1 --steps 1 --seed 1"
+    assert call(command, "fork")[0] == 1
+    [folder] = Path("runs").iterdir()
+    ended, output = call(f"{command} --out {folder}", *kinds)
+    assert (ended, sorted(file.name for file in folder.glob("*.yaml"))) == (code, files), output
+    assert json.loads((folder / "search.json").read_text())["earlier_trials"] == 4
+
+
+def test_a_continued_search_cannot_pass_on_earlier_trials_or_with_a_damaged_state(call):
+    assert call("explore s.yaml --budget 3 --steps 1 --per-network 1", "held")[0] == 0
+    [folder] = Path("runs").iterdir()
+    command = f"explore s.yaml --budget 1 --steps 1 --out {folder}"
+    assert call(command, "rebuild", "unobserved")[0] == 3
+    assert call(f"explore {folder}")[0] == 2
+    (folder / "search.json").write_text('{"cases": [1]}')
+    assert call(command)[0] == 2
+
+
 def test_a_search_without_trials_is_inconclusive(call):
     assert call("explore s.yaml --budget 0")[0] == 3
 
