@@ -37,8 +37,8 @@ class BlindSpot:
     defect: Defect
     period: str
     remedy: str
-    cause: Literal["unchecked", "unobserved"] = "unchecked"
-    """Whether no expectation checks for the defect, or it would not even show in the journal."""
+    cause: Literal["unchecked", "unobserved", "stalled"] = "unchecked"
+    """Whether no expectation checks for the defect, it would not show in the journal, or stalls excuse it."""
     nodes: tuple[str, ...] = ()
     """The nodes at which the defect would be missed; empty for all."""
 
@@ -77,7 +77,7 @@ def covered(caught: Iterable[CaughtDefect], spots: Iterable[BlindSpot]) -> tuple
     blind = {
         spot.defect
         for spot in spots
-        if spot.cause == "unchecked" or spot.nodes or INCLUDED.get(spot.defect) not in claimed
+        if spot.cause != "unobserved" or spot.nodes or INCLUDED.get(spot.defect) not in claimed
     }
     meanings = {name: {name, INCLUDED.get(name, name)} for name in DEFECTS}
     return tuple(name for name, defects in meanings.items() if defects & claimed and not defects & blind)

@@ -120,14 +120,14 @@ def _phrases(entries: Iterable[Entry]) -> list[tuple[str, str]]:
 
     A phrase names the defect, its nodes and its periods, such as ``a halt at n1 after crash``.
     """
-    by_defect: dict[str, list[Entry]] = {}
+    by_defect: dict[tuple[str, bool], list[Entry]] = {}
     # Defects that would not even show in the journal (``unobserved``) come last. Within each of these two
     # classes, those that span the whole run come first.
     ordered = sorted(entries, key=lambda spot: (spot.get("cause") == "unobserved", spot["period"] != ALWAYS))
     for entry in ordered:
-        by_defect.setdefault(entry["defect"], []).append(entry)
+        by_defect.setdefault((entry["defect"], entry.get("cause") == "stalled"), []).append(entry)
     phrases = []
-    for defect, defect_spots in by_defect.items():
+    for (defect, _), defect_spots in by_defect.items():
         # Name the nodes only if every entry for this defect is limited to certain nodes.
         nodes: list[str] = []
         if all(spot.get("nodes") for spot in defect_spots):

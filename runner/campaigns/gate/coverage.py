@@ -10,6 +10,7 @@ from runner.campaigns.gate.rules import Rule
 from runner.campaigns.gate.tally import Tally, short_list
 from runner.campaigns.model import Result
 from runner.judge.blind_spots.remedies import for_unobserved
+from runner.judge.host_stalls import REMEDY
 from runner.records.blind_spots import ALWAYS, INCLUDED
 from runner.reports.blind_spots import NOUNS, not_checked
 from runner.reports.formatting import count
@@ -27,8 +28,24 @@ def covers(defect: str, tallies: Sequence[Tally], results: Sequence[Result]) -> 
     """
     rule = Rule(f"covers {defect}")
     held_results = _held_with_faults(results)
+    defects = (defect, INCLUDED.get(defect))
+    covering = [result for result in held_results if defect in result.covered]
     lacking = [result for result in held_results if defect not in result.covered]
-    spots = [spot for spot in blind_spots(lacking) if spot["defect"] in (defect, INCLUDED.get(defect))]
+    # With the defect, a stalled trial would not have held. But only another one shows that it violates.
+    stalled = [
+        result
+        for result in lacking
+        if {spot.cause for spot in result.blind_spots or () if spot.defect in defects} - {"unobserved"}
+        == {"stalled"}
+    ]
+    lacking = [result for result in lacking if result not in stalled]
+    decided = {result.trial.series for result in (*covering, *lacking)}
+    rule.gaps += [
+        f"{name}: the host stalled in every held trial ({REMEDY})"
+        for name in dict.fromkeys(result.trial.series for result in stalled)
+        if name not in decided
+    ]
+    spots = [spot for spot in blind_spots(lacking) if spot["defect"] in defects]
     for name in dict.fromkeys(result.trial.series for result in lacking if result.blind_spots is not None):
         missed = not_checked([spot for spot in spots if spot["scenario"] == name])
         unseen = f"{name} cannot show {NOUNS[defect]} ({for_unobserved(defect)})"
@@ -41,8 +58,8 @@ def covers(defect: str, tallies: Sequence[Tally], results: Sequence[Result]) -> 
         for tally in tallies
         if tally.series.name not in series_with_held_trial
     ]
-    if held_results:
-        rule.support.append(f"would have been caught in {count(len(held_results), 'held trial')}")
+    if covering:
+        rule.support.append(f"would have been caught in {count(len(covering), 'held trial')}")
     return rule
 
 
@@ -69,7 +86,7 @@ def _merged_blind_spots(results: Iterable[Result]) -> dict[tuple[str, str, str],
     """Return one entry per (series, defect, period), with the nodes of its blind spots in all held trials."""
     merged: dict[tuple[str, str, str], dict[str, Any]] = {}
     for result in _held_with_faults(results):
-        for spot in result.blind_spots or ():
+        for spot in (spot for spot in result.blind_spots or () if spot.cause != "stalled"):
             entry = {"scenario": result.trial.series, **asdict(spot), "nodes": list(spot.nodes)}
             merged_entry = merged.setdefault((result.trial.series, spot.defect, spot.period), entry)
             # Take the union of the nodes. An empty list means all nodes, so it absorbs any other list.

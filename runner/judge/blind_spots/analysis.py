@@ -10,6 +10,7 @@ from runner.judge.blind_spots import remedies
 from runner.judge.blind_spots.guards import limit_s
 from runner.judge.blind_spots.periods import MOMENTARY, Period, Run, Site, length_s
 from runner.judge.blind_spots.search import EDGE_S, Search
+from runner.judge.host_stalls import REMEDY
 from runner.judge.judge import gc_disabled, windows_of
 from runner.judge.planting.defects import Event, Events
 from runner.judge.window import Window
@@ -41,7 +42,7 @@ def with_blind_spots(
             events = _read(journal, inf if requested else BUDGET)
             if events is None:
                 return replace(verdict, blind_spot_analysis="skipped")
-            entries = examine(verdict, scenario, events)
+            entries = _blame_stalls(examine(verdict, scenario, events), verdict, scenario, events)
     except Exception:  # A verdict is worth more than its analysis, whatever went wrong in it.
         return replace(verdict, blind_spot_analysis="failed")
     return replace(
@@ -50,6 +51,28 @@ def with_blind_spots(
         blind_spots=tuple(entry for entry in entries if isinstance(entry, BlindSpot)),
         would_have_caught=tuple(entry for entry in entries if isinstance(entry, CaughtDefect)),
     )
+
+
+def _blame_stalls(
+    entries: list[BlindSpot | CaughtDefect], verdict: Verdict, scenario: Scenario, events: Events
+) -> list[BlindSpot | CaughtDefect]:
+    """Tell the scenario's own blind spots from those that the run has only because its host stalled."""
+    calm = [event for event in events if event["event"] != "host_stall"]
+    missed = [e for e in entries if isinstance(e, BlindSpot) and e.cause == "unchecked"]
+    defects = [
+        defect for defect in DEFECTS if defect not in MOMENTARY and any(e.defect == defect for e in missed)
+    ]
+    if len(calm) == len(events) or not defects:
+        return entries
+    own = [entry for entry in examine(verdict, scenario, calm, defects) if isinstance(entry, BlindSpot)]
+    places = {(spot.defect, spot.period) for spot in own}
+    stalled = [
+        replace(spot, cause="stalled", remedy=REMEDY)
+        for spot in missed
+        if spot.defect in defects and places.isdisjoint({(spot.defect, spot.period), (spot.defect, ALWAYS)})
+    ]
+    others = [entry for entry in entries if isinstance(entry, CaughtDefect) or entry.defect not in defects]
+    return sorted([*others, *own, *stalled], key=lambda entry: DEFECTS.index(entry.defect))
 
 
 def _read(journal: Iterable[Event], limit: float) -> Events | None:

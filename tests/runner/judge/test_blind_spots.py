@@ -293,3 +293,11 @@ def test_samples_after_the_end_of_observation_do_not_create_a_blind_spot():
             for entry in event["nodes"].values():
                 entry["observed"] = {"finalized": event["t"]}
     assert spots(analysed(events, "{always: {never_back: finalized}}"), "rollback") == set()
+
+
+def test_a_defect_that_only_a_host_stall_excuses_is_not_blamed_on_the_scenario():
+    stall = {"from": ZERO + 7, "to": ZERO + 15, "lost_s": 8.0, "cause": "cpu"}
+    verdict = analysed(journal().add("host_stall", ZERO + 15, **stall).events(), AFTER_SPLIT)
+    causes = {spot.period: spot.cause for spot in verdict.blind_spots if spot.defect == "halt"}
+    assert causes == {"always": "stalled", "after crash": "unchecked"}
+    assert "halt" not in covered(verdict.would_have_caught, verdict.blind_spots)

@@ -43,6 +43,20 @@ def test_covers_rule_passes_only_if_every_held_trial_would_have_caught_the_defec
     assert {rule.name: rule.status for rule in decision.rules}[f"covers {defect}"] == status
 
 
+@pytest.mark.parametrize(
+    ("others", "answer"),
+    [
+        ({"blind_spots": (), "covered": ("halt",)}, "launch"),
+        ({"blind_spots": (HALT,)}, "do not launch"),
+        ({"blind_spots": (replace(HALT, cause="stalled"),)}, "cannot tell"),
+    ],
+)
+def test_covers_rule_does_not_blame_a_scenario_for_a_stalled_trial(others, answer):
+    stalled, other = results("a", "++", **others)
+    found = [replace(stalled, blind_spots=(replace(HALT, cause="stalled"),), covered=()), other]
+    assert decide(gate("a", covers=("halt",)), found).answer == answer
+
+
 def test_covers_rule_keeps_the_trials_of_a_brief_gate_from_ending_early():
     definition = replace(gate("a", covers=("halt",)), brief=True)
     assert early_end(definition, definition.series[0], GateTrial("a", 1)) == "violated"
