@@ -201,7 +201,7 @@ class Investigator(TrialRunner):
 
     def _investigate(self) -> list[Counterexample]:
         """Shrink and confirm the open cases, the worst first, and return their findings."""
-        investigated = []
+        investigated: list[Counterexample] = []
         while len(investigated) < MAX_INVESTIGATIONS and (cases := [c for c in self._cases if c.trial]):
             case = min(cases, key=lambda case: case.finding.symptom.rank)
             self._began_s, self._trials_left = self._clock.now(), MAX_SHRINKING_TRIALS

@@ -60,7 +60,8 @@ def verified_orderings(
     judge = LiveJudge(replace(scenario, expect=()))
     for event in events:
         if event["event"] == "step" and event.get("kind") == "partition" and event.get("sides"):
-            victims[event["trial"]] = set(min(reversed(event["sides"].values()), key=len))
+            smallest_side = min(reversed(event["sides"].values()), key=len)
+            victims[event["trial"]] = set(smallest_side)
         if space.election_s is None:
             continue
         judge.feed(event)
