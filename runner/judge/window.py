@@ -102,7 +102,9 @@ class Track:
 
     def evaluate(self, view: View) -> Finding:
         """Evaluate the condition on a sample, record the result and return it."""
-        source = self.source
+        source, latest = self.source, self.sample_results[-1:]
+        if latest and latest[0].t > view.now.t and self.is_irreversible and self.last:
+            return self.last  # a sample that is journaled late must not undo the window's closing result
         if source and source.last and source.sample_results[-1].t == view.now.t:
             self.last = source.last
         else:

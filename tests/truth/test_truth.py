@@ -239,6 +239,10 @@ def test_a_run_that_was_once_misjudged(seed):
     assert main(["--replay", seed]) == 0
 
 
+def test_a_sample_that_is_journaled_late_does_not_undo_a_crash():
+    assert plant_seeds([439714]).failures == []
+
+
 def test_a_fork_that_skipped_heights_hide_in_two_brief_flaps_does_not_hold():
     (run,) = simulate(403928)
     assert [result.verdict for result in run.results] == ["held", "unknown"]

@@ -52,7 +52,9 @@ def is_claimed(claim: Claim, defect: Defect) -> bool:
         return claim.phase == "always"
     if claim.check == "no_crash":
         return opens < defect.at < closes - DATING_S
-    if defect.kind in UNRESPONSIVE or defect.kind == "lost_connections":
+    if defect.kind == "lost_connections":
+        return any(_compared(claim, defect, start) for start, _ in _exposures(claim, defect, defect.at))
+    if defect.kind in UNRESPONSIVE:
         return any(_exposures(claim, defect, defect.at))
     if claim.fact not in defect.facts:
         return False
@@ -98,14 +100,18 @@ def _exposures(claim: Claim, defect: Defect, onset: float) -> Iterator[Span]:
                 yield end - needed_s, end
 
 
-def _highest_other(claim: Claim, defect: Defect, t: float) -> float:
-    """Return the greatest height among the nodes that are compared with the defective one from ``t`` on."""
+def _compared(claim: Claim, defect: Defect, t: float) -> list[str]:
+    """Return the running nodes that are compared with the defective one from ``t`` on."""
     record, until = defect.before, t + _needed_s(claim, defect)
-    others = record.nodes if len(claim.nodes) == 1 and claim.check == "agree" else claim.nodes
-    running = (
+    others = record.nodes if len(claim.nodes) == 1 and claim.check in ("agree", "connected") else claim.nodes
+    return [
         n for n in others if n != defect.node and any(a <= t and until <= b for a, b in record.running(n))
-    )
-    return max((record.height(node, claim.fact, t) for node in running), default=-inf)
+    ]
+
+
+def _highest_other(claim: Claim, defect: Defect, t: float) -> float:
+    heights = (defect.before.height(node, claim.fact, t) for node in _compared(claim, defect, t))
+    return max(heights, default=-inf)
 
 
 def _is_behind(claim: Claim, defect: Defect, t: float) -> bool:
