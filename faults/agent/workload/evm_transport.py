@@ -30,6 +30,7 @@ from faults.agent.workload.keys import Key
 from faults.agent.workload.outcomes import (
     ACKED,
     DONE,
+    UNFUNDED,
     UNKNOWN,
     UNSENT,
     ClientFailure,
@@ -50,7 +51,6 @@ _BATCH = 16
 _RESEND_LIMIT = 256
 _FUNDS, _RESERVE = 20_000, 50
 """A sender's funds, and the balance at which it retires, in transactions at the highest price."""
-_UNFUNDED = "waiting for the block that funds the sender"
 _RUN_SIGNER = "import os; exec(os.environ['EVM_SIGNER'])"
 
 R = TypeVar("R")
@@ -146,8 +146,10 @@ class EvmTransport:
         self._is_ready = self._has_spare = self._is_closed = False
         self._is_new = not described.get("number")
         """Whether the workload has just begun, and has had no funded sender at this node yet."""
-        self._obstacle: str = _UNFUNDED
+        self._obstacle: str = UNFUNDED
         """Why queued requests are not sent."""
+        self._state_error = ""
+        """Why the node cannot report transaction counts at the confirmation depth."""
         self._start(self._run())
 
     def ask(self, asked: Key, key: bytes, until: float) -> None:
@@ -166,7 +168,10 @@ class EvmTransport:
         for account in self._accounts:
             for transaction in account.unconfirmed.values():
                 if transaction.deadline <= now:
-                    self._settle(transaction, (UNKNOWN, transaction.failure))
+                    reason = transaction.failure
+                    if self._state_error and isinstance(reason, Pooled):
+                        reason = Pooled(f"no state at the depth 'find.behind': {self._state_error}")
+                    self._settle(transaction, (UNKNOWN, reason))
 
     def reset(self, why: str) -> None:
         """Restart the signer in the node's new namespace. The HTTP client reconnects by itself."""
@@ -200,7 +205,7 @@ class EvmTransport:
                 else:
                     funding = self._funder.unconfirmed.get(self._index)
                     error = funding.failure if funding else ""
-                    self._obstacle = _UNFUNDED + (f": {error}" if error.startswith("error") else "")
+                    self._obstacle = UNFUNDED + (f": {error}" if error.startswith("error") else "")
             except _Failure as failure:
                 self._is_ready, self._obstacle = False, failure.reason
                 while self._queue and failure.reason != "timeout":
@@ -213,7 +218,13 @@ class EvmTransport:
         if self._depth:
             block = hex(max(0, (yield from self._quantity("eth_blockNumber")) - self._depth))
         for account in self._accounts[:]:
-            included = yield from self._count(account, block)
+            try:
+                included, self._state_error = (yield from self._count(account, block)), ""
+            except _Failure as failure:
+                if not self._depth or not failure.reason.startswith("error"):
+                    raise
+                # A restarted node may lack old states until new blocks come, which may need transactions.
+                included, self._state_error = account.confirmed, failure.reason
             is_behind |= account is self._sender and included < account.confirmed
             while account.confirmed < min(included, account.next_nonce):
                 self._settle(account.unconfirmed.pop(account.confirmed), DONE)

@@ -48,6 +48,7 @@ _OPS: Mapping[str, Callable[[Any, Any], bool]] = {
 Outcome = tuple[str, str]
 """One of the outcomes above, and the reason."""
 DONE: Outcome = (ACKED, "")
+UNFUNDED = "waiting for the block that funds the sender"
 Fill = Callable[[str], str]
 """Substitutes one request's ``$key``, ``$word`` and ``$number`` in a text."""
 

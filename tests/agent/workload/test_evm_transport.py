@@ -234,3 +234,27 @@ def test_rejected_funding_gives_the_nodes_reason(world, chain):
     chain.eth_sendRawTransaction = lambda _: int("intrinsic gas too low")
     sent = world.start(chain)
     assert "intrinsic gas too low" in world.outcomes[sent[0]][1]
+
+
+def test_missing_old_state_does_not_stop_the_writes_that_would_advance_the_chain(world, chain):
+    world.start(chain, behind=2)
+    restarted_at, counted = len(chain.blocks) - 1, chain.eth_getTransactionCount
+
+    def count_since_restart(address, tag):
+        if tag.startswith("0x") and int(tag, 16) < restarted_at:
+            raise ValueError("missing trie node")
+        return counted(address, tag)
+
+    chain.eth_getTransactionCount = count_since_restart
+    world.run(1, send=False, seal=False)
+    sent = world.run(2)
+    world.run(2)
+    assert world.kinds(sent) == {ACKED}
+
+
+def test_state_that_is_never_available_is_the_reason_for_timeouts(world, chain):
+    counted = chain.eth_getTransactionCount
+    chain.eth_getTransactionCount = lambda who, tag: int("pruned") if tag[0] == "0" else counted(who, tag)
+    sent = world.start(chain, behind=2)
+    assert world.kinds(sent) == {UNKNOWN}
+    assert "pruned" in world.outcomes[sent[-1]][1]
