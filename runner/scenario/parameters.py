@@ -50,6 +50,11 @@ def _takes_facts(loc: Loc) -> bool:
     return bool(keys) and keys[0] in ("http", "prometheus", "post", "params", "command")
 
 
+def _is_request_setting(loc: Loc) -> bool:
+    """Return whether ``loc`` is a field of a workload's request that is a number or a boolean, not text."""
+    return loc[0] == "workload" and (loc[-2:] in (("find", "behind"), ("find", "counts")) or "ports" in loc)
+
+
 def is_payload(loc: Loc) -> bool:
     """Return whether ``loc`` is in a JSON payload, where numbers keep their type and null is valid."""
     in_query = "observe" in loc or "workload" in loc[:1] or _in_request(loc)
@@ -181,7 +186,7 @@ class Substitution:
         if not self._within_expansion_limit(parameter, loc):
             return ""
         value = self.values[parameter]
-        if is_payload(loc):
+        if is_payload(loc) or _is_request_setting(loc):
             return value
         return self._source_text(parameter).replace("$", "$$") if in_command else value
 

@@ -96,8 +96,11 @@ def _rate(value: Any) -> Any:
     return rate
 
 
+_PRIVATE_KEY = re.compile(r"(0x)?[0-9a-fA-F]{64}")
+
+
 def _key_source(value: Any) -> Any:
-    if not isinstance(value, dict):
+    if not isinstance(value, dict) or any(map(_PRIVATE_KEY.fullmatch, map(str, value.values()))):
         raise problem("secret", "'key' would be stored with the scenario: write {env: NAME} or {file: PATH}")
     return value
 

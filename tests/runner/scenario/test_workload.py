@@ -223,6 +223,8 @@ def test_signing_preset_waits_for_a_block_unless_the_workload_has_a_timeout():
         "evm",
         f"{{use: evm, key: {'c5' * 32}}}",
         f"{{use: evm, key: '0x{'c5' * 32}'}}",
+        f"{{use: evm, key: {{env: {'c5' * 32}}}}}",
+        f"{{use: evm, key: {{file: '0x{'c5' * 32}'}}}}",
         "{use: etcd, key: {env: K}}",
         "{rpc: eth_sendRawTransaction, ports: {http: 1}}",
         "{http: /$key, ports: {http: 1}, key: {env: K}}",
@@ -243,3 +245,9 @@ def test_key_and_extra_are_checked_before_the_run(tmp_path, monkeypatch, key, is
     assert (not problems, key[:8] in str(problems)) == (is_valid, False)
     monkeypatch.setattr(workload_requests, "find_spec", lambda _: None)
     assert "seatrial[evm]" in workload_requests.signing_problems(signed, tmp_path)[0]
+
+
+def test_parameters_can_set_the_numbers_of_a_request():
+    written = "{send: {use: evm, key: {env: K}, ports: {http: $port}}, find: {behind: $depth}}"
+    (signed,) = loads(written + "\nparameters: {port: 9650, depth: 2}")
+    assert (signed.send.ask.ports, signed.find.behind) == ({"http": 9650}, 2)
