@@ -12,7 +12,7 @@ from math import ceil, inf
 from runner.judge.state.index import JournalIndex
 from runner.predicates.spans import Spans
 from runner.records.verdict import Anomaly, ClientOutage, Latency, WorkloadVerdict
-from runner.workload.history import SLOT_S, Stream, Tally, WorkloadHistory, tally
+from runner.workload.history import ACKNOWLEDGED, SLOT_S, UNKNOWN, Stream, Tally, WorkloadHistory, tally
 from runner.workload.losses import affected_writes, count, duplicates, may_be_more, missing
 from runner.workload.read_back import MissingWrites
 
@@ -162,16 +162,31 @@ def _tally_phases(load: WorkloadHistory, index: JournalIndex) -> Mapping[str, Ta
     warm_up_end = load.ready or load.started_at
     fault_free_starts = [warm_up_end, *(fault_end for _, fault_end in faults)]
     fault_free_ends = [*(fault_start for fault_start, _ in faults), end]
-    fault_free = [*zip(fault_free_starts, fault_free_ends, strict=True)]
-    phases = {"before": fault_free[:1], "during": faults, "after": fault_free[1:]}
+    parts: dict[str, list[tuple[Stream, float, float]]] = {"before": [], "during": [], "after": []}
+    for stream in load.streams.values():
+        parts["during"] += [(stream, *span) for span in faults]
+        for number, (start, stop) in enumerate(zip(fault_free_starts, fault_free_ends, strict=True)):
+            cut = stop
+            if load.confirms and number < len(faults):
+                # Confirmations take long, so many requests that were due earlier meet the fault.
+                if not number and stream.acknowledged:
+                    start = min(start, stream.due(min(islice(stream.acknowledged, 1))))
+                cut = _first_in_flight(stream, start, stop, load.timeout)
+                parts["during"].append((stream, cut, stop))
+            parts["after" if number else "before"].append((stream, start, cut))
     return {
-        phase: tally(
-            (stream, max(span_start, load.started_at), min(span_end, end))
-            for stream in load.streams.values()
-            for span_start, span_end in spans
-        )
-        for phase, spans in phases.items()
+        phase: tally((stream, max(start, load.started_at), min(stop, end)) for stream, start, stop in spans)
+        for phase, spans in parts.items()
     }
+
+
+def _first_in_flight(stream: Stream, start: float, end: float, timeout: float) -> float:
+    """Return when the first request from ``start`` on was due that had no response by ``end``, or ``end``."""
+    for number in range(stream.from_(max(start, end - timeout)), min(stream.from_(end), stream.sent)):
+        code = stream.outcomes[number]
+        if code == UNKNOWN or (code >= ACKNOWLEDGED and stream.acknowledged_at(number) > end):
+            return stream.due(number)
+    return end
 
 
 def _latency(requests: Tally) -> Latency:

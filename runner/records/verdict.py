@@ -225,7 +225,9 @@ class WorkloadVerdict:
     node_outage: ClientOutage | None = None
     """The longest outage at a single node, if longer than ``outage``."""
     latency: Mapping[str, Latency] = field(default_factory=dict)
-    """Latency by scheduled send time: ``before`` the first fault, ``during`` a fault, or ``after``."""
+    """Latency by scheduled send time: ``before`` the first fault, ``during`` a fault, or ``after``. With the
+    preset ``evm``, a write that is unconfirmed when a fault starts counts as ``during``.
+    """
     lost: int | None = None
     """The number of lost writes, or None if unknown."""
     doubled: int | None = None

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from faults.agent.workload.outcomes import UNFUNDED
 from runner.reports.formatting import clean, count, format_duration
 
 PHASES = ("before", "during", "after")
@@ -13,7 +14,13 @@ PHASES = ("before", "during", "after")
 def format_counts(name: str, load: Mapping[str, Any]) -> str:
     """Format a workload's request counts by outcome."""
     parts = [f"{count(load['sent'], 'request')}", f"{load['acknowledged']} acknowledged"]
-    parts += [f"{load[outcome]} {outcome}" for outcome in ("refused", "unknown") if load[outcome]]
+    unfunded = load.get("whys", {}).get(UNFUNDED, 0)  # no node saw these
+    failed = {
+        "skipped during funding": unfunded,
+        "refused": load["refused"] - unfunded,
+        "unknown": load["unknown"],
+    }
+    parts += [f"{number} {outcome}" for outcome, number in failed.items() if number]
     if load.get("lost"):
         parts.append(f"{format_lost(load)} lost")
     if load.get("doubled"):

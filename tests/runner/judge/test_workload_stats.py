@@ -1,13 +1,15 @@
 """Client-side workload statistics."""
 
 import json
-from dataclasses import replace
+from dataclasses import asdict, replace
 
 import pytest
 
+from faults.agent.workload.outcomes import UNFUNDED
 from runner.judge.judge import judge
 from runner.records.journal import JournalError
 from runner.records.verdict import Verdict
+from runner.reports.workload_summary import format_counts
 from tests.builders.journals import Journal, World, expect, names, scenario
 from tests.builders.workload_events import Load
 
@@ -134,3 +136,18 @@ def test_statistics_flag_an_outage_that_has_not_ended_and_phases_in_which_no_req
     found = figures(answer=lambda node, due: ("refused", "refused") if 14 <= due < until + 1 else ("ok", 4.0))
     assert (found.outage.ongoing, found.unserved) == (ongoing, unserved)
     assert figures().unserved == ()
+
+
+def test_confirmations_that_a_fault_delays_count_as_during_it():
+    def confirmed(node, due):
+        return "ok", 1000 * (26 - due) if 9 <= due < 20 else 6000.0
+
+    found = figures(answer=confirmed, timeout=30.0, header={"confirms": True})
+    assert found.latency["before"].p99_ms == pytest.approx(6000, rel=0.05)
+    assert found.latency["during"].p99_ms == pytest.approx(17000, rel=0.05)
+
+
+def test_requests_that_waited_for_funds_are_not_printed_as_refused():
+    found = figures(answer=lambda node, due: ("refused", UNFUNDED) if due < 6 else ("ok", 4.0))
+    assert found.refused
+    assert "refused" not in format_counts("evm", asdict(found))
