@@ -185,6 +185,8 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
         recent = total(recent_by_node.values())
         if recent.due < MIN_REQUESTS:
             text = f"only {recent.due} requests were due yet, {MIN_REQUESTS} are needed"
+            if not load.run_has_finished and view.now.t - now > SILENT_S:
+                text = f"a request from {view.at(now)} has no response yet"
             return Evidence(pending=Gap(text, sending_remedy(load)))
 
         if isinstance(baseline, Gap):
