@@ -47,6 +47,14 @@ def _count_stream(load: WorkloadHistory, stream: Stream, within_s: float, column
     """
     seen_ms = _padded(load.block_seen_ms.get(stream.number, array("I")), stream.sent)
     absent_ms = _padded(load.block_absent_ms.get(stream.number, array("I")), stream.sent)
+    if load.confirms:
+        # A node may go down between confirming a write and the next poll of its blocks. The block that is
+        # read later may be that very block, unless an earlier one with the write was seen.
+        first_seen_ms = _padded(load.first_seen.get(stream.number, array("I")), stream.sent)
+        for number in stream.acknowledged:
+            if first_seen_ms[number] >= absent_ms[number]:
+                confirmed_ms = round(1000 * (stream.acknowledged_at(number) - load.started_at))
+                absent_ms[number] = min(absent_ms[number], confirmed_ms)
     read_back_end = _completed_read_back_end(load)
     # A write whose acknowledgement waits for a block would otherwise drop out by being late.
     outcomes = stream.outcomes.translate(_ACKNOWLEDGED)

@@ -511,3 +511,20 @@ def test_included_predicate_is_violated_if_writes_never_reach_the_chain():
     load = chain(stored=lambda reader, node, number, due: None if node == "n2" else due + 0.5)
     answer, reason = always(load, {"included": {"latency": "3s"}})
     assert (answer, "% of 1" in reason and "99% wanted" in reason) == ("violated", True), reason
+
+
+@pytest.mark.parametrize(("first_read", "answer"), [(36.0, "unknown"), (11.0, "violated")])
+def test_confirmed_write_is_late_only_if_its_first_block_was_replaced(first_read, answer):
+    load = chain(
+        stored=lambda reader, node, number, due: first_read if 9 <= due < 10.5 else due + 1.0,
+        header={"audits": True, "confirms": True},
+    )
+    journal = load.write(Journal(World(list(N)), until=40.0).split(15, 25, SIDES))
+    blocks = []
+    for stream in range(len(N)):
+        for number in range(1000):
+            if (due := load.due(stream, number)) < load.until - 1e-9:
+                age = 39.0 - (36.0 if 9 <= due < 10.5 else due + 0.5)
+                blocks.append([age + 0.5, age, {str(stream): str(number)}])
+    journal.add("found", 39.0, load=load.name, node="n1", blocks=blocks)
+    assert always(None, "included", journal=journal)[0] == answer
