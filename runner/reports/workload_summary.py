@@ -15,11 +15,7 @@ def format_counts(name: str, load: Mapping[str, Any]) -> str:
     """Format a workload's request counts by outcome."""
     parts = [f"{count(load['sent'], 'request')}", f"{load['acknowledged']} acknowledged"]
     unfunded = load.get("whys", {}).get(UNFUNDED, 0)  # no node saw these
-    failed = {
-        "skipped during funding": unfunded,
-        "refused": load["refused"] - unfunded,
-        "unknown": load["unknown"],
-    }
+    failed = {"refused": load["refused"] - unfunded, "unknown": load["unknown"]}
     parts += [f"{number} {outcome}" for outcome, number in failed.items() if number]
     if load.get("lost"):
         parts.append(f"{format_lost(load)} lost")
@@ -27,6 +23,8 @@ def format_counts(name: str, load: Mapping[str, Any]) -> str:
         parts.append(f"{load['doubled']} duplicated")
     if load.get("lost") is None:
         parts.append("lost writes unknown")
+    if unfunded:
+        parts.append(f"{unfunded} skipped during funding")
     return f"{clean(name)}: {', '.join(parts)}"
 
 
