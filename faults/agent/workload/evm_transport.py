@@ -249,7 +249,10 @@ class EvmTransport:
         price = yield from self._quantity("eth_gasPrice")
         block = yield from self._call("eth_getBlockByNumber", "latest", False)
         if not isinstance(block, dict) or block.get("baseFeePerGas") is None:
-            self._fees, self._lowest_price = _Fees(price, None), price
+            self._fees, self._lowest_price = (
+                _Fees(2 * price, None),
+                price,
+            )  # it may rise before the next block
             return
         base_fee = _integer(block["baseFeePerGas"], "baseFeePerGas")
         try:

@@ -258,3 +258,15 @@ def test_state_that_is_never_available_is_the_reason_for_timeouts(world, chain):
     sent = world.start(chain, behind=2)
     assert world.kinds(sent) == {UNKNOWN}
     assert "pruned" in world.outcomes[sent[-1]][1]
+
+
+def test_fees_stay_ahead_of_a_price_that_rises_with_every_block(world, chain):
+    world.start(chain)
+    seal = chain.seal
+
+    def seal_at_a_higher_price():
+        chain.price = chain.price * 9 // 8
+        seal()
+
+    chain.seal = seal_at_a_higher_price
+    assert world.kinds(world.run(3)) == {ACKED}
