@@ -122,8 +122,9 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
     The shapes ``halves`` and ``random`` (random sizes) have the sides ``a`` and ``b``, and ``thirds`` adds
     ``c``. ``minority`` has ``small`` (just under half) and ``big``. ``zones`` has one side per zone, named
     after the zone. ``bridge`` has ``a``, ``b``, and the side ``bridge``, which reaches both. In
-    ``majorities_ring``, every node reaches a different majority. ``min_cut`` has ``small`` and ``big``, and
-    cuts the fewest edges that split the live peer graph of the selected nodes; stopped nodes join ``big``.
+    ``majorities_ring``, every node with stake reaches a different majority, and the others join ``bridge``.
+    ``min_cut`` has ``small`` and ``big``, and cuts the fewest edges that split the live peer graph of the
+    selected nodes; stopped nodes join ``big``.
 
     Sides consist of whole participants: all clients of a participant are on the same side, unless ``sides``
     or a zone places one of them elsewhere. If ``of`` covers only some layers, the clients of the other layers
@@ -350,11 +351,10 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
         Each candidate represents a participant, and ``selected_clients`` expands candidates to their
         participants' nodes. All other nodes form the side ``bridge``, which is cut from no node.
         """
-        if len(candidates) < 4:
-            raise ChoiceError(
-                f"a ring of majorities needs at least 4 {pool.participants.noun}, not {len(candidates)}"
-            )
-        order = list(candidates)
+        order = counted(Amount("majority"), candidates, pool)
+        if len(order) < 4:
+            noun = pool.participants.noun + (" with stake" if len(order) < len(candidates) else "")
+            raise ChoiceError(f"a ring of majorities needs at least 4 {noun}, not {len(order)}")
         pool.rng.shuffle(order)
         ring = tuple(selected_clients(order))
         outside = in_order(set(pool.names).difference(ring), pool)

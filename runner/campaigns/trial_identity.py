@@ -68,6 +68,8 @@ class Identity:
     """Hashes of the shell variables that the deployment uses and that were set; None if not recorded."""
     plugins: Mapping[str, str] = field(default_factory=dict, compare=False)
     """Hashes of the plug-ins, for comparing different scenarios. Only ``settings`` stores them in JSON."""
+    unhashed: tuple[str, ...] = field(default=(), compare=False, kw_only=True)
+    """The top-level folders that the scenario names. Only ``inputs.json`` stores them."""
 
     def release(self) -> str:
         """Return the node programs with short hashes."""
@@ -93,7 +95,7 @@ class Identity:
     def to_json(self) -> dict[str, Any]:
         """Return the identity as plain data."""
         data = {**asdict(self), "programs": [asdict(program) for program in self.programs]}
-        del data["plugins"]
+        del data["plugins"], data["unhashed"]
         if self.variables is None:
             del data["variables"]
         return data
@@ -115,12 +117,13 @@ def of_run(folder: Path) -> Identity:
     scenario_text = read_file(run.scenario, shown="", problems=[]) or b""
     settings, scenario_folder, plugins = _parsed(scenario_text)
     files = variables = None
+    unhashed: tuple[str, ...] = ()
     # Runs of earlier versions have no ``inputs.json``.
     with suppress(OSError, ValueError, KeyError, TypeError):
         data = json.loads(run.inputs.read_bytes())
         files = _relative([InputFile(**f) for f in data["files"]], scenario_folder)
-        variables = _variables(data)
-    return Identity(settings, files, _programs(run), variables, plugins)
+        variables, unhashed = _variables(data), tuple(map(str, data.get("unhashed", ())))
+    return Identity(settings, files, _programs(run), variables, plugins, unhashed=unhashed)
 
 
 def _variables(data: Mapping[str, Any]) -> dict[str, str] | None:

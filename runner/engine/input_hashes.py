@@ -125,7 +125,7 @@ def _progress(current: Callable[[], str]) -> Iterator[None]:
     def report() -> None:
         wait_s = QUIET_S
         while not done.wait(wait_s):
-            logging.getLogger("seatrial").warning("seatrial: hashing the inputs: %s", current())
+            logging.getLogger("seatrial.progress").warning("seatrial: hashing the inputs: %s", current())
             wait_s = PROGRESS_EVERY_S
 
     thread = threading.Thread(target=report, name="hashing progress", daemon=True)
@@ -144,6 +144,8 @@ class InputHashes:
         """Hash the scenario's files, and remember their stamps (size and ctime) to detect later writes."""
         self._scenario = scenario
         self._digests: dict[tuple[str, _Stamp], str] = {}
+        self.unhashed: list[str] = []
+        """The top-level folders that the scenario names."""
         self.files = self._read()  # this also fills ``_digests``, whose keys are (path, stamp)
         self._initial = dict(self.files)  # a copy, because ``files`` is updated after set-up and at the end
         path_stamp_pairs = self._digests.keys()
@@ -154,6 +156,8 @@ class InputHashes:
     def record_start(self, directory: RunDirectory) -> None:
         """Write ``inputs.json``. Raises DirectoryError."""
         data = {"schema": 0, "files": [asdict(file) for file in self.files.values()]}
+        if self.unhashed:
+            data["unhashed"] = self.unhashed
         if self.variables is not None:
             data["variables"] = self.variables
         directory.write(directory.inputs, json.dumps(data, indent=2) + "\n")
@@ -189,9 +193,9 @@ class InputHashes:
         """Hash the scenario's input files, reusing the hashes of files that were not written since."""
         files, current = {}, "searching for them"
         with _progress(lambda: current):
-            found = [
-                reference for reference in references(self._scenario) if not is_top_level(reference.path)
-            ]
+            found = references(self._scenario, with_top_level=True)
+            self.unhashed = sorted({one.path for one in found if is_top_level(one.path)})
+            found = [one for one in found if one.path not in self.unhashed]
             for number, reference in enumerate(found, 1):
                 current = f"{reference.path} ({number} of {len(found)})"
                 key = reference.path, _stamp(reference.path)

@@ -25,9 +25,10 @@ _SPACING = "write arithmetic as 'a - b', with spaces and outside JMESPath functi
 
 def problems(expression: str, facts: Collection[str] | None = None) -> Iterator[str]:
     """Yield an expression's defects. ``facts`` are the inputs available to a derived fact."""
-    operation = arithmetic.parse(with_status(expression, 200))  # None if the expression is a single JSON path
+    path = with_status(expression, 200)
+    operation = arithmetic.parse(path)  # None if the expression is a single JSON path
     # A term is an operation, a number, or a string: a variable or a JSON path.
-    for term in arithmetic.terms(operation or expression):
+    for term in arithmetic.terms(operation or path):
         if isinstance(term, arithmetic.Operation) and term.symbol in "/%" and term.right == 0:
             yield f"'{expression}' divides by zero"
         elif isinstance(term, str) and not _VARIABLE.fullmatch(term):

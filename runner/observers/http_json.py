@@ -8,7 +8,7 @@ from dataclasses import replace
 from typing import Any
 
 from runner.observers import facts as mapped
-from runner.observers.json_path import HTTP_STATUS, with_status
+from runner.observers.json_path import HTTP_STATUS, reads_list, with_status
 from runner.observers.observer import InvalidResponse, Observer, Reading
 
 _SHOWN = 60
@@ -87,9 +87,7 @@ def accepting_errors(observer: Observer, facts: Mapping[str, Any]) -> Observer:
                 raise
             document, reading = body.strip(), Reading({}, why=str(error), error=str(error))
         else:
-            failure = (
-                {"message": f"status {status}"} if status >= 300 and not isinstance(document, list) else None
-            )
+            failure = {"message": f"status {status}"} if status >= 300 else None
             reading = read_document(document, observer.name, others, None, error=failure)
         own = mapped.read(document, of_status)
         return replace(reading, facts={**reading.facts, **own.facts}) if others else own
@@ -162,7 +160,10 @@ def read_document(
     fields = answer if isinstance(answer, dict) else {}
     present_fields = [name for name, value in fields.items() if value is not None]
     readable_facts = {
-        name: definition for name, definition in facts.items() if mapped.inputs_of(definition, present_fields)
+        name: definition
+        for name, definition in facts.items()
+        if mapped.inputs_of(definition, present_fields)
+        or (isinstance(answer, list) and any(map(reads_list, mapped.json_paths({name: definition}))))
     }
     reading = mapped.read(answer, readable_facts, asked)
     error_reading = _error_reading(error, source)

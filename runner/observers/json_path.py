@@ -32,7 +32,10 @@ class InvalidJsonPath(ValueError):
 
 
 def with_status(path: str, status: int) -> str:
-    """Replace ``$http_status`` by a sum, which makes the path arithmetic, where numbers need no quotes."""
+    """Replace ``$http_status`` by a JMESPath literal, or by a sum, which makes the path arithmetic."""
+    if HTTP_STATUS in path and re.search(r"&&|\|\||\w\(", path):
+        quoted = re.sub(r"(\$http_status *[<>=!]+ *)(\d+)", r"\1`\2`", path)
+        return quoted.replace(HTTP_STATUS, f"`{status}`")
     return path.replace(HTTP_STATUS, f"({status} + 0)")
 
 
@@ -72,6 +75,14 @@ def find(document: Any, place: str, asked: int | None = None, *, partial: bool =
 def mentions(place: str, field: str) -> bool:
     """Return whether the JSON path ``place`` names a field, ignoring string and JSON literals."""
     return re.search(rf"(?<!\w){re.escape(field)}(?!\w)", _LITERAL.sub("", place)) is not None
+
+
+def reads_list(place: str) -> bool:
+    """Return whether a JSON path refers to the items of a document that is a list."""
+    return (
+        re.search(r"""@|(?<![\w\])"])\[|(?<![\w.])\d+\.[A-Za-z_]|\A-?\d+\Z""", _LITERAL.sub("", place))
+        is not None
+    )
 
 
 @lru_cache(maxsize=1024)

@@ -62,8 +62,12 @@ def ungrouped(value: Any) -> Any:
 
     ``100,200`` could also be a list or have a decimal comma, so the caller must know that it is neither.
     """
-    match = _GROUPED.fullmatch(value) if isinstance(value, str) else None
-    return value.replace(match[1], "") if match else value
+    if not isinstance(value, str):
+        return value
+    text = value.rstrip(", ")  # a pattern that captures separators also captures those after the number
+    if match := _GROUPED.fullmatch(text):
+        return text.replace(match[1], "")
+    return text if text.isdecimal() else value
 
 
 def parse_height(value: Any) -> int:

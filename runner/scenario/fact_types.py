@@ -71,7 +71,7 @@ def type_error(bound: Bound, types: Mapping[str, FactType], units: Mapping[str, 
         return ""
     if isinstance(value, Relative):
         return _relative_error(bound, value, types, units)
-    if isinstance(value, str) and re.search(r"( and | or |&&|\|\|) *\w+ *[<>=!]", value):
+    if not {fact, *types}.isdisjoint(re.findall(r"(?: and | or |&&|\|\|) *(\w+) *[<>=!]", str(value))):
         return f"'{bound}' joins comparisons: derive one fact from them in 'observe', and use that"
     is_numeric = op not in ("==", "!=") or fact in COUNT_FACTS or types.get(fact, FactType()).kind == "number"
     if is_numeric and isinstance(value, str) and re.search(r"\b(before|baseline)\b|% +of\b", value):

@@ -16,7 +16,7 @@ from typing import Any
 from faults.fields import CLOCK_UNITS, NAME, Bound, Duration, Moment, Relative
 from runner.observers.peer_lists import OBSERVED_GRAPHS
 from runner.scenario.expectations import split_occurrence
-from runner.scenario.fact_types import COUNT_FACTS, TIME_FACTS, builtin_types, type_error
+from runner.scenario.fact_types import COUNT_FACTS, TIME_FACTS, FactType, builtin_types, type_error
 from runner.scenario.groups import ParsedGroup
 from runner.scenario.parse_context import Context, Mention
 from runner.scenario.problems import Loc, nearest_or_all, spelling_hint
@@ -345,6 +345,7 @@ def _check_fact(mention: Mention, names: Names, context: Context) -> None:
         context.report.add(mention.loc, f"no observer provides the fact '{fact}'{hint}")
         return
     # The scenario stored with a run must stay readable. Its mistyped bounds are unknown.
+    types = dict.fromkeys((*COUNT_FACTS, *(context.facts or ())), FactType()) | types
     if not context.plugins.is_resolved and (error := type_error(bound, types, names.units)):
         context.report.add(mention.loc, error)
 

@@ -30,6 +30,7 @@ MAX_LEVELS = 40
 _BARE = re.compile(r"[a-z][a-z0-9_-]*\Z")
 _CONNECTIVE = re.compile(r"( and | or | AND | OR |&&|\|\||, )")
 _PASTED = re.compile(r"[\u00ad\u200b\u2060\ufeff]|\A[\u2018\u201c\u201e].*[\u2019\u201c\u201d]\Z")
+_QUOTED_COMPARISON = re.compile(r"""\w+ *[<>=!]+ *('[^']*'|"[^"]*")""")
 _COMPARES = re.compile(r".*[<>=]")
 
 
@@ -41,7 +42,7 @@ def read_condition(raw: Any, loc: Loc, context: Context) -> That | None:
             return None
         parts = [read_condition(item, (*loc, index), context) for index, item in enumerate(raw)]
         return All(tuple(part for part in parts if part is not None)) if None not in parts else None
-    if not context.plugins.is_resolved and (mistake := _text_mistake(raw, context)):
+    if not context.plugins.is_resolved and (mistake := _text_mistake(raw, loc, context)):
         context.report.add(loc, mistake)
         return None
     if isinstance(raw, str):
@@ -56,12 +57,13 @@ def read_condition(raw: Any, loc: Loc, context: Context) -> That | None:
     return None
 
 
-def _text_mistake(raw: Any, context: Context) -> str:
+def _text_mistake(raw: Any, loc: Loc, context: Context) -> str:
     """Describe a slip in a condition. Most would compare with a text that never occurs, and so hold."""
     if isinstance(raw, dict):
         log = raw.get("log")
         text = log.get("text") if isinstance(log, dict) else log
-        if isinstance(text, str) and (hidden := _PASTED.search(text)):
+        is_quoted = not {(*loc, "log"), (*loc, "log", "text")}.isdisjoint(context.scalar_texts)
+        if isinstance(text, str) and (hidden := _PASTED.search(text[is_quoted:])):
             return f"{text!r} has the character U+{ord(hidden[0][0]):04X}: remove it, or escape it in 'match'"
         raw = raw.get("is", raw.get("where"))
     if not isinstance(raw, str):
@@ -72,7 +74,7 @@ def _text_mistake(raw: Any, context: Context) -> str:
         return f"'{raw}' is not a condition: write {{not: {negated[1]}}}"
     parts = _CONNECTIVE.split(raw)  # conditions and connectives in turn
     conditions = [part.strip() for part in parts[::2]]
-    if len(parts) == 1 or (re.search(r"[<>=] *['\"].*['\"]\Z", raw) and not _COMPARES.match(conditions[-1])):
+    if len(parts) == 1 or _QUOTED_COMPARISON.fullmatch(raw):
         return ""
     names = {*context.predicates, *context.defined, *(context.facts or ())}
     if not all(part.removeprefix("not ") in names or _COMPARES.match(part) for part in conditions):

@@ -39,10 +39,11 @@ class Reference:
     kind: Kind
 
 
-def references(scenario: Scenario) -> list[Reference]:
+def references(scenario: Scenario, *, with_top_level: bool = False) -> list[Reference]:
     """Return the referenced files that exist now. Credentials (``{file: PATH}``) are not inputs.
 
     A file belongs to the release under test if the nodes use it, and otherwise to the test itself.
+    ``with_top_level`` adds the top-level folders that commands name, which the caller must not walk.
     """
     is_release_by_path, folders = _mentioned_files(scenario)
     for program in scenario.programs:
@@ -54,7 +55,7 @@ def references(scenario: Scenario) -> list[Reference]:
         Reference(path, release=is_release, kind="program" if is_program(path) else "data")
         for path, is_release in sorted(is_release_by_path.items())
     ]
-    in_folders = _folder_references(folders, scenario)
+    in_folders = _folder_references(folders, scenario, with_top_level=with_top_level)
     return direct + [reference for reference in in_folders if reference.path not in is_release_by_path]
 
 
@@ -186,7 +187,9 @@ def _resolved_inputs(scenario: Scenario) -> list[str]:
         return []  # planning reports it
 
 
-def _folder_references(folders: Iterable[str], scenario: Scenario) -> Iterator[Reference]:
+def _folder_references(
+    folders: Iterable[str], scenario: Scenario, *, with_top_level: bool
+) -> Iterator[Reference]:
     """Yield the folders that a command names as arguments, and some of their files.
 
     Of the ``MAX_MEMBERS`` least deeply nested files, the small ones are yielded too, to be tracked
@@ -196,7 +199,10 @@ def _folder_references(folders: Iterable[str], scenario: Scenario) -> Iterator[R
     scenario_folders = [Path(os.path.realpath(folder)) for folder in (scenario.folder, scenario.home)]
     for folder in sorted(folders):
         contains_scenario = any(path.is_relative_to(os.path.realpath(folder)) for path in scenario_folders)
-        if not is_top_level(folder) and not contains_scenario:
+        if is_top_level(folder):
+            if with_top_level and not contains_scenario:
+                yield Reference(folder, release=True, kind="folder")
+        elif not contains_scenario:
             yield Reference(folder, release=True, kind="folder")
             shallowest_first = sorted(members(folder), key=lambda path: path.count("/"))
             for file in shallowest_first[:MAX_MEMBERS]:

@@ -46,7 +46,8 @@ class Document:
     """Parsed data with source information, indexed by document path.
 
     ``values`` and ``keys`` hold positions. ``scalar_texts`` holds the source text of scalars that are not
-    strings. ``cut`` holds the trailing comments of unquoted scalars.
+    strings, and of quoted strings that begin with a curly quote, which is thus meant as text. ``cut`` holds
+    the trailing comments of unquoted scalars.
     """
 
     data: Any = None
@@ -266,7 +267,9 @@ class _Builder:
         # A quoted or block scalar is always a string.
         is_plain = event.implicit[0]
         if not is_plain:
-            self._add_value(event.value, event)
+            loc = self._add_value(event.value, event)
+            if loc is not None and event.value.startswith(tuple("\u2018\u201c\u201e")):
+                self.document.scalar_texts[loc] = event.value
             return
         value = self._resolve_scalar(event.value, position)
         loc = self._add_value(value, event)
@@ -290,7 +293,7 @@ class _Builder:
     def _is_slip(self, frame: _Frame, key: Any, position: Position) -> bool:
         """Record a key that is none: ``{agree:head}``, or the ``n2`` of ``{kill: n1, n2}``."""
         text, end = key.value, key.end_mark
-        is_payload = not {"post", "params", "arguments"}.isdisjoint(frame.loc or ())
+        is_payload = not {"post", "params", "arguments", "chaostoolkit"}.isdisjoint(frame.loc or ())
         # An emitter puts the colon of a long key on the next line.
         line, following = [*self.lines[end.line : end.line + 2], "", ""][:2]
         lacks_colon = frame.is_flow and not (_COLON.match(line, end.column) or _COLON.match(following))

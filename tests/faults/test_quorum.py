@@ -66,3 +66,9 @@ def test_churn_wave_of_f_plus_one_breaks_the_quorum():
     left = fault("churn", {"leave": "f+1"}).choose(pool(MIXED, lasting_s=10)).targets
     assert len(left) == 2
     assert set(left) <= VOTERS
+
+
+def test_ring_of_majorities_consists_of_the_voters():
+    sides = fault("partition", {"shape": "majorities_ring"}).choose(pool(MIXED)).sides
+    assert set(sides["ring"]) == VOTERS
+    assert len(sides["bridge"]) == len(MIXED) - len(VOTERS)

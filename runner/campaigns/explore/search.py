@@ -215,7 +215,8 @@ class Search(Investigator):
 
         with closing(self._trials(chain(simulated_failures, schedules()), is_new=True)) as trials:
             for trial in trials:
-                rounds_reached = len(rounds_of(trial.executed_schedule))
+                is_wasted = trial.result.starved and not trial.uncounted_failure  # so its rounds run again
+                rounds_reached = 0 if is_wasted else len(rounds_of(trial.executed_schedule))
                 if trial.schedule in unfinished:
                     unfinished.remove(trial.schedule)
                     unreached_rounds = rounds_of(trial.schedule)[rounds_reached:]

@@ -72,8 +72,9 @@ def read_tally(
         outcome: sum(result.outcome == outcome for result in results)
         for outcome in ("held", "violated", "inconclusive")
     }
-    # A result ``counts`` if the trial held, was violated, or left the network unhealthy.
-    inconclusive_results = [result for result in results if not result.counts]
+    # A result ``counts`` if the trial held, was violated, or left the network unhealthy. A starved one
+    # is replaced.
+    inconclusive_results = [result for result in results if not result.counts and not result.starved]
     first_reasons = Counter(result.reasons[0] if result.reasons else "" for result in inconclusive_results)
     # An inconclusive trial that ran to its end counts like a held one if it survived most of its faults.
     survived = sum(
@@ -82,7 +83,7 @@ def read_tally(
         if result.ended in COMPLETED
     )
     passed = outcomes["held"] + survived
-    inconclusive = outcomes["inconclusive"] - survived
+    inconclusive = outcomes["inconclusive"] - survived - sum(result.starved for result in results)
     inconclusive_reason = gap
     if history.problems:
         inconclusive_reason = history.problems[0]

@@ -327,6 +327,11 @@ def inputs(tallies: Sequence[Tally], results: Sequence[Result]) -> Rule:
         rule.support.append(f"unchanged in {count(len(counted), 'trial')}: {release}")
     if counted:
         rule.notes += _hashed_files(reference.values())
+    if unhashed := sorted({path for result in counted for path in result.identity.unhashed}):
+        rule.notes.append(
+            f"NOT checked for changes, because top-level folders are not hashed: {short_list(unhashed)}; "
+            "keep inputs in a subfolder"
+        )
     return rule
 
 

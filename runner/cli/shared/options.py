@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 from pathlib import Path
 from typing import Annotated, Literal
 
@@ -24,6 +25,11 @@ def _complete(incomplete: str) -> list[str]:
         if path.is_dir() or path.suffix in (".yaml", ".yml")
     ]
     return [name for name in names if name.startswith(incomplete)]
+
+
+def _set_quiet(quiet: bool) -> bool:
+    logging.getLogger("seatrial.progress").disabled = quiet
+    return quiet
 
 
 def parse_jobs(text: str | None) -> int | Literal["auto"] | None:
@@ -149,7 +155,10 @@ Sign = Annotated[
     ),
 ]
 JsonFlag = Annotated[bool, typer.Option("--json", help="Print the result as JSON.")]
-Quiet = Annotated[bool, typer.Option("--quiet", "-q", help="Hide progress; print a verdict as one line.")]
+Quiet = Annotated[
+    bool,
+    typer.Option("--quiet", "-q", help="Hide progress; print a verdict as one line.", callback=_set_quiet),
+]
 NoColor = Annotated[bool, typer.Option("--no-color", help="Disable colours (or set NO_COLOR).")]
 
 

@@ -108,6 +108,18 @@ def test_search_reports_missing_evidence_if_a_trial_had_an_outage_under_cpu_pres
     assert search.evidence_gap() == "trial 1: available: outage"
 
 
+def test_search_runs_the_schedules_of_a_starved_trial_again(tmp_path):
+    class Crowded(Modelled):
+        def _run_schedules(self, schedules):
+            for trial in super()._run_schedules(schedules):
+                ran.append(trial.schedule)
+                yield replace(trial, result=replace(trial.result, starved=len(ran) == 1))
+
+    ran, search = [], Crowded(load(MISSING).scenario, SearchSpace([KILL, PAUSE]), tmp_path, 7, per_network=1)
+    search.run(most=2, within_s=None)
+    assert (len(ran), len(set(ran)), search.coverage.schedules) == (3, 2, 2)
+
+
 def test_the_same_symptom_with_and_without_a_power_loss_gives_two_findings(tmp_path):
     space = SearchSpace([{"for": "1s", "power_loss": {"pick": 1}}, PAUSE], 1, defaults=frozenset({0, 1}))
     search = Scripted(load(MISSING).scenario, space, tmp_path, 1, keep_going=True)

@@ -82,6 +82,15 @@ def test_editing_an_input_file_changes_the_trial_identity(project, file, old, ne
     assert first != second
 
 
+def test_a_gate_names_the_top_level_folder_that_it_cannot_check(project):
+    (project / "linked").symlink_to("/usr")
+    put(project / "net.yaml", '-m pkg"', '-m pkg", linked')
+    identity = trial(project)
+    assert identity.unhashed == (str(project / "linked"),)
+    rules = decide(gate("a"), results("a", "+", identity=identity)).rules
+    assert any(identity.unhashed[0] in note for rule in rules for note in rule.notes)
+
+
 def test_trial_identity_ignores_outputs_labels_and_the_checkout_folder(project):
     before = trial(project, lambda: (project / "node.log").write_text("one"))
     moved = shutil.copytree(project, project.with_name("b"))

@@ -5,7 +5,9 @@ import os
 import threading
 
 import pytest
+from typer.testing import CliRunner
 
+from runner.cli.app import app
 from runner.engine import input_hashes
 from runner.scenario.loader import load
 
@@ -35,7 +37,13 @@ def test_slow_hashing_names_the_current_file(tmp_path, monkeypatch):
     monkeypatch.setattr(input_hashes, "PROGRESS_EVERY_S", 0.01)
     monkeypatch.setattr(input_hashes, "digest", lambda *_, **__: str(named.wait(30)))
     monkeypatch.setattr(
-        logging.getLogger("seatrial"), "warning", lambda _, what: "/big" in what and named.set()
+        logging.getLogger("seatrial.progress"), "warning", lambda _, what: "/big" in what and named.set()
     )
     input_hashes.InputHashes(scenario_in(tmp_path, "big"))
     assert named.is_set()
+
+
+def test_quiet_hides_the_progress(tmp_path):
+    for flags in (["-q"], []):
+        CliRunner().invoke(app, ["run", str(tmp_path / "missing.yaml"), *flags])
+        assert logging.getLogger("seatrial.progress").disabled == bool(flags)

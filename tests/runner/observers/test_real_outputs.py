@@ -41,6 +41,20 @@ def test_status_is_read_again_although_the_body_is_unchanged():
     assert respond(state, 429) == (None, {})
 
 
+def test_status_can_be_combined_with_the_body():
+    query = "{http: /h, accept: 5xx, facts: {ok: $http_status == 200 && healthy}}"
+    state = state_of(query)
+    assert respond(state, 200, '{"healthy": true}') == (True, {"ok": True})
+    assert respond(state, 503) == (True, {"ok": False})
+    assert respond(state, 200, '{"healthy": false}') == (True, {"ok": False})
+
+
+def test_list_in_an_error_response_gives_its_items_and_no_defaults():
+    facts = "{ok: error == null, errors: 'length(errors || `[]`)', first: 0.up, down: 'length([?!up])'}"
+    state = state_of(f"{{http: /h, accept: 503, facts: {facts}}}")
+    assert respond(state, 503, '[{"up": false}]') == (True, {"first": False, "down": 1})
+
+
 def test_error_response_gives_its_text_and_no_defaults():
     state = state_of("{http: /h, accept: 5xx, facts: {errors: 'errors || `0`', text: .}}")
     assert respond(state, 503, "syncing\n") == (True, {"text": "syncing"})
@@ -101,3 +115,9 @@ def test_default_of_a_metric_needs_a_valid_scrape_without_the_series(default, st
 def test_empty_params_are_sent_as_written(written, sent):
     state = state_of(f"{{rpc: status, {written}facts: {{a: a}}}}")
     assert state.definition.observer.request["post"]["params"] == sent
+
+
+@pytest.mark.parametrize(("text", "number"), [("35,689,685,", 35689685), ("999,", 999), ("1 234 ", 1234)])
+def test_separator_after_a_number_is_ignored(text, number):
+    state = state_of("{http: /h, thousands: [a], facts: {a: a, height: a}}")
+    assert respond(state, 200, f'{{"a": "{text}"}}') == (True, {"a": number, "height": number})

@@ -20,6 +20,8 @@ HEAD = "seatrial: 1\nnetwork: {driver: local, nodes: {count: 7, use: devnet}}\n"
         ("expect: [always: c\u043ennected]", "U+043E"),
         ("expect: [always: version != \u201ca\u201d]", "U+201C"),
         ("expect: [always: {not: {log: {text: pan\u200bic}}}]", "U+200B"),
+        ("expect: [always: {not: {log: \u201cpanic\u201d}}]", "U+201C"),
+        ("expect: [always: version != 'a' and version != 'b']", "[version != 'a', version != 'b']"),
         ("expect: [always: {agree:head}]", "agree: head"),
         ("expect: [always: agree:head]", "agree: head"),
         ("timeline: [{at: 1s, kill: n1, n2, n3, for: 1s}]", "kill: [n1, n2, n3]"),
@@ -39,8 +41,14 @@ def test_slip_gets_one_message_with_its_remedy(text, remedy):
     assert remedy in problem.message
 
 
-@pytest.mark.parametrize("text", ['version != "a and connected"', "version != up and running"])
-def test_text_may_contain_a_connective(text):
+@pytest.mark.parametrize(
+    "text",
+    [
+        *['version != "a and connected"', "version != up and running", "version != 'up, peers=1'"],
+        *["version != 'x != a or x != b'", '{not: {log: "\u2018data\u2019"}}'],
+    ],
+)
+def test_text_may_resemble_a_slip(text):
     assert not load(f"{HEAD}expect:\n  - always: {text}\n").problems
 
 
