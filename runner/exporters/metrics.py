@@ -137,6 +137,8 @@ class RunMetrics:
     activations: Counter[str] = field(default_factory=Counter)
     sent: dict[tuple[str, str], int] = field(default_factory=dict)
     outcome_counts: Counter[tuple[str, str]] = field(default_factory=Counter)
+    verdict: Event = field(default_factory=dict)
+    """The most recent of ``verdicts``."""
     verdicts: dict[str, Event] = field(default_factory=dict)
     exit_code: int | None = None
 
@@ -163,6 +165,7 @@ class RunMetrics:
         elif kind == "end":
             self.ended = _unix_time(event)
         elif kind == "verdict":
+            self.verdict = event
             self.verdicts[str(event["scenario"]["name"])] = event
             self.exit_code = event["exit_code"]
         elif kind == "exit":
@@ -173,7 +176,8 @@ class RunMetrics:
     def _reset(self, left: int | None = None) -> None:
         """Clear all but the last verdicts; ``left`` is the number of unhealed changes to keep reporting."""
         # Overwrite every field with that of a fresh instance.
-        vars(self).update(vars(RunMetrics(left=left, verdicts=self.verdicts, exit_code=self.exit_code)))
+        kept = RunMetrics(left=left, verdict=self.verdict, verdicts=self.verdicts, exit_code=self.exit_code)
+        vars(self).update(vars(kept))
 
     def families(self) -> list[Family]:
         """Return every metric that has a sample, in a fixed order. Verdict metrics repeat per scenario."""
