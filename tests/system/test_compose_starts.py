@@ -183,3 +183,13 @@ def test_a_mount_whose_path_has_a_variable_counts_as_a_trial_input(tmp_path, mon
     (tmp_path / "build/genesis.json").write_text("{}")
     (difference,) = differences(before, of_scenario(scenario))
     assert "build" in difference
+
+
+def test_a_sidecar_follows_its_node_through_a_restart_and_a_kill(docker, trial, tmp_path):
+    exporter = {**HELPER, "command": shell(f"{NAMESPACE}; {IDLE}"), "network_mode": "service:one"}
+    services = {"one": SERVICE, "b": SERVICE, "c": SERVICE, "exporter": {**exporter, "restart": "always"}}
+    timeline = [{"at": "1s", "restart": "one-1"}, {"at": "8s", "for": "1s", "kill": "one-1"}]
+    running = trial(write(tmp_path, {"services": services}, timeline))
+    result = running.end(WITHIN_S)
+    assert result.code == 0, result
+    assert logs_of(running)["exporter-1"][1:] in (["connected"], ["connected"] * 2)  # a slow start is skipped

@@ -22,7 +22,7 @@ from runner.networks.deploy.compose_storage import SUFFIX, ComposeStorage, Mount
 from runner.networks.deploy.tools import last_line, run_tool
 from runner.networks.description import Network
 from runner.networks.docker import discovery
-from runner.networks.docker.engine import COMMAND_TIMEOUT_S, PROJECT, SERVICE, DockerEngine
+from runner.networks.docker.engine import COMMAND_TIMEOUT_S, PROJECT, SERVICE, Container, DockerEngine
 from runner.networks.existing_base import FoundDriver
 
 RETRY_S = 0.5
@@ -255,6 +255,10 @@ class ComposeBackend(Backend):
     def start(self, node: str, meanwhile: Meanwhile) -> None:
         """Start a node's container with Compose."""
         self._project.start(self._nodes[node].name, meanwhile)
+
+    def expect_exit(self, sidecar: Container) -> None:
+        """Note that a sidecar's next exit is no failure."""
+        self._project.exits.expect_exit(sidecar)
 
     def needs_every_start(self, node: str) -> bool:
         """Return whether Compose, rather than the agent, must also restart this node after a fault.

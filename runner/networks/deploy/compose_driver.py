@@ -33,6 +33,9 @@ class Starter(Protocol):
     def needs_every_start(self, node: str) -> bool:
         """Return whether Compose must also perform the node's starts after the first."""
 
+    def expect_exit(self, sidecar: Container) -> None:
+        """Note that a sidecar's next exit is no failure."""
+
 
 class ComposeDriver(DockerDriver):
     """Containers that Compose starts; see ``Driver`` for the contract."""
@@ -59,6 +62,7 @@ class ComposeDriver(DockerDriver):
         with self._progress:
             if not self._progress.wait_for(lambda: not self._starts, COMMAND_TIMEOUT_S):
                 raise NetworkError("Compose was still starting a node or running its hooks")
+        self._sidecars.wait()
         time.sleep(max(0.0, self._last_start + SETTLE_S - time.monotonic()))
 
     def cancel_starts(self) -> None:
@@ -72,6 +76,10 @@ class ComposeDriver(DockerDriver):
         """Describe a node for its agent, including which of its starts the runner performs."""
         starts = "all" if self._starter.needs_every_start(node.name) else "first"
         return {**super()._described(node), "runner_starts": starts}
+
+    def _on_sidecar_stop(self, sidecar: Container) -> None:
+        self._starter.expect_exit(sidecar)
+        self._last_start = time.monotonic()
 
     def _record_replacement(self, name: str, container_id: str) -> None:
         """Record a node's new container, and wake the starts that wait for it."""

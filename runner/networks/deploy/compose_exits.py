@@ -72,6 +72,7 @@ class ExitRecorder:
         self._stopped: set[str] = set()
         """The containers whose last event is an exit."""
         self._retired: set[str] = set()
+        self._restarting: set[str] = set()
         self._last_output: dict[str, str] = {}
         self._node_exits: list[tuple[str, int]] = []
         self._killed: list[_Exit] = []
@@ -133,6 +134,11 @@ class ExitRecorder:
         self.audit(containers)
         with self._changed:
             self._retired.update(container.id for container in containers)
+
+    def expect_exit(self, container: Container) -> None:
+        """Ignore the next exit of a container that Seatrial is about to restart."""
+        with self._changed:
+            self._restarting.add(container.id)
 
     def record_failed_start(self, containers: Sequence[Container], error: str) -> None:
         """Record an error of Compose that no exit explains, such as a failed hook or health check.
@@ -209,6 +215,8 @@ class ExitRecorder:
         self._stopped.add(container_exit.container)
         if container_exit.name in self._nodes:
             self._node_exits.append((service_of(container_exit.labels), container_exit.at_ns))
+        elif container_exit.container in self._restarting:
+            self._restarting.remove(container_exit.container)
         elif container_exit.code == _SIGKILL and self._pid_namespace_owner(container_exit):
             self._killed.append(container_exit)
         else:

@@ -21,7 +21,8 @@ from runner.networks.container_exits import ExitAudit
 from runner.networks.description import Network
 from runner.networks.docker import discovery
 from runner.networks.docker.agent_container import AgentContainer
-from runner.networks.docker.engine import Container, DockerEngine
+from runner.networks.docker.engine import PROJECT, Container, DockerEngine
+from runner.networks.docker.sidecars import Sidecars
 from runner.networks.docker.watcher import ContainerWatcher, ExitEvents
 from runner.networks.existing_base import FoundDriver
 
@@ -39,6 +40,7 @@ class DockerDriver(FoundDriver):
         self._agent_docker_command: list[str] = []
         """The ``docker`` command prefix that the agent uses on the engine's host."""
         self._watcher: ContainerWatcher | None = None
+        self._sidecars = Sidecars(self._engine, {}, (), self._on_sidecar_stop)
         self._agent_container: AgentContainer | None = None
 
     @staticmethod
@@ -67,7 +69,15 @@ class DockerDriver(FoundDriver):
         self._on_event = on_event
         # The audit sees the agent's events, and checks the exits that Docker reports against them.
         audit = ExitAudit(on_event, lambda: self.link)
-        super().open(folder, run=run, lease_s=lease_s, on_event=audit.forward)
+
+        def forward(event: Mapping[str, Any]) -> None:
+            self._sidecars.record(event)
+            audit.forward(event)
+
+        super().open(folder, run=run, lease_s=lease_s, on_event=forward)
+        project = self.network.place.get("project")
+        everyone = self._engine.containers([f"{PROJECT}={project}" if project else PROJECT])
+        self._sidecars = Sidecars(self._engine, self._containers, everyone, self._on_sidecar_stop)
         # If this run deployed the containers, the restarts that they have had so far belong to it too.
         # ``place`` holds the driver's settings.
         if "deployment" in self.network.place:
@@ -88,10 +98,14 @@ class DockerDriver(FoundDriver):
             self._watcher.end()
             self._watcher = None
         leftovers = super().close()
+        self._sidecars.close()
         if self._agent_container is not None:
             self._agent_container.remove()
             self._agent_container = None
         return leftovers
+
+    def _on_sidecar_stop(self, sidecar: Container) -> None:
+        """Do nothing: only a deployment watches the exits of its sidecars."""
 
     def log_of(self, name: str) -> Path | None:
         """Return the configured log file, or else the engine's log file for the container."""

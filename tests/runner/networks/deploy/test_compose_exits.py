@@ -1,6 +1,8 @@
 """From Docker's events and container states to the container ledger."""
 
 import json
+from dataclasses import replace
+from types import SimpleNamespace
 
 import pytest
 
@@ -8,6 +10,7 @@ from runner.networks.deploy.compose_exits import ExitRecorder
 from runner.networks.deploy.compose_model import ORIGIN
 from runner.networks.deploy.ledger import ContainerLedger
 from runner.networks.docker.engine import HOOK, SERVICE, Container
+from runner.networks.docker.sidecars import Sidecars
 
 SERVICES = {
     "node": {},
@@ -129,3 +132,19 @@ def test_container_killed_with_the_owner_of_its_pid_namespace_is_not_a_failure(
 def test_compose_error_is_recorded_as_a_failure_only_if_it_names_a_container(project, error, expected):
     project.recorder.record_failed_start([container("node", "running"), container("db", "running")], error)
     assert project.finish() == expected
+
+
+@pytest.mark.parametrize("later_exits", [0, 1])
+def test_only_the_exit_that_follows_a_nodes_restart_is_no_failure_of_its_sidecar(project, later_exits):
+    node, sidecar = container("node", "running", started_ns=2), container("exporter", "running", started_ns=1)
+    everyone = [node, replace(sidecar, shares="container:node"), container("db", "running")]
+    engine = SimpleNamespace(
+        inspect=lambda names: [one for one in everyone if one.name in names],
+        run=lambda *words: project.die(words[-1], 137),
+    )
+    sidecars = Sidecars(engine, {"n1": node}, everyone, project.recorder.expect_exit)
+    sidecars.record({"event": "started", "node": "n1"})
+    sidecars.close()
+    for _ in range(later_exits):
+        project.die("exporter", 3, at_s=2)
+    assert project.finish(sidecar) == [("exporter", "sidecar", 3)] * later_exits
