@@ -123,6 +123,7 @@ class Spec(NamedTuple):
     """The container of a pod whose exits are the node's. Faults still apply to the whole pod."""
     stop_s: float = STOP_S
     """The time from a fault's signal until SIGKILL."""
+    has_watchdog: bool = False
 
     def program(self, version: str | None) -> Program:
         """Return the program of a version, or the initial program for None."""
@@ -315,6 +316,7 @@ def read_spec(raw: Mapping[str, Any]) -> Spec:
         replaceable=bool(raw.get("replaceable")),
         runner_starts=string_field(raw, "runner_starts"),
         intercept=bool(raw.get("intercept")),
+        has_watchdog=bool(raw.get("has_watchdog")),
         stop_s=_stop_timeout_s(raw.get("stop_s")),
     )
 

@@ -45,6 +45,8 @@ class ExitAudit:
         self._unmatched: defaultdict[str, deque[_Report]] = defaultdict(deque)
         """Node → the exits that its agent has reported, but the runtime has not."""
         self._running_since: dict[str, float] = {}
+        self._exited_at: dict[str, float] = {}
+        """Node → the time of its last exit, if no fault requested it."""
         self._stopped: set[str] = set()
         """The nodes that a fault has stopped, and that have not been started since."""
         self._fault_codes: dict[str, int | None] = {}
@@ -68,6 +70,9 @@ class ExitAudit:
         kind = event["event"]
         if kind == "exited" and event["pid"] is not None:
             self._record_exit(node, is_expected=bool(event.get("expected")))
+            self._exited_at.pop(node, None)
+            if not event.get("expected"):
+                self._exited_at[node] = event["at"]
         # During a replacement, the agent kills a node's new instances until it is due to run (``awaited``).
         elif kind == "replace":
             self._kept_down.add(node)
@@ -107,6 +112,16 @@ class ExitAudit:
         """Report the nodes of a new deployment that exited before the agents attached."""
         for node in nodes:
             self._emit_crash(node, code=None, certain=False, in_deployment=True)
+
+    def report_probe_kill(self, node: str, at: float | None, **fields: Any) -> None:
+        """Report that a probe explains the last exit that the agent saw. ``at`` defaults to that exit."""
+        with self._lock:  # so that ``awaited`` precedes the ``started`` that ends the wait
+            exited_at = self._exited_at.pop(node, None)
+            if exited_at is not None:
+                killed_at = min(at or exited_at, exited_at)
+                self._on_event({"event": "probe_kill", "at": killed_at, "node": node, **fields})
+                if node not in self._running_since:
+                    self._on_event({"event": "awaited", "at": time.monotonic(), "node": node, "why": "probe"})
 
     def check(self, node: str, ended: ContainerExit) -> None:
         """Compare the runtime's record of an exit with the agent's; emit ``crashed`` if it is unexplained.

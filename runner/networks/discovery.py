@@ -31,6 +31,8 @@ INTERNAL_LABEL_PREFIXES = (
 These labels are dropped: they are not useful as selectors, and a run stores the labels of up to thousands of
 nodes.
 """
+LIVENESS_LABEL = "seatrial.liveness_s"
+"""The label for the seconds of failures after which a node's liveness probe can restart it."""
 PORT_LABEL = "seatrial.port."
 """The prefix of the labels in which discovery records a single node's ports, by name."""
 

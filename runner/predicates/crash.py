@@ -20,6 +20,9 @@ if TYPE_CHECKING:
 _OLD_JOURNAL = "this journal records only main processes, so a crash under a wrapper script would not show"
 _UNDER_WRAPPER = "start the node's program with 'exec', and have long-running helpers exit with code 0"
 _IN_STOP = "set 'log' or 'stop.clean_codes' in the node's group; exit codes may need Linux 6.15"
+_PROBE_UNKNOWN = (
+    "let Seatrial list the namespace's events, or make the fault shorter than the probe's threshold"
+)
 _NO_STOP = "no target was stopped gracefully, so 'stop_within' checked nothing"
 _NO_CODE = "the exit code of a graceful stop is unknown, so a fatal signal would not show"
 
@@ -42,7 +45,8 @@ class NoCrash(NodePredicate, name="no_crash"):
     def is_clean(self, view: View) -> bool:
         """Check that no node has crashed at any time."""
         index = view.memory.processes
-        return self.share == "all" and not index.crashes and not (self.stop_within and index.stops)
+        has_exits = index.crashes or index.probe_restarts
+        return self.share == "all" and not has_exits and not (self.stop_within and index.stops)
 
     def examine(self, view: View) -> Evidence:
         """Find each target's first crash in the window, and the targets that were not watched throughout."""
@@ -71,6 +75,11 @@ class NoCrash(NodePredicate, name="no_crash"):
         caveats = [] if index.records_coverage or crashes else [_OLD_JOURNAL]
         caveats += [_NO_STOP] if self.stop_within and not stops else []
         caveats += [_NO_CODE for stop in _stops(view) if stop.node in nodes and stop.code is None][:1]
+        caveats += dict.fromkeys(
+            f"a fault made the {restart.probe} of {restart.node} fail, which restarted it: that is no crash"
+            for restart in index.probe_restarts
+            if _is_in_window(view, restart) and restart.node in nodes
+        )
         return Evidence(
             nodes=nodes,
             share=self.share,
@@ -143,6 +152,7 @@ def _gaps(view: View, targets: Collection[str]) -> dict[str, Gap]:
             continue  # the node's container is not known, which ``_gap`` has already reported
         if _is_in_window(view, suspect) and suspect.node in targets:
             remedy = _UNDER_WRAPPER if suspect.program else "check the node's log for a failed start"
+            remedy = _PROBE_UNKNOWN if suspect.probe else remedy
             text = f"may have crashed at {view.at(suspect.t)} ({suspect.how})"
             gaps[suspect.node] = Gap(text, _IN_STOP if suspect.in_stop else remedy)
     return gaps

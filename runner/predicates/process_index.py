@@ -17,6 +17,8 @@ _Stop = nodes.StoppingEvent | nodes.StoppedEvent | nodes.StopCodeEvent
 _Life = nodes.StartedEvent | nodes.PlaceEvent | nodes.HaltedEvent | _Exit | _Stop
 _Event = run.RunEvent | _Life | _Watch | run.EndEvent
 PROCESS_EVENTS = frozenset(kinds(_Event))
+DATING_S = 1.0
+"""The error in the time of a probe's kill: Kubernetes dates its events to the second."""
 _SAME_CRASH_S = 0.5
 _STOP_CODES = (None, 0, 137, 143, -9, -15)
 """The exit codes of a process that a stop command ends."""
@@ -33,6 +35,8 @@ class Crash(NamedTuple):
     """The panic or other fatal line in the node's log, if there is one."""
     in_stop: bool = False
     """Whether it ended a graceful stop."""
+    probe: str = ""
+    """The liveness probe or watchdog that stopped the node, or that may have."""
 
     @classmethod
     def of(cls, event: Mapping[str, Any]) -> Crash:
@@ -53,6 +57,7 @@ class Crash(NamedTuple):
         else:
             status = f"signal {-self.code}" if self.code < 0 else f"exit code {self.code}"
         status += " during a graceful stop" * self.in_stop
+        status += f", stopped by its {self.probe}" if self.probe else ""
         return f"child process {self.program}, {status}" if self.program else status
 
 
@@ -63,6 +68,8 @@ class ProcessIndex:
         self.crashes: list[Crash] = []
         self.suspects: list[Crash] = []
         """Exits of child processes that may have been the node's program or a helper."""
+        self.probe_restarts: list[Crash] = []
+        """Exits that are no crashes, because a fault made the node's liveness probe or watchdog fail."""
         self.stops: list[Stop] = []
         self.is_torn_down = False
         """Whether the final heal has begun, whose stops are not judged."""
@@ -209,6 +216,29 @@ class ProcessIndex:
             stopped_spans.append((t, inf))
             if is_expected:
                 self._stopped_by_fault_at[node] = t
+
+    def explain(
+        self, kill: nodes.ProbeKillEvent, *, is_caused: bool | None, was_paused: bool
+    ) -> float | None:
+        """Reclassify the exit that follows a probe's kill, and return its time, if it was seen.
+
+        ``is_caused`` is whether a fault made the probe fail. A panic stays a crash, except in a pause.
+        """
+        node, since = kill["node"], kill["t"] - DATING_S
+        exited_at = next((start for start, _ in self._stopped.get(node, ()) if start >= since), None)
+        if exited_at is None or (is_caused is False and not kill["certain"]):
+            return None
+        probe = kill["probe"] + ", perhaps" * (is_caused is None)
+        for found in (self.suspects, self.crashes):
+            for crash in [
+                one for one in found if one.node == node and since <= one.t <= exited_at + _SAME_CRASH_S
+            ]:
+                if is_caused is False or (crash.text and not was_paused):
+                    found[found.index(crash)] = crash._replace(probe=probe)
+                else:
+                    found.remove(crash)
+                    (self.probe_restarts if is_caused else self.suspects).append(crash._replace(probe=probe))
+        return exited_at
 
     def doubt_next_kill(self, node: str, since: float) -> None:
         """Downgrade the node's next crash to a suspected crash, if a late stop command may have caused it.

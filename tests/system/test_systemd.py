@@ -170,3 +170,20 @@ def test_a_stop_has_the_timeout_of_its_unit_and_reports_a_fatal_signal(systemd, 
     ended = subprocess.run([*systemd, *argv], cwd=ROOT, env=env, capture_output=True, text=True, check=False)
     (stop,) = json.loads(ended.stdout)["stops"]
     assert (stop["timeout_s"], stop["code"], stop["outcome"], ended.returncode) == (75, 139, "crashed", 1)
+
+
+def test_a_restart_by_the_watchdog_during_a_pause_is_no_crash(systemd, tmp_path):
+    start = "/bin/sh -c 'while :; do systemd-notify WATCHDOG=1; sleep 0.5; done'"
+    settings = "WatchdogSec=5\nNotifyAccess=all\nRestart=always\nLimitCORE=0"
+    text = f"[Unit]\nDefaultDependencies=no\n[Service]\nExecStart={start}\n{settings}\n"
+    install = "cat > /run/units/dog.service; systemctl daemon-reload; systemctl start dog; sleep 0.5"
+    subprocess.run([*systemd, "sh", "-ec", install], input=text, text=True, check=True)
+    scenario = SCENARIO.replace("FAULT", "pause: n1, for: 8s").replace("chain@$index", "dog")
+    scenario = scenario.replace("count: 3", "count: 1").replace("that: up}", "that: up}, {always: no_crash}")
+    path = tmp_path / "unit.yaml"
+    path.write_text(scenario + "limits: {hit: 100%, lose_quorum: true}\n")
+    argv = [*COMMAND, "run", str(path), "--json", "--out", str(tmp_path / "runs")]
+    env = {**os.environ, "SEATRIAL_STATE": str(tmp_path / "state")}
+    ended = subprocess.run([*systemd, *argv], cwd=ROOT, env=env, capture_output=True, text=True, check=False)
+    no_crash = json.loads(ended.stdout)["expectations"][-1]
+    assert (no_crash["verdict"], "watchdog" in str(no_crash["caveats"])) == ("held", True), ended.stdout

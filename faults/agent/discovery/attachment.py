@@ -277,6 +277,7 @@ def _unit_settings(raw: Mapping[str, Any]) -> Mapping[str, Any]:
     return {
         **({"state": commands["state"]} if has_own_start_method else commands),
         "stop_s": unit_stop_s(unit),
+        "has_watchdog": (unit_stop_s(unit, "WatchdogUSec") or 0) > 0,
     }
 
 

@@ -70,9 +70,9 @@ def unit_commands(unit: str) -> dict[str, list[str]]:
     }
 
 
-def unit_stop_s(unit: str) -> float | None:
-    """Return a unit's ``TimeoutStopSec``: -1 if it has no limit, and None if systemd does not report it."""
-    argv = ["systemctl", "show", "--property=TimeoutStopUSec", "--value", "--", unit]
+def unit_stop_s(unit: str, name: str = "TimeoutStopUSec") -> float | None:
+    """Return one of a unit's timeouts: -1 if it has no limit, and None if systemd does not report it."""
+    argv = ["systemctl", "show", f"--property={name}", "--value", "--", unit]
     try:
         text = subprocess.run(argv, capture_output=True, text=True, timeout=5, check=False).stdout.strip()
     except (OSError, subprocess.TimeoutExpired):

@@ -329,6 +329,10 @@ class Nodes:
             self._emit(
                 "exited", node=name, pid=pid, code=code, expected=node.is_exit_expected, **log_size_field
             )
+            # systemd's watchdog sends SIGABRT. The judge accepts that as the cause only during a pause.
+            if node.spec.has_watchdog and not node.is_exit_expected and code in (None, -6):
+                probe = "systemd watchdog"
+                self._emit("probe_kill", node=name, probe=probe, failing_s=0.0, timeout_s=0.0, certain=False)
         if node.start_requested and not node.must_stop and node.spec.restarts == "always":
             self._schedule_auto_restart(node)
 

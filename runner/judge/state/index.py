@@ -9,7 +9,7 @@ from math import inf
 from typing import Any, cast, get_args, get_origin, get_type_hints
 
 from faults.fault import NodeInfo
-from runner.judge.state import workload_reads, workload_writes
+from runner.judge.state import probe_kills, workload_reads, workload_writes
 from runner.judge.state.desired_state import ModelTimeline, model_of
 from runner.judge.state.failed_commands import FailedCommand, failed_commands
 from runner.judge.state.host_outages import Outages, UnlocatedNodes
@@ -119,6 +119,7 @@ class JournalIndex(Timeline):
     containers: list[node_events.ContainerEvent | node_events.ContainerGapEvent] = field(default_factory=list)
     fatal_lines: list[FatalLineEvent] = field(default_factory=list)
     commands: list[FailedCommand] = field(default_factory=list)
+    _caused_kills: tuple[node_events.ProbeKillEvent, ...] = ()
 
     @cached_property
     def states(self) -> NodeTimeline:
@@ -140,6 +141,10 @@ class JournalIndex(Timeline):
         self.commands = list(
             failed_commands(problems, self.lifecycle_events, self.model_timeline, self.processes)
         )
+        for kill in self._caused_kills:
+            self.commands += probe_kills.late_restart(
+                kill, self.lifecycle_events, self._faulted(kill["node"])
+            )
         # The results of probes count only until observation ended.
         for replies in self.replies.values():
             replies.until = self.closed
@@ -210,6 +215,17 @@ class JournalIndex(Timeline):
             getattr(self, _LISTS[kind]).append(event)
         if kind in HANDLED:
             getattr(self, f"_{kind}")(event)
+
+    def _faulted(self, node: str) -> Spans:
+        return probe_kills.faulted(node, self.occurrences.values(), self.states)
+
+    def _probe_kill(self, event: node_events.ProbeKillEvent) -> None:
+        """Decide whether a fault caused a restart by the platform, which is then like a commanded one."""
+        cause = probe_kills.attribute(event, self.model_timeline, self._faulted(event["node"]))
+        exited_at = self.processes.explain(event, is_caused=cause.is_caused, was_paused=cause.was_paused)
+        if exited_at is not None and cause.is_caused:
+            self._caused_kills += (event,)
+            self.states.record({**event, "event": "restart", "t": min(event["t"], exited_at - 1e-3)})
 
     def _started(self, event: node_events.StartedEvent) -> None:
         """Note when a started node's version must be recorded again, even if it is unchanged."""

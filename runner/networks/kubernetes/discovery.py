@@ -19,6 +19,7 @@ from runner.networks.kubernetes.chaos_mesh import require_chaos_mesh
 from runner.networks.kubernetes.formatting import join_names
 from runner.networks.kubernetes.namespace_lock import raise_if_locked
 from runner.networks.kubernetes.pods import Pod
+from runner.networks.kubernetes.probes import liveness_label
 
 ALLOW = "seatrial.dev/allow"
 """The annotation with which a namespace opts in to fault injection."""
@@ -195,6 +196,7 @@ def _node_infos(
                 labels={
                     **{key: host_labels[key] for key in host_label_keys & host_labels.keys()},
                     **pod.labels,
+                    **liveness_label(group, pod),
                 },
                 annotations=pod.annotations,
                 host=pod.host,

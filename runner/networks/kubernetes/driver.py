@@ -25,12 +25,13 @@ from runner.networks.description import Network
 from runner.networks.existing_base import FoundDriver
 from runner.networks.kubernetes import discovery, doctor_checks, healing, node_container, rbac
 from runner.networks.kubernetes.agent_pods import AgentPods, agent_namespace, image_of, state_of
-from runner.networks.kubernetes.api_client import Cluster
+from runner.networks.kubernetes.api_client import EVENTS, Cluster
 from runner.networks.kubernetes.chaos_mesh import ChaosMesh, MeshFleet
 from runner.networks.kubernetes.formatting import join_names
 from runner.networks.kubernetes.namespace_lock import NAME, NamespaceLock
 from runner.networks.kubernetes.pod_exits import PodExits
 from runner.networks.kubernetes.pods import Pod
+from runner.networks.kubernetes.probes import ProbeKills
 from runner.networks.kubernetes.watcher import PodWatcher
 
 MAX_BACKOFF_S = 360.0
@@ -136,7 +137,8 @@ class KubernetesDriver(FoundDriver):
             on_event(
                 {"event": "ambiguous", "at": time.monotonic(), "node": name, "containers": container_names}
             )
-        exits = PodExits(audit, self._discovered.pods, self._containers)
+        kills = ProbeKills(audit, lambda: self._cluster.list(EVENTS, self._namespace)[0], self.link.wall)
+        exits = PodExits(audit, self._discovered.pods, self._containers, kills)
         if "deployment" in self.network.place:  # this run deployed the pods, so any earlier exit counts
             audit.report_deployment_exits(exits.exited_nodes)
         self._watcher = PodWatcher(
@@ -305,7 +307,7 @@ class KubernetesDriver(FoundDriver):
         connection and must not block.
         """
         # The agent waits for the cluster to restart a node.
-        if event["event"] == "awaited":
+        if event["event"] == "awaited" and event["why"] != "probe":
             replaces_pod = event["why"] == "restart" and self.network.place.get("restart") == "pod"
             # With 'restart: pod', a ``restart`` fault replaces the whole pod. Otherwise the kubelet restarts
             # the container, and the pod is replaced only to skip a CrashLoopBackOff.

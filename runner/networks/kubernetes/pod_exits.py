@@ -6,6 +6,7 @@ from collections.abc import Mapping
 
 from runner.networks.container_exits import ContainerExit, ExitAudit
 from runner.networks.kubernetes.pods import Pod
+from runner.networks.kubernetes.probes import ProbeKills
 
 
 class PodExits:
@@ -15,9 +16,13 @@ class PodExits:
     """
 
     def __init__(
-        self, audit: ExitAudit, pods: Mapping[str, Pod], containers: Mapping[str, str | None]
+        self,
+        audit: ExitAudit,
+        pods: Mapping[str, Pod],
+        containers: Mapping[str, str | None],
+        kills: ProbeKills | None = None,
     ) -> None:
-        self._audit, self._containers = audit, containers
+        self._audit, self._containers, self._kills = audit, containers, kills
         self._counted: dict[str, tuple[str, int]] = {}
         """Node → its pod's UID and the number of exits so far."""
         # Exits that happened before now are counted, but not reported.
@@ -44,6 +49,8 @@ class PodExits:
             self._audit.check(
                 node, ContainerExit(last_code if is_last else None, is_requested=pod.leaving, is_oom=is_oom)
             )
+            if self._kills and is_last and not is_oom:
+                self._kills.check(node, pod, self._container(node, pod), last_code)
 
     def _exits(self, node: str, pod: Pod) -> tuple[int, int | None]:
         """Return the number of exits of a node's container, and its last exit code."""

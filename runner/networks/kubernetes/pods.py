@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, NamedTuple
 
 HASH = "pod-template-hash"
 CRASH_LOOP_BACKOFF = "CrashLoopBackOff"
@@ -21,6 +21,13 @@ HELD = "@held-by-seatrial"
 """A suffix that makes an image name invalid: the pod gets a host and an address, but runs nothing yet."""
 WORKLOADS = {"statefulset": "StatefulSet", "deployment": "Deployment", "daemonset": "DaemonSet"}
 """Selector key → Kubernetes workload kind."""
+
+
+class Probe(NamedTuple):
+    """The seconds from a probe's first failed check to the one that kills, and each check's timeout."""
+
+    failing_s: float
+    timeout_s: float
 
 
 @dataclass(frozen=True)
@@ -64,6 +71,8 @@ class Pod:
     """The containers whose last exit was an OOM kill."""
     grace_s: float = 30
     """Its ``terminationGracePeriodSeconds``."""
+    probes: Mapping[tuple[str, str], Probe] = field(default_factory=dict)
+    """(Container name, ``liveness`` or ``startup``) → that probe."""
 
     @property
     def workload_kind(self) -> str:
@@ -130,6 +139,15 @@ def read(item: Mapping[str, Any]) -> Pod:
         exits={container["name"]: exits_of(container) for container in statuses},
         declared_images={
             container["name"]: container.get("image", "") for container in spec.get("containers", ())
+        },
+        probes={
+            (container["name"], kind): Probe(
+                (probe.get("failureThreshold", 3) - 1) * probe.get("periodSeconds", 10),
+                probe.get("timeoutSeconds", 1),
+            )
+            for container in spec.get("containers", ())
+            for kind in ("liveness", "startup")
+            if (probe := container.get(f"{kind}Probe"))
         },
         oom_killed=frozenset(
             container["name"] for container in statuses if _last_exit(container).get("reason") == "OOMKilled"

@@ -9,6 +9,7 @@ import math
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterator, Sequence
 from itertools import pairwise
+from math import inf
 from operator import attrgetter
 from random import Random
 
@@ -21,6 +22,7 @@ from faults.fields import Targets, has_selector
 from faults.model import ClockCondition, NetworkModel, NodeStatus, Status
 from faults.name_lists import abbreviate
 from faults.select import select
+from runner.networks.discovery import LIVENESS_LABEL
 from runner.plan import shaping, times
 from runner.plan.changes import active_units, change_times, holds_quorum, model_at, phases, surviving_stake
 from runner.plan.membership import healthy_model, waiting_nodes
@@ -64,8 +66,26 @@ def plan_warnings(plan: Plan, activate: Activate | None = None) -> list[str]:
         unknown_disks(plan),
         relaying_helpers(plan, activate),
         _missing_backups(plan),
+        _outlasted_probes(plan),
     )
     return list(dict.fromkeys(warning for category in warnings for warning in category))
+
+
+def _outlasted_probes(plan: Plan) -> Iterator[str]:
+    """Warn about faults that last long enough for a target's liveness probe to restart it."""
+    limits = {node.name: float(text) for node in plan.nodes if (text := node.labels.get(LIVENESS_LABEL))}
+    for occurrence in plan.occurrences if limits else ():
+        claims = occurrence.fault.claims()
+        longest_s = max(
+            (inf if s.end_s is None else s.end_s - s.start_s for s in occurrence.spans), default=0
+        )
+        nodes = [node for node in occurrence.chosen.targets if limits.get(node, inf) < longest_s]
+        if nodes and claims & {"paused", "starved", "cut", "port_cut", "shaped"}:
+            condition = "" if "paused" in claims else "if the fault fails the probe, "
+            yield (
+                f"{occurrence.step}: it outlasts the liveness probe of {abbreviate(nodes, 5)} "
+                f"({limits[nodes[0]]:g} s); {condition}the kubelet restarts the node as part of the fault"
+            )
 
 
 def _missing_backups(plan: Plan) -> Iterator[str]:

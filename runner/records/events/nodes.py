@@ -93,6 +93,19 @@ class HaltedEvent(Stamped):
     expressions: NotRequired[list[str]]
 
 
+class ProbeKillEvent(FromHost):
+    """The platform began to stop a node, because ``probe`` had failed from ``failing_s`` earlier on."""
+
+    event: NotRequired[Literal["probe_kill"]]
+    node: str
+    probe: str
+    failing_s: float
+    timeout_s: float
+    """How long before this event the last failed check may have begun."""
+    certain: bool
+    """If false, only an exit is known, which the probe may explain if it failed within ``failing_s``."""
+
+
 class AmbiguousEvent(FromHost):
     """It is unknown which of these containers of a pod is the node."""
 

@@ -15,6 +15,7 @@ from runner.networks.kubernetes import pods
 from runner.networks.kubernetes.api_client import Json
 from runner.networks.kubernetes.formatting import join_names
 from runner.networks.kubernetes.node_container import identify
+from runner.networks.kubernetes.probes import liveness_label
 
 
 class Workload(NamedTuple):
@@ -94,7 +95,7 @@ def predict(groups: Sequence[Group], workloads: Sequence[Workload]) -> Mapping[s
             discovered_node(
                 group,
                 name,
-                labels=node_pod.labels,
+                labels={**node_pod.labels, **liveness_label(group, node_pod)},
                 annotations=node_pod.annotations,
                 comes_back=node_pod.comes_back,
             )

@@ -1,0 +1,60 @@
+"""Restarts by a liveness probe or a watchdog. One that a fault caused is part of that fault."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from math import inf
+from typing import NamedTuple
+
+from runner.judge.state.desired_state import ModelTimeline
+from runner.judge.state.failed_commands import FailedCommand
+from runner.judge.state.occurrences import Occurrence
+from runner.plan.control_trial import CLAIM
+from runner.predicates.node_states import NodeStates, State
+from runner.predicates.process_index import DATING_S
+from runner.predicates.spans import Spans
+from runner.predicates.visibility import STARTUP_GRACE_S
+from runner.records.events.nodes import LifeEvent, ProbeKillEvent
+
+
+class Attribution(NamedTuple):
+    """Whether a fault caused a probe's kill (None: it may have), and whether the node was paused then."""
+
+    is_caused: bool | None
+    was_paused: bool
+
+
+def attribute(event: ProbeKillEvent, line: ModelTimeline, faults: Spans) -> Attribution:
+    """Ascribe a kill to a fault that affected the node at both the first and the last failed check."""
+    node, t = event["node"], float(event["t"])
+    first = t - event["failing_s"]
+    was_paused = line.status(t, node) == "paused"
+    if not event["certain"]:  # a paused process cannot exit by itself
+        may_be_caused = event["failing_s"] and faults.overlapping(first, t)
+        return Attribution(True if was_paused else None if may_be_caused else False, was_paused)
+    checks = ((at - event["timeout_s"] - DATING_S, at + DATING_S) for at in (first, t))
+    return Attribution(all(faults.overlapping(*check) for check in checks), was_paused)
+
+
+def late_restart(kill: ProbeKillEvent, life: Iterable[LifeEvent], faults: Spans) -> Iterator[FailedCommand]:
+    """Yield the time in which the platform was still restarting a node after the fault that caused it."""
+    node, t = kill["node"], float(kill["t"])
+    starts = (one["t"] for one in life if one["event"] == "started" and one.get("node") == node)
+    started = min((at for at in starts if at > t - DATING_S), default=inf)
+    healed = max([t, *(end for _, end in faults.overlapping(t, t))])
+    if started > healed:
+        text = f"the {kill['probe']} of {node} restarted it only after the fault had ended"
+        yield FailedCommand(text, healed, started + STARTUP_GRACE_S, is_pending=True)
+
+
+def faulted(node: str, occurrences: Iterable[Occurrence], states: NodeStates) -> Spans:
+    """Return when a fault is active on a node or its links, or leaves the node without a quorum."""
+    direct = Spans(
+        (interval.start, inf if interval.end is None else interval.end)
+        for occurrence in occurrences
+        for interval in occurrence.intervals
+        if interval.end != interval.start
+        and CLAIM not in occurrence.claims
+        and node in (occurrence.involved_nodes if interval.units is None else interval.units)
+    )
+    return direct | states.spans(node, State.NO_QUORUM)

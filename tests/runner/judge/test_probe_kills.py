@@ -1,0 +1,97 @@
+"""A restart by a liveness probe is no crash if a fault made the probe fail."""
+
+import time
+from datetime import UTC, datetime
+
+import pytest
+
+from runner.judge.judge import judge
+from runner.networks.base import NetworkError
+from runner.networks.container_exits import ExitAudit
+from runner.networks.discovery import discovered_node
+from runner.networks.drivers import nodes_of
+from runner.networks.kubernetes import pods
+from runner.networks.kubernetes.probes import ProbeKills, liveness_label
+from runner.plan.planner import make
+from runner.plan.validate.warnings import plan_warnings
+from runner.scenario import load
+from tests.builders.journals import Journal, World, names
+
+SCENARIO = """
+seatrial: 1
+network: {driver: docker, project: chain, nodes: {find: {service: node}}}
+timeline: [{at: 1s, for: %s, pause: n1, name: nap}]
+expect: [{always: no_crash}]
+"""
+CONTAINER = {"name": "node", "livenessProbe": {"periodSeconds": 2}}
+POD = pods.read(
+    {"metadata": {"name": "n1", "uid": "u", "creationTimestamp": ""}, "spec": {"containers": [CONTAINER]}}
+)
+
+
+def loaded(duration="10s"):
+    def survey(network, *, folder):
+        group = network.groups[0]
+        return {
+            group.name: tuple(discovered_node(group, n, labels=liveness_label(group, POD)) for n in names(4))
+        }
+
+    return load(SCENARIO % duration, survey=survey).scenario
+
+
+@pytest.mark.parametrize(
+    ("node", "killed_at", "fields", "exit_fields", "result"),
+    [
+        ("n1", 16.0, {}, {}, "held"),
+        ("n1", 16.0, {"certain": False}, {}, "held"),
+        ("n1", 21.0, {"certain": False}, {}, "unknown"),
+        ("n1", 21.0, {}, {"text": "panic: lease lost"}, "violated"),
+        ("n1", 10.5, {}, {}, "violated"),  # it failed before the fault
+        ("n1", 25.0, {}, {}, "violated"),
+        ("n2", 16.0, {}, {}, "violated"),
+    ],
+)
+def test_only_a_restart_that_a_fault_caused_is_no_crash(node, killed_at, fields, exit_fields, result):
+    journal = Journal(World(list(names(4))), until=30.0)
+    journal.step("nap", "pause", 10.0, 20.0, claims=("paused",), targets=["n1"])
+    journal.model(10.0, {"status": {"n1": {"is": "paused"}}}).model(20.0, {})
+    journal.add("exited", killed_at, node=node, pid=5, code=None, expected=False, **exit_fields)
+    kill = {"probe": "liveness probe", "failing_s": 4.0, "timeout_s": 1.0, "certain": True, **fields}
+    journal.add("probe_kill", killed_at, node=node, **kill)
+    journal.add("started", killed_at + 1, node=node, pid=6, why="supervisor")
+    (expectation,) = judge(loaded(), journal.events()).expectations
+    assert expectation.verdict == result
+    assert "liveness probe" in " ".join([expectation.reason, *expectation.caveats])
+
+
+@pytest.mark.parametrize(
+    ("message", "code", "certain"),
+    [
+        ("Container node failed liveness probe, will be restarted", 137, [True]),
+        ("Container node failed liveness probe, will be restarted", 139, []),
+        ("Stopping container node", 137, []),
+        (None, 137, [False]),  # events cannot be listed
+        (None, 2, []),
+    ],
+)
+def test_the_kubelets_event_explains_an_exit(message, code, certain):
+    def events():
+        if message is None:
+            raise NetworkError("forbidden")
+        about = {"uid": "u", "fieldPath": "spec.containers{node}"}
+        at = datetime.fromtimestamp(time.monotonic() + 5, UTC).isoformat()
+        return [{"involvedObject": about, "reason": "Killing", "message": message, "lastTimestamp": at}]
+
+    emitted = []
+    audit = ExitAudit(emitted.append, lambda: None)
+    kills = ProbeKills(audit, events, lambda node, at: at)
+    audit.forward({"event": "exited", "node": "n1", "pid": 5, "at": time.monotonic() + 7})
+    kills.check("n1", POD, "node", code)
+    assert [event["certain"] for event in emitted if event["event"] == "probe_kill"] == certain
+
+
+@pytest.mark.parametrize(("duration", "count"), [("4s", 0), ("6s", 1)])
+def test_a_plan_warns_about_a_fault_that_outlasts_a_probe(duration, count):
+    scenario = loaded(duration)
+    warnings = plan_warnings(make(scenario, nodes_of(scenario.network), seed=1))
+    assert sum("liveness probe" in warning for warning in warnings) == count
