@@ -56,7 +56,7 @@ class LabLocation:
     shared = False
     has_no_namespace = False
     cgroup_and_sandbox: Mapping[str, object] = MappingProxyType({})
-    others = ()
+    others = aliases = ()
 
     def __init__(self, index: int, namespace: int) -> None:
         self.index = index

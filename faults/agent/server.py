@@ -11,12 +11,14 @@ from collections.abc import Callable, Iterable, Mapping
 from functools import partial
 from typing import Any
 
+from faults.agent.address_aliases import Alias
 from faults.agent.clock_skew import Clocks, ClockTracer
 from faults.agent.conditions.cuts.receiver_tables import ReceiverPartitions, ssh_connection
 from faults.agent.conditions.kind import Host
 from faults.agent.conditions.limits.reconciler import LimitsReconciler
 from faults.agent.conditions.limits.usage import Usage
 from faults.agent.conditions.registry import make_reconcilers
+from faults.agent.discovery.alias_watch import AliasWatch
 from faults.agent.discovery.attachment import AttachedNodes
 from faults.agent.discovery.location import host_addresses
 from faults.agent.discovery.lookup import read_description
@@ -109,6 +111,9 @@ class Server:
             loop, self.emit, self._nodes, self._attached, self._clocks, self._timeline
         )
         self._tracker.moved = self._on_nodes_moved
+        self._alias_watch = AliasWatch(
+            loop, lambda: self._nodes.places, self._on_addresses_changed, self._share_aliases
+        )
         self._crashes = CrashWatch(
             loop, self.emit, self._nodes.all, self.foreign, lambda: self._timeline.next_at
         )
@@ -248,9 +253,8 @@ class Server:
         for node in new_nodes:
             self._nodes.peers.pop(node.name, None)  # the node may have moved here from another host
             self._tracker.register(node)
-        # Apply active link faults to the new nodes, which may share a namespace with other nodes.
-        self._timeline.follow_peers()
-        self._send_nodes_to_monitor()
+        self._alias_watch.start()
+        self._on_addresses_changed()  # the new nodes may share a namespace with nodes that have link faults
         return {"nodes": describe(self._nodes, new_nodes)}
 
     def _do_leave(self, request: Mapping[str, Any], reply: Reply) -> None:
@@ -267,9 +271,17 @@ class Server:
         peers = read_peers(request["peers"], request.get("ports") or {}, self._nodes.all)
         self._nodes.peers.clear()
         self._nodes.peers.update(peers)
-        self._timeline.follow_peers()
-        self._send_nodes_to_monitor()
+        self._alias_watch.set_remote(request.get("aliases") or ())
+        self._on_addresses_changed()
         return {}
+
+    def _on_addresses_changed(self) -> None:
+        if not self._ended:
+            self._timeline.follow_peers()
+            self._send_nodes_to_monitor()
+
+    def _share_aliases(self, aliases: list[Alias]) -> None:
+        self.emit("aliases", aliases=aliases)
 
     def _do_refind(self, request: Mapping[str, Any], reply: Reply) -> dict[str, Any]:
         """Rediscover externally replaced nodes. Each value is a ``find`` as in ``attach``, or null."""
@@ -498,7 +510,13 @@ class Server:
             name: location.addresses for name, location in self._nodes.peers.items() if location.address
         }
         ports = {name: dict(location.ports) for name, location in self._nodes.places.items()}
-        request = {"do": "nodes", "nodes": nodes, "far": remote, "ports": ports}
+        request = {
+            "do": "nodes",
+            "nodes": nodes,
+            "far": remote,
+            "ports": ports,
+            "aliases": [*self._alias_watch.aliases],
+        }
         # ``eye`` addresses the monitor process, and the ID 0 marks a request of the agent itself.
         self._monitor.write(encode({"id": 0, "eye": True, **request}))
 

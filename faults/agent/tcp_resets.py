@@ -12,6 +12,7 @@ import struct
 from collections.abc import Container, Iterable, Mapping, Sequence
 from typing import Any, NamedTuple
 
+from faults.agent.address_aliases import AliasIndex
 from faults.agent.discovery.location import in_namespace, pack_address
 from faults.agent.kernel.netlink import ACK, DUMP, Netlink
 from faults.agent.node_state import Location
@@ -114,7 +115,7 @@ def reset(places: Mapping[str, Location], pairs: set[Pair], *, own: Container[st
         for name, diag_socket in diag_sockets.items():
             endpoints += [
                 candidate
-                for candidate in _endpoints(diag_socket, name, node_by_address)
+                for candidate in _endpoints(diag_socket, name, node_by_address, places)
                 if _node_pair(candidate, node_by_address) in pairs
             ]
         _destroy_all(endpoints, diag_sockets, problems)
@@ -122,7 +123,7 @@ def reset(places: Mapping[str, Location], pairs: set[Pair], *, own: Container[st
         still_open = {
             candidate
             for name, diag_socket in diag_sockets.items()
-            for candidate in _endpoints(diag_socket, name, node_by_address)
+            for candidate in _endpoints(diag_socket, name, node_by_address, places)
         }
     finally:
         for diag_socket in diag_sockets.values():
@@ -180,8 +181,11 @@ def _open_diag_socket(location: Location) -> Netlink:
         return Netlink(_SOCK_DIAG, _BUFFER)
 
 
-def _endpoints(diag_socket: Netlink, node: str, node_by_address: Mapping[bytes, str]) -> list[ConnectionEnd]:
+def _endpoints(
+    diag_socket: Netlink, node: str, node_by_address: Mapping[bytes, str], places: Mapping[str, Location]
+) -> list[ConnectionEnd]:
     """List a node's open TCP sockets that are connected to known nodes, through a sock_diag dump."""
+    aliases = AliasIndex(alias for place in places.values() for alias in place.aliases)
     endpoints = []
     for family in (socket.AF_INET, socket.AF_INET6):
         # ``_OPEN`` selects the TCP states that can carry data. A dump takes an empty 48-byte socket ID.
@@ -193,6 +197,8 @@ def _endpoints(diag_socket: Netlink, node: str, node_by_address: Mapping[bytes, 
             target_port = int.from_bytes(identity[2:4], "big")
             source = _unpack_address(socket_family, identity[4:20])
             target = _unpack_address(socket_family, identity[20:36])
+            if aliases and (alias := aliases.find(node, source_port, target, target_port)):
+                target, target_port = _addresses(places[alias.node])[0], alias.node_port
             if node_by_address.get(source) == node and target in node_by_address:
                 # Sorting gives both endpoints of a connection the same key.
                 lower_end, higher_end = sorted([(source, source_port), (target, target_port)])

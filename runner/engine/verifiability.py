@@ -18,7 +18,9 @@ from runner.predicates.share import names
 OPEN_PORTS = (
     "declare an open or published TCP port under 'ports', or open UDP ports 9 and 19 between the hosts"
 )
-LINKS_UNMEASURED = "latency, packet loss and bandwidth are measured only between nodes on the same host"
+LINKS_UNMEASURED = (
+    "between hosts, latency, packet loss and bandwidth are measured only where UDP is not blocked"
+)
 
 
 class Unverifiable(NamedTuple):
@@ -38,8 +40,8 @@ def unverifiable(
 ) -> Unverifiable | None:
     """Predict whether a fault cannot be verified on a network with several hosts; return why, or None.
 
-    There are two such cases. Traffic shaping, such as latency, is measured only between nodes on the same
-    host, so it must affect such a link. And a partition cannot be seen where the probes are blocked even
+    There are two such cases. Traffic shaping, such as latency, must affect a link that UDP probes pass.
+    And a partition cannot be seen where the probes are blocked even
     without a fault.
     """
     nodes = [node.name for node in plan.nodes]
@@ -47,9 +49,10 @@ def unverifiable(
     # For each period in which the fault is active, a model of the network with only this fault applied.
     effects = (own_effect(occurrence, nodes, span.start_s) for span in occurrence.spans)
     if "shaped" in occurrence.fault.claims():
-        same_host_pairs = [(a, b) for a, b in permutations(nodes, 2) if host_of(a) == host_of(b)]
-        shapes_same_host_link = any(effect.link(*pair) for effect in effects for pair in same_host_pairs)
-        if not shapes_same_host_link:
+        measurable = [
+            (a, b) for a, b in permutations(nodes, 2) if host_of(a) == host_of(b) or routes.passes_udp(a, b)
+        ]
+        if not any(effect.link(*pair) for effect in effects for pair in measurable):
             return Unverifiable(f"{prefix}: {LINKS_UNMEASURED}", fixable=False)
     elif routes.routed or routes.unreachable:  # some node pairs cannot exchange the usual UDP probes
         for effect in effects:

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from faults.model import NodeStatus, Status
+from faults.model import LinkCondition, NodeStatus, Status
 from runner.networks.agents.link import LinkError
 from tests.two_hosts import EAST
 
@@ -121,3 +121,18 @@ def test_node_that_moves_to_another_host_stays_partitioned(sessions, bench):
         assert session.close() == []
     finally:
         subprocess.run(["ip", "netns", "del", before], check=False)
+
+
+def test_a_link_between_hosts_is_measured_by_round_trip(session):
+    """The hosts' clocks are a quarter of an hour apart."""
+    slow = session.healthy.with_link(["n1"], ["n3"], LinkCondition(delay_s=0.1))
+    session.change(slow.with_link(["n2"], ["n3"], LinkCondition(loss=1.0)))
+    fields = {"pairs": [["n1", "n3"], ["n2", "n3"]], "count": 40, "over": 0.4, "wait": 1.0}
+    pairs = session.driver.link.request("measure", eye=True, meanwhile=session.renew_in_time, **fields)[
+        "pairs"
+    ]
+    assert (pairs["n2 n3"]["sent"], pairs["n2 n3"]["received"]) == (40, 0)
+    assert pairs["n1 n3"]["round_trip"]
+    assert pairs["n1 n3"]["received"] > 0
+    least_s = pairs["n1 n3"]["delay_s"]["min"]
+    assert least_s is None or 0.099 <= least_s < 0.1 + SLACK_S  # None: the machine was too busy

@@ -15,6 +15,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from time import monotonic
 from types import MappingProxyType
 
+from faults.agent.address_aliases import Alias
 from faults.agent.discovery.container_cgroups import CONTAINER, POD
 from faults.agent.discovery.container_cgroups import container_processes as inside_of
 from faults.agent.discovery.container_engines import is_name
@@ -85,6 +86,7 @@ class NodeLocation:
         self.namespace = _NO_NAMESPACE
         self.inode = 0
         self.addresses: tuple[str, ...] = self.configured_addresses
+        self.aliases: Sequence[Alias] = ()
         self.link_local_addresses: tuple[str, ...] = ()
         """Link-local IPv6 addresses. They are not reported, but partitions cover them."""
         self.undeclared: tuple[str, ...] = ()

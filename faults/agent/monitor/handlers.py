@@ -8,6 +8,7 @@ from dataclasses import replace
 from time import monotonic
 from typing import Any
 
+from faults.agent.address_aliases import Alias, AliasIndex
 from faults.agent.monitor.agent_stream import AgentStream
 from faults.agent.monitor.connections.node_traffic import NodeTraffic
 from faults.agent.monitor.connections.socket_table import Sockets, Table, at_ports, crossing, ports_between
@@ -137,6 +138,7 @@ class Monitor:
         if "far" in request.fields:  # the nodes of other hosts
             self._nodes.put_remote(request.fields["far"])
         self._nodes.ports = request.fields.get("ports") or {}
+        self._nodes.aliases = AliasIndex(Alias(*row) for row in request.fields.get("aliases") or ())
         request.ok({})
 
     def _do_watch(self, request: Request) -> None:

@@ -16,6 +16,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from typing import Any, NamedTuple
 
+from faults.agent.address_aliases import Alias, AliasIndex
 from faults.agent.ports import Ports
 from faults.agent.reply import Refused
 
@@ -119,6 +120,24 @@ class WatchedNodes:
         """Nodes on other hosts. They have negative indexes and no namespace descriptor."""
         self.ports: Mapping[str, Ports] = {}
         """The declared ports of all nodes, including nodes on other hosts."""
+        self.aliases = AliasIndex()
+
+    def behind(
+        self, viewer: WatchedNode, own_port: int, address: bytes, port: int
+    ) -> tuple[WatchedNode, Alias] | None:
+        """Return the node and alias behind the remote end of a flow of ``viewer``, if it is translated."""
+        alias = self.aliases.find(viewer.name, own_port, address, port)
+        node = alias and (self._nodes.get(alias.node) or self.remote.get(alias.node))
+        return (node, alias) if alias and node else None
+
+    def untranslated(
+        self, viewer: WatchedNode, own_port: int, address: bytes, port: int
+    ) -> tuple[bytes, int]:
+        """Return the real packed address and port of the remote end of a flow of ``viewer``."""
+        if found := self.behind(viewer, own_port, address, port):
+            node, alias = found
+            return socket.inet_pton(node.family, node.address), alias.node_port
+        return address, port
 
     def on_change(self, call: Callable[[frozenset[str]], None]) -> None:
         """Register a callback that runs when nodes change their network namespace or address.

@@ -86,8 +86,8 @@ def _check_verification(routes: ProbeRoutes, *, alone: bool) -> Iterator[Capabil
             f"UDP ports 9 and 19 are blocked, so probes use the nodes' ports: {', '.join(map(str, ports))}"
         )
         yield Capability(name, ok=True, needed=False, detail=detail)
-    if alone:
-        remedy = "link faults can be injected, but their trials cannot hold"
+    if alone and (routes.routed or routes.unreachable):
+        remedy = "open UDP ports 9, 19 and 61000 to 65000 between the hosts"
         yield Capability(
             "verification of link faults", ok=False, needed=False, detail=LINKS_UNMEASURED, remedy=remedy
         )

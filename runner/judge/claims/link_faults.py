@@ -8,7 +8,7 @@ changed during the measurement, are ignored.
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any
 
@@ -34,6 +34,7 @@ from runner.judge.claims.packet_stats import (
     compare_parameter,
     condition,
     format_parameter,
+    quantile,
 )
 from runner.judge.claims.result import TOLERANCE_S, ClaimResult, as_commanded
 from runner.judge.state.index import JournalIndex
@@ -51,6 +52,12 @@ MIN_DURATION_S = 0.5
 """The minimum duration of each measurement when links are measured twice in a phase."""
 SHOWN = 3
 """The maximum number of mismatching pairs reported individually."""
+BLOCKED = "no probe packet ever passed between these hosts; open UDP ports 61000 to 65000"
+NO_ROUND_TRIP = "between hosts it is measured by round trip, but the way back is blocked or changed"
+INDIRECT = (
+    "{} and {} are connected through a proxy or NAT that hides one from the other, so the fault misses part "
+    "of their traffic; let them dial each other's own address"
+)
 
 
 @dataclass(frozen=True)
@@ -85,6 +92,9 @@ def link_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) 
             if any(_has_cut_pair(index, check) for check in checks_during_fault)
             else "the affected links were not measured"
         )
+    indirect = [pair for check in checks_during_fault for pair in check.event.get("indirect", ())]
+    if effective and indirect:
+        effective, reason = None, INDIRECT.format(*indirect[0])
     healed, heal_problem, heal_results = _verify_heal(index, occurrence, measured_pairs, end)
     evidence = tuple(item for result in (*results, *heal_results) for item in result.evidence)
     measured = ClaimResult(effective, healed, evidence=evidence, why=reason, why_left=heal_problem)
@@ -94,6 +104,7 @@ def link_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) 
 
 @dataclass(frozen=True)
 class _Check:
+    index: JournalIndex
     event: LinksCheckEvent
     since: float
     until: float
@@ -107,7 +118,23 @@ class _Check:
         sending_s = self.event.get("over") or self.until - self.since
         for pair_name, data in self.event["pairs"].items():
             sender, _, receiver = pair_name.partition(" ")
-            yield (sender, receiver), PacketStats.read(data, scheduling_delay_s, float(sending_s))
+            stats = PacketStats.read(data, scheduling_delay_s, float(sending_s))
+            yield (
+                (sender, receiver),
+                self._one_way(stats, sender, receiver) if data.get("round_trip") else stats,
+            )
+
+    def _one_way(self, stats: PacketStats, sender: str, receiver: str) -> PacketStats:
+        """Subtract the delay that the model gives the way back from a round trip between hosts."""
+        measurements = (event["pairs"].get(f"{sender} {receiver}", {}) for event in self.index.links)
+        if not stats.received and not any(figures.get("received") for figures in measurements):
+            return replace(stats, unreliable_reason=BLOCKED, counts_valid=False)
+        back = _constant_condition(self.index, self, (receiver, sender))
+        if back is None or stats.median is None or stats.p90 is None:
+            reason = stats.unreliable_reason or (NO_ROUND_TRIP if stats.received and not stats.rate else "")
+            return replace(stats, median=None, p90=None, unreliable_reason=reason)
+        back_s = max(0.0, quantile(back, 0.0))
+        return replace(stats, median=stats.median - back_s, p90=stats.p90 - back_s)
 
 
 def _checks(index: JournalIndex, start: float, end: float, when: str = "") -> list[_Check]:
@@ -115,7 +142,7 @@ def _checks(index: JournalIndex, start: float, end: float, when: str = "") -> li
 
     ``when`` is a suffix for the labels of their evidence, such as " after the heal".
     """
-    checks = (_Check(event, float(event["from"]), float(event["to"]), when) for event in index.links)
+    checks = (_Check(index, event, float(event["from"]), float(event["to"]), when) for event in index.links)
     return [check for check in checks if start <= check.since and check.until <= end]
 
 
@@ -353,12 +380,15 @@ class LinkMeasurement(Measurement):
         """Conditions by pair, for each occurrence that is active or awaits its heal check."""
         self._last_measured_states: dict[str, dict[Pair, tuple[LinkCondition, bool]]] = {}
         """Per occurrence and pair: the condition at the last measurement, and whether it was cut."""
+        self._indirect: dict[str, list[Pair]] = {}
+        """Per occurrence: the pairs that it affects, but whose own connection it cannot fully shape."""
 
     def forget(self, occurrences: Collection[str]) -> None:
         """Discard the state of these fault occurrences."""
         for occurrence in occurrences:
             self._conditions.pop(occurrence, None)
             self._last_measured_states.pop(occurrence, None)
+            self._indirect.pop(occurrence, None)
 
     def before(self, plan: Plan, occurrences: Sequence[PlannedOccurrence], room_s: float) -> None:
         """Measure the links that these fault occurrences will change, as a baseline.
@@ -405,7 +435,7 @@ class LinkMeasurement(Measurement):
         ``total`` is the network model with all faults that are active then.
         """
         effect = own_effect(occurrence, self._run.names, t)
-        return chosen_pairs(effect, total, self._run.seed, self._same_host)
+        return chosen_pairs(effect, total, self._run.seed, self._same_host, self._passes_udp)
 
     def _schedule_during(self, occurrence: PlannedOccurrence, phase: Phase) -> None:
         """Schedule a measurement if the links changed, and a second one before the fault ends if it fits."""
@@ -432,8 +462,33 @@ class LinkMeasurement(Measurement):
         # already been measured.
         if pairs and self._last_measured_states.get(occurrence.name) != link_states:
             self._run.at(phase.now_s + SETTLE_S, measure)
+            if self._run.fleet.has_indirect_connections:
+                effect = own_effect(occurrence, self._run.names, at_s)
+                self._run.at(phase.now_s, partial(self._find_indirect, occurrence.name, effect))
         if pairs and second_at_s is not None:
             self._run.at(second_at_s, measure)
+
+    def _find_indirect(
+        self, occurrence: str, effect: NetworkModel, suspects: set[Pair] | None = None
+    ) -> None:
+        """Find the affected pairs with a connection that has no alias, which the probe packets cannot show.
+
+        A new connection may get its alias a moment later, so a pair counts only if a second listing has it.
+        """
+
+        def on_graph(graph: Mapping[str, Any]) -> None:
+            # Only the first node recognizes the other. NFQUEUE shapes what it receives, netem what it sends.
+            is_at_receiver = self._run.fleet.hello.get("capabilities", {}).get("links") == "nfqueue"
+            missed = ((a, b) if is_at_receiver else (b, a) for a, b in graph.get("indirect", ()))
+            pairs = {pair for pair in missed if effect.link(*pair)}
+            if suspects is not None:
+                self._indirect[occurrence] = sorted(pairs & suspects)
+            elif pairs:
+                self._run.at(
+                    self._run.timeline() + 1.0, partial(self._find_indirect, occurrence, effect, pairs)
+                )
+
+        self._run.ask("sockets", on_graph, eye=True)
 
     def _second_measurement_time(
         self, expected: Mapping[Pair, LinkCondition], until: float, available_s: float
@@ -497,6 +552,9 @@ class LinkMeasurement(Measurement):
         if all_pairs_fit:
             self._conditions.pop(occurrence, None)
 
+    def _passes_udp(self, a: str, b: str) -> bool:
+        return self._run.fleet.probe_routes.passes_udp(a, b)
+
     def _same_host(self, a: str, b: str) -> bool:
         return self._run.fleet.host_of(a) == self._run.fleet.host_of(b)
 
@@ -546,17 +604,19 @@ class LinkMeasurement(Measurement):
 
         ``occurrence`` is empty for a baseline. ``without`` has the link conditions without that fault.
         """
+        ways_back = {f"{b} {a}" for a, b in request.pairs if (b, a) not in request.pairs}
         emit(
             self._run.write,
             LinksCheckEvent,
             trial=occurrence or None,
-            pairs=response["pairs"],
+            pairs={name: data for name, data in response["pairs"].items() if name not in ways_back},
             without={" ".join(pair): without[pair].describe() for pair in request.pairs if pair in without},
             over=request.over_s,
             late_s=response.get("late_s") or 0.0,
             by=str(self._run.fleet.hello.get("capabilities", {}).get("links") or ""),
             **since(self._run.journalled(response["at"])),
             to=self._run.journalled(response["until"]),
+            indirect=self._indirect.get(occurrence, []),
         )
 
 

@@ -10,11 +10,13 @@ import math
 import random
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
+from functools import partial
 from itertools import islice, product
 from typing import Any
 
 from faults.fault import Hit
 from faults.model import LinkCondition, NetworkModel
+from runner.networks.agents.fleet import LEAD_TIME_S
 from runner.plan.changes import active_units
 from runner.plan.model import PlannedOccurrence
 
@@ -59,7 +61,11 @@ def own_effect(occurrence: PlannedOccurrence, names: Iterable[str], t: float) ->
 
 
 def chosen_pairs(
-    own: NetworkModel, total: NetworkModel, seed: int, together: Callable[[str, str], bool]
+    own: NetworkModel,
+    total: NetworkModel,
+    seed: int,
+    together: Callable[[str, str], bool],
+    apart: Callable[[str, str], bool] = lambda a, b: False,
 ) -> list[Pair]:
     """Choose a few random (sender, receiver) pairs on which to verify a link fault, such as a delay.
 
@@ -68,11 +74,12 @@ def chosen_pairs(
     links gets up to ``PAIRS_PER_LINK`` pairs, or only one if the total would exceed ``MAX_PAIRS``.
 
     ``own`` is the network with only this fault, and ``total`` the network with all link conditions. A pair is
-    usable if the fault affects it, and ``together`` says that its nodes are on one host.
+    usable if the fault affects it, and ``together`` says that its nodes are on one host. A link without such
+    a pair is measured between hosts, where ``apart`` allows that.
     """
 
-    def is_usable(sender: str, receiver: str) -> bool:
-        return sender != receiver and together(sender, receiver) and bool(own.link(sender, receiver))
+    def is_usable(sender: str, receiver: str, allows: Callable[[str, str], bool] = together) -> bool:
+        return sender != receiver and allows(sender, receiver) and bool(own.link(sender, receiver))
 
     order = {node: i for i, node in enumerate(total.nodes)}
     blocks, condition_by_link = total.on_links(LinkCondition)
@@ -92,6 +99,8 @@ def chosen_pairs(
             candidates = islice(product(senders, receivers), MAX_SEARCHED_PAIRS)
             usable_pairs = (pair for pair in candidates if is_usable(*pair))
             pairs_by_link[i, j] = list(islice(usable_pairs, PAIRS_PER_LINK))
+        if not pairs_by_link[i, j]:
+            pairs_by_link[i, j] = _sample_pairs(senders, receivers, rng, partial(is_usable, allows=apart))
     pairs = [pair for chosen in pairs_by_link.values() for pair in chosen]
     if len(pairs) <= MAX_PAIRS:
         return pairs
@@ -141,23 +150,26 @@ def requests(
 ) -> list[Request]:
     """Plan the measurements that verify the link conditions of these (sender, receiver) pairs.
 
-    Pairs with the same receiving host and the same bandwidth limit share one measurement. It sends
+    Pairs with the same hosts and the same bandwidth limit share one measurement. It sends
     ``PACKETS`` packets per pair, or fewer if it would otherwise not fit into ``room_s`` seconds. A
     measurement is omitted if that leaves too little time or too few packets.
     """
-    pairs_by_host_and_rate: dict[tuple[str, float | None], list[Pair]] = {}
+    pairs_by_host_and_rate: dict[tuple[frozenset[str], float | None], list[Pair]] = {}
     for pair, condition in conditions.items():
-        _, receiver = pair
-        pairs_by_host_and_rate.setdefault((host_of(receiver), condition.rate_bit_s), []).append(pair)
+        pairs_by_host_and_rate.setdefault((frozenset(map(host_of, pair)), condition.rate_bit_s), []).append(
+            pair
+        )
     planned = []
-    for (_, rate), pairs in pairs_by_host_and_rate.items():
+    for (hosts, rate), pairs in pairs_by_host_and_rate.items():
         max_delay_s = max(
             conditions[measured_pair].delay_s + conditions[measured_pair].jitter_s for measured_pair in pairs
         )
         wait_s = WAIT_S + 2 * max_delay_s
         # Reserve time for the last packet to arrive and, on a limited link, for the bandwidth test.
         bandwidth_test_s = 0.0 if rate is None else _bandwidth_test_s(len(pairs), rate, wait_s=max_delay_s)
-        available_s = room_s - max_delay_s - bandwidth_test_s
+        # Two hosts start together after a lead time, and never cut a wait for packets short.
+        lead_s = 0.0 if len(hosts) == 1 else LEAD_TIME_S + (0.0 if rate is None else wait_s)
+        available_s = room_s - max_delay_s - bandwidth_test_s - lead_s
         # The packets per second (PPS) are limited both for each pair and for all pairs together.
         full_duration_s = max(PACKETS / MAX_PAIR_PPS, PACKETS * len(pairs) / MAX_TOTAL_PPS)
         duration_s = min(available_s, full_duration_s)

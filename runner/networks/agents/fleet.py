@@ -65,6 +65,9 @@ class Fleet:
         self.probe_routes = ProbeRoutes()
         self._addresses: dict[str, list[str]] = {}
         self._ports: dict[str, dict[str, int]] = {}
+        self._aliases: Mapping[str, Sequence[Any]] = {}
+        self.has_indirect_connections = False
+        """Whether a sample has shown a connection of which only one end recognizes the other."""
         self._peers_lock = threading.Lock()
         self._placement_lock = threading.RLock()
         """A lock that keeps nodes from changing hosts while desired states are split and sent."""
@@ -151,7 +154,8 @@ class Fleet:
                     for node, node_addresses in addresses.items()
                     if self.host_of(node) != host.name
                 }
-                fields = {"peers": peers, "ports": self._ports}
+                aliases = [row for name, rows in self._aliases.items() if name != host.name for row in rows]
+                fields = {"peers": peers, "ports": self._ports, **({"aliases": aliases} if aliases else {})}
                 requests[host.name] = host.prepare_request("peers", fields, within_s=PEERS_TIMEOUT_S)
             _, errors = self._send_all(requests)
             for name, error in errors.items():
@@ -279,7 +283,9 @@ class Fleet:
         if do == "reconcile":
             with self._placement_lock:
                 return self._request(do, fields, options)
-        if do in SYNCHRONIZED_REQUESTS and self.several:  # several hosts must start it together
+        measured = fields["pairs"] if do == "measure" and self.several else ()
+        spans_hosts = any(self.host_of(a) != self.host_of(b) for a, b in measured)
+        if spans_hosts or (do in SYNCHRONIZED_REQUESTS and self.several):  # the hosts must start it together
             self._prepare_synchronized(do, fields)
         # gRPC queries, and changes to the polled queries once gRPC is in use, need protobuf translation.
         has_grpc = any("grpc" in query for field in ("gets", "fetch") for query in fields.get(field) or ())
@@ -424,7 +430,10 @@ class Fleet:
         converted["host"] = host.name
         if raw_timestamp is not None:
             converted["raw"] = raw_timestamp
-        if kind == "began":
+        if kind == "aliases":  # translated addresses of nodes, which the other hosts cannot see
+            self._aliases = {**self._aliases, host.name: event["aliases"]}
+            self._resend_peer_addresses()
+        elif kind == "began":
             self._changes.record_began(host.name, converted)
             self._emit_began()
         elif kind == "sample":
@@ -446,6 +455,7 @@ class Fleet:
                 self._sample_merger = routing.SampleMerger(list(self._hosts), self._node_order())
             samples = self._sample_merger.take(host.name, decoded)
         for sample in samples:
+            self.has_indirect_connections |= "indirect" in (sample.get("sockets") or ())
             self._on_event(sample)
 
     def _handle_heartbeat(self, host: Host, raw_event: Mapping[str, Any], converted: dict[str, Any]) -> None:

@@ -28,6 +28,10 @@ class ProbeRoutes:
     routed: Mapping[Pair, list[Target]] = field(default_factory=dict)
     unreachable: frozenset[Pair] = frozenset()
 
+    def passes_udp(self, a: str, b: str) -> bool:
+        """Return whether UDP probes pass both ways between two nodes."""
+        return not any(pair in self.routed or pair in self.unreachable for pair in ((a, b), (b, a)))
+
     def rows(self) -> list[list[Any]]:
         """Return the ``routes`` field: rows of sender, receiver, IP protocol and [address, port] targets."""
         rows: list[list[Any]] = []

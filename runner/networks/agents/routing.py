@@ -70,11 +70,7 @@ def _fields_for_host(do: str, fields: Mapping[str, Any], host: str, host_of: Hos
                 pair for pair in fields[field] if host in (host_of(pair[0]), host_of(pair[1]))
             ]
     if "pairs" in fields:
-        # Keep the pairs with either node on this host. For a link measurement, only the second node counts.
-        ends = (1,) if do == "measure" else (0, 1)
-        host_fields["pairs"] = [
-            pair for pair in fields["pairs"] if any(host_of(pair[end]) == host for end in ends)
-        ]
+        host_fields["pairs"] = [pair for pair in fields["pairs"] if host in map(host_of, pair[:2])]
     return host_fields
 
 
@@ -182,8 +178,8 @@ def merge(do: str, replies: Mapping[str, Any], order: Sequence[str], host_of: Ho
         return results[0]
     if do == "sockets":  # connection tables
         return merge_graphs(results, order)
-    # Of the hosts' timestamps, keep the earliest, except for a link measurement (``measure``).
-    earliest_wins = () if do == "measure" else ("at", "until")
+    if do == "measure":
+        return _merge_link_measurement(results)
     merged: dict[str, Any] = {}
     for reply in results:
         for key, value in reply.items():
@@ -192,7 +188,7 @@ def merge(do: str, replies: Mapping[str, Any], order: Sequence[str], host_of: Ho
                 merged[key] = {**(previous or {}), **value}
             elif isinstance(value, list):
                 merged[key] = [*(previous or []), *value]
-            elif previous is not None and key in earliest_wins:
+            elif previous is not None and key in ("at", "until"):
                 merged[key] = min(previous, value)
             else:
                 merged[key] = value
@@ -201,6 +197,29 @@ def merge(do: str, replies: Mapping[str, Any], order: Sequence[str], host_of: Ho
             {host: host_reply["reach"] for host, host_reply in replies.items()}, order, host_of
         )
     return merged
+
+
+def _merge_link_measurement(parts: Sequence[Reply]) -> dict[str, Any]:
+    """Join each pair's sender and receiver. Between hosts, ``delay_s`` becomes a round trip.
+
+    The round trip returns with the fastest packet of the opposite direction, so that only the pair's own
+    jitter shows in it.
+    """
+    ends: dict[str, list[Reply]] = {}
+    for part in parts:
+        for pair, figures in part["pairs"].items():
+            ends.setdefault(pair, []).append(figures)
+    joined = {pair: {key: value for end in both for key, value in end.items()} for pair, both in ends.items()}
+    pairs = dict(joined)
+    for pair in (pair for pair, both in ends.items() if len(both) > 1):
+        back_s = joined[" ".join(reversed(pair.split()))]["delay_s"]["min"]
+        delays = {
+            name: None if None in (out_s, back_s) else round(out_s + back_s, 6)
+            for name, out_s in joined[pair]["delay_s"].items()
+        }
+        pairs[pair] = {**joined[pair], "delay_s": delays, "round_trip": True}
+    latest = {key: max(part[key] for part in parts) for key in ("until", "late_s")}
+    return {"at": min(part["at"] for part in parts), **latest, "pairs": pairs}
 
 
 def merge_graphs(parts: Sequence[Reply], order: Sequence[str]) -> dict[str, Any]:
@@ -219,6 +238,15 @@ def merge_graphs(parts: Sequence[Reply], order: Sequence[str]) -> dict[str, Any]
     }
     listening = {node: ports for table in parts for node, ports in table.get("listening", {}).items()}
     remote_streams = _with_inner_ports(remote_streams, listening)
+    # An end that sees only a translated address is matched by its port, which the other end knows.
+    strays = {(node, str(port)): stats for table in parts for node, port, *stats in table.get("strays", ())}
+    indirect = [pair for table in parts for pair in table.get("indirect", ())]
+    for local, remote, ports in list(remote_streams):
+        port, _, remote_port = ports.partition(">")
+        mirror = (remote, local, f"{remote_port}>{port}")
+        if mirror not in remote_streams and (remote, remote_port) in strays:
+            remote_streams[mirror] = strays[remote, remote_port]
+            indirect.append([local, remote])
     edges, half_open_pairs = _match_endpoints(remote_streams, order)
     return {
         "at": min(table["at"] for table in parts),
@@ -227,6 +255,7 @@ def merge_graphs(parts: Sequence[Reply], order: Sequence[str]) -> dict[str, Any]
             *(local_pair for table in parts for local_pair in table.get("half", ())),
             *half_open_pairs,
         ],
+        **({"indirect": indirect} if indirect else {}),
         "listening": listening,
     }
 

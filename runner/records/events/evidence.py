@@ -108,6 +108,7 @@ class LinksCheckEvent(Stamped, Since):
     late_s: float
     by: str
     to: float
+    indirect: NotRequired[Sequence[Sequence[str]]]
 
 
 class UsageCheckEvent(Stamped):

@@ -11,6 +11,7 @@ import struct
 from collections.abc import Callable, Collection, Hashable, Iterable, Mapping, Sequence
 from itertools import product
 
+from faults.agent.address_aliases import Alias
 from faults.agent.conditions.cuts.desired_partitions import Blocks, DesiredPartitions, refuse_unknown
 from faults.agent.discovery.location import NodeLocation, pack_address
 from faults.agent.discovery.remote_nodes import PEER
@@ -76,6 +77,8 @@ def _add_full_cuts(
                 elements_by_set = _port_elements(location, other_senders, locations, node_addresses)
             for set_name, elements in elements_by_set.items():
                 sets.setdefault(set_name, set()).update(elements)
+            for sender in other_senders:
+                _add_aliases(sets, location, sender.aliases)
 
 
 def _add_port_cuts(
@@ -127,6 +130,16 @@ def _add_receiver_port_cuts(
         sender_ports = numbers(sender.ports, cut_ports)
         _add_port_elements(sets, "to", pairs, receiver_ports)
         _add_port_elements(sets, "from", pairs, sender_ports)
+        server_ports = {*receiver_ports, *sender_ports}
+        _add_aliases(sets, receiver, [alias for alias in sender.aliases if alias.server_port in server_ports])
+
+
+def _add_aliases(sets: dict[str, set[bytes]], receiver: NodeLocation, aliases: Iterable[Alias]) -> None:
+    """Add the elements that drop the packets that reach ``receiver`` from these aliases."""
+    for alias in aliases:
+        if alias.is_seen_by(receiver.name):
+            direction, port = ("to", alias.viewer_port) if alias.viewer_port else ("from", alias.port)
+            _add_port_elements(sets, direction, _address_pairs([alias.address], receiver.addresses), [port])
 
 
 def _addresses_by_node(locations: Mapping[str, NodeLocation]) -> Addresses:

@@ -17,6 +17,9 @@ In a node's namespace, loopback is exempt and there are no groups (``ip saddr . 
 other software's marks are overwritten only on shaped packets. With HTB, which classifies by priority, ``meta
 priority set`` replaces the last mark and the queue. Groups are renumbered on every change, so a packet that
 traverses the chain during a commit matches no class and passes unshaped.
+
+Once a peer has an alias, further maps classify by its address and a port: ``remote4`` by the peer's port, and
+``local4`` by the node's own.
 """
 
 from __future__ import annotations
@@ -32,6 +35,7 @@ BULK, WHOLE = 24224, 24225
 """NFQUEUE numbers: BULK copies only headers of GSO packets; WHOLE copies entire single packets."""
 _ALIVE = ("alive", 1)
 _NEEDS_WHOLE = ("whole", 6)
+_ALIAS_MAPS = {"remote4": 7, "local4": 8, "remote6": 9, "local6": 10}
 _CHAIN, _QUEUE_CHAIN = "shape", "queue"
 _LAST_GROUP = 0x7FFF_0000
 _LOOPBACK = 1
@@ -116,8 +120,12 @@ class Rules:
         sets = self._set_elements(layout, per_packet)
         reinstall = self._sets is None or self._find_damage(now) is not None
         commands = self._install_commands(now) if reinstall else []
+        existing = () if reinstall else self._sets or ()
+        new_alias_maps = [name for name in sets if name in _ALIAS_MAPS and name not in existing]
+        for name in new_alias_maps:
+            commands += self._alias_rules(name)
         for name, content in sets.items():
-            if not reinstall:
+            if name in existing:
                 commands.append(nft.flush(TABLE, name, family=self._hook.family))
             is_map = any(content.values())  # the elements of a plain set have empty values
             elements = content if is_map else list(content)
@@ -126,7 +134,7 @@ class Rules:
         self._sets = sets
         # Track the kernel's ruleset generation, so that this commit is not taken for an external change.
         self._generation = self._nft.generation() if reinstall else self._generation + 1
-        if reinstall:
+        if reinstall or new_alias_maps:
             self._rules = self._nft.rules(TABLE, family=self._hook.family)
 
     def _set_elements(self, layout: Layout, per_packet: frozenset[int]) -> Sets:
@@ -159,6 +167,11 @@ class Rules:
                 for (source, address), class_number in layout.classes.items()
                 if len(address) == ip_version.address_size
             }
+        sets.update({name: {} for name in self._sets or () if name in _ALIAS_MAPS})
+        for (address, remote_port, local_port), class_number in layout.aliases.items():
+            name = ("local" if local_port else "remote") + ("4" if len(address) == 4 else "6")
+            key = address + struct.pack(">Hxx", local_port or remote_port)
+            sets.setdefault(name, {})[key] = _pack_u32(class_number)
         return sets
 
     def _allocate_groups(self, layout: Layout) -> int:
@@ -277,7 +290,7 @@ class Rules:
         the source is a group of nodes, which an earlier rule stores in the packet's mark. Otherwise it is the
         source address.
         """
-        hook, family = self._hook, self._hook.family
+        hook = self._hook
         address_type, address_size = ip_version.address_type, ip_version.address_size
         source_register = nft.REG32_00
         commands: list[bytes] = []
@@ -292,19 +305,38 @@ class Rules:
         destination_register = source_register + source_size // 4
         # The key is (type, size in bytes). A concatenated type has 6 bits for each component.
         key_type = (source_type << 6 | address_type, source_size + address_size)
+        load_destination = nft.load_network(ip_version.destination_offset, address_size, destination_register)
+        load_key = (*_match_protocol(ip_version), load_source, load_destination)
+        return commands + self._class_map_rules(ip_version.class_map, key_type, load_key)
+
+    def _alias_rules(self, name: str) -> list[bytes]:
+        """Build one of ``_ALIAS_MAPS``, and the rule that looks packets up in it."""
+        ip_version = _IP_VERSIONS[name.endswith("6")]
+        is_incoming, size = self._hook.hook == nft.HOOK_PREROUTING, ip_version.address_size
+        address_offset = ip_version.source_offset if is_incoming else ip_version.destination_offset
+        is_source_port = name.startswith("remote") == is_incoming
+        load_key = (
+            *_match_protocol(ip_version),
+            nft.load_network(address_offset, size, nft.REG32_00),
+            nft.load_transport(0 if is_source_port else 2, 2, nft.REG32_00 + size // 4),
+        )
+        key_type = (ip_version.address_type << 6 | nft.TYPE_PORT, size + 4)
+        return self._class_map_rules((name, _ALIAS_MAPS[name]), key_type, load_key)
+
+    def _class_map_rules(
+        self, class_map: _SetRef, key_type: tuple[int, int], load_key: tuple[bytes, ...]
+    ) -> list[bytes]:
+        hook, register = self._hook, nft.REG32_00
         # The delay engine (``hook.queue``) reads the class from the packet's mark, and HTB from its priority.
         assign_class = (
-            load_source,
-            nft.load_network(ip_version.destination_offset, address_size, destination_register),
-            nft.lookup(*ip_version.class_map, source_register, into=source_register),
-            nft.set_meta(nft.META_MARK if hook.queue else nft.META_PRIORITY, source_register),
+            nft.lookup(*class_map, register, into=register),
+            nft.set_meta(nft.META_MARK if hook.queue else nft.META_PRIORITY, register),
             nft.go_to(_QUEUE_CHAIN) if hook.queue else nft.verdict(nft.ACCEPT),
         )
-        commands += [
-            nft.new_set(TABLE, *ip_version.class_map, key_type, data=_MARK_TYPE, family=family),
-            nft.rule(TABLE, _CHAIN, *_match_protocol(ip_version), *assign_class, family=family),
+        return [
+            nft.new_set(TABLE, *class_map, key_type, data=_MARK_TYPE, family=hook.family),
+            nft.rule(TABLE, _CHAIN, *load_key, *assign_class, family=hook.family),
         ]
-        return commands
 
     def _source_group_rules(self, ip_version: _IpVersion) -> list[bytes]:
         """Build the map from source addresses to groups, and the rule that marks a packet with its group."""

@@ -9,7 +9,10 @@ from __future__ import annotations
 
 import socket
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from types import MappingProxyType
 from typing import Any, NamedTuple
+
+from faults.agent.address_aliases import Alias
 
 BACKLOG_S = 0.25
 """Maximum queueing delay on a rate-limited link. Excess packets are dropped, as in a router."""
@@ -102,11 +105,13 @@ class Layout(NamedTuple):
     """The packet classification maps of one namespace, with packed addresses.
 
     ``groups`` maps source address → group, and ``classes`` maps (group, destination address) → class. Without
-    groups, ``classes`` maps (source address, destination address) → class.
+    groups, ``classes`` maps (source address, destination address) → class, and ``aliases`` maps (a peer's
+    translated address, its port, 0) or (that address, 0, the local port) → class.
     """
 
     groups: dict[bytes, int]
     classes: dict[tuple[int | bytes, bytes], int]
+    aliases: Mapping[tuple[bytes, int, int], int] = MappingProxyType({})
 
 
 Addresses = Callable[[str], Collection[bytes]]
@@ -149,7 +154,13 @@ def lay_out_all(links: Links, addresses: Addresses, number: Number, *, by_source
 
 
 def lay_out_of(
-    links: Links, addresses: Addresses, number: Number, own: Collection[str], *, sending: bool
+    links: Links,
+    addresses: Addresses,
+    number: Number,
+    own: Collection[str],
+    *,
+    sending: bool,
+    aliases: Callable[[str], Iterable[Alias]] = lambda name: (),
 ) -> Layout:
     """Assign a traffic class to each shaped link of the nodes ``own``, for use in their own namespace.
 
@@ -163,6 +174,7 @@ def lay_out_of(
     of the class that is reserved for the node, or of the shared class if the node is "".
     """
     classes: dict[tuple[int | bytes, bytes], int] = {}
+    by_alias: dict[tuple[bytes, int, int], int] = {}
     for from_block, to_block, condition in links.shaped:
         sources, targets = links.blocks[from_block], links.blocks[to_block]
         # Restrict the local end of the link to ``own``: the sources when sending, otherwise the targets.
@@ -180,7 +192,12 @@ def lay_out_of(
                     for to_address in addresses(target):
                         if len(from_address) == len(to_address):  # the same IP version
                             classes[from_address, to_address] = class_number
-    return Layout(groups={}, classes=classes)
+                local, peer = (source, target) if sending else (target, source)
+                for alias in aliases(peer):
+                    if alias.is_seen_by(local):
+                        remote_port = 0 if alias.viewer_port else alias.port
+                        by_alias[pack([alias.address])[0], remote_port, alias.viewer_port] = class_number
+    return Layout({}, classes, by_alias)
 
 
 def pack(addresses: Iterable[str]) -> list[bytes]:

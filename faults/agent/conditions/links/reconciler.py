@@ -337,7 +337,12 @@ class LinksReconciler:
             else:  # in a node's own namespace, netem shapes sent packets, and NFQUEUE received packets
                 shaped.names = names
                 layout = lay_out_of(
-                    self._links, self._addresses, class_number_of, names, sending=self._uses_netem
+                    self._links,
+                    self._addresses,
+                    class_number_of,
+                    names,
+                    sending=self._uses_netem,
+                    aliases=lambda name: self._location_of(name).aliases,
                 )
             layouts.append((shaped, layout))
         return layouts

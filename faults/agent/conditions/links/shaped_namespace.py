@@ -106,7 +106,8 @@ class ShapedNamespace:
         # class numbers, and needs whole packets for the classes that make per-packet decisions.
         if self.trees is not None:
             handles = {key: class_of(number) for key, number in layout.classes.items()}
-            self.rules.commit(Layout(layout.groups, handles), per_packet=frozenset(), now=now)
+            aliases = {key: class_of(number) for key, number in layout.aliases.items()}
+            self.rules.commit(Layout(layout.groups, handles, aliases), per_packet=frozenset(), now=now)
         else:
             per_packet = frozenset(number for number, impairment in classes.items() if impairment.per_packet)
             self.rules.commit(layout, per_packet, now)

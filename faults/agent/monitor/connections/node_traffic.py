@@ -149,7 +149,8 @@ class NodeTraffic:
         peer_addresses = _packed_addresses(peer)
         cut_own_ports = numbers(self._nodes.ports_of(node.name), cut_ports or ())
         cut_peer_ports = numbers(self._nodes.ports_of(peer.name), cut_ports or ())
-        for source, target, source_port, target_port in flows:
+        for source, dialled, source_port, dialled_port in flows:
+            target, target_port = self._nodes.untranslated(node, source_port, dialled, dialled_port)
             if source not in own_addresses or target not in peer_addresses:
                 continue
             is_cut = cut_ports is None or source_port in cut_own_ports or target_port in cut_peer_ports

@@ -7,7 +7,7 @@ tables are read in time slices.
 from __future__ import annotations
 
 import socket
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from time import monotonic
 from typing import Any, TypeVar
@@ -42,6 +42,7 @@ from faults.agent.ports import numbers as numbers_of
 from faults.agent.reply import Refused
 
 R = TypeVar("R")
+Pair = tuple[int, int]
 FRESH_MS = 3000
 """An edge counts as alive if it received an ACK within this time."""
 
@@ -61,15 +62,19 @@ class Table:
     listening: Mapping[str, list[int]]
     remote_nodes: Mapping[int, str] = field(default_factory=dict)
     unmatched_endpoints: Sequence[UnmatchedEndpoint] = ()
+    exact_ends: Container[End] = ()
+    """The ends whose peer sees an address or alias of their node, so that no unmatched endpoint is theirs."""
 
     def graph(self, since: float | None = None) -> dict[str, Any]:
         """Return the peer graph as a ``sockets`` reply, with only edges that got an ACK after time ``since``.
 
         ``since`` is in monotonic seconds; None keeps all edges. ``half`` lists the pairs that have only
         half-open connections. For a connection to another host only the local endpoint is visible, and it is
-        reported separately in ``far``.
+        reported separately in ``far``, or in ``strays`` if it dialled an unknown address.
+        ``indirect`` lists the pairs
+        with a connection of which only the first recognizes the other.
         """
-        edges, half_open = self._local_edges()
+        edges, half_open, indirect = self._local_edges()
         max_idle_ms = None if since is None else (self.at - since) * 1000
         names = {node_index: node.name for node_index, node in self.nodes.items()}
         return {
@@ -81,8 +86,21 @@ class Table:
             ],
             "half": [[names[node_a], names[node_b]] for node_a, node_b in sorted(half_open - edges.keys())],
             **({"far": self._remote_streams(max_idle_ms)} if self.remote_nodes else {}),
+            **({"strays": strays} if (strays := self._strays(max_idle_ms)) else {}),
+            **({"indirect": [[names[a], names[b]] for a, b in sorted(indirect)]} if indirect else {}),
             "listening": self.listening,
         }
+
+    def _strays(self, max_idle_ms: float | None) -> list[list[Any]]:
+        """Return ``[node, port, idle ms, bytes]`` of each client's unmatched endpoint."""
+        ends = {
+            (self.nodes[end.node].name, int.from_bytes(end.port, "big")): (end.last_ms, end.acked)
+            for end in self.unmatched_endpoints
+            if self.remote_nodes and (max_idle_ms is None or end.last_ms <= max_idle_ms)
+        }
+        return sorted(
+            [node, port, *stats] for (node, port), stats in ends.items() if port not in self.listening[node]
+        )
 
     def _remote_streams(self, max_idle_ms: float | None) -> list[list[Any]]:
         """Return a sorted ``[node, peer, port key, idle ms, bytes]`` for each connection to another host.
@@ -96,17 +114,18 @@ class Table:
             if peer in remote_names and (max_idle_ms is None or idle_ms <= max_idle_ms)
         )
 
-    def _local_edges(self) -> tuple[dict[tuple[int, int], tuple[int, int]], set[tuple[int, int]]]:
+    def _local_edges(self) -> tuple[dict[Pair, tuple[int, int]], set[Pair], set[Pair]]:
         """Combine the TCP connections between this table's nodes into one edge per pair of node indices.
 
-        Return the (idle ms, bytes) of each edge, and the pairs with a half-open connection: one that exists
-        at only one end. An edge's bytes are the sum over its connections and both directions.
+        Return the (idle ms, bytes) of each edge, the pairs with a connection that exists at only one end,
+        and the indirect pairs. An edge's bytes are the sum over its connections and both directions.
 
         A connection is as idle as its more idle end, because in a one-way partition the other end still
         receives retransmissions. An edge is as idle as its least idle connection.
         """
         edges: dict[tuple[int, int], tuple[int, int]] = {}
-        half_open: set[tuple[int, int]] = set()
+        half_open: set[Pair] = set()
+        indirect: set[Pair] = set()
         nat_endpoints = self._nat_endpoints()
         for (local_id, port, remote_id, peer_port), (idle_ms, acked) in self.ends.items():
             peer_stats = self.ends.get((remote_id, peer_port, local_id, port))
@@ -116,7 +135,8 @@ class Table:
             node_a, node_b = local_id >> SHIFT, remote_id >> SHIFT
             # Behind NAT, the peer's endpoint is missing from ``ends``, so it is matched by its port.
             nat_endpoint = nat_endpoints.get((node_b, peer_port)) if peer_stats is None else None
-            if nat_endpoint:
+            if nat_endpoint and (local_id, port, remote_id, peer_port) not in self.exact_ends:
+                indirect.add((node_a, node_b))
                 peer_stats = nat_endpoint.last_ms, nat_endpoint.acked
                 node_a, node_b = min(node_a, node_b), max(node_a, node_b)
             if peer_stats is None:
@@ -131,7 +151,7 @@ class Table:
                 idle_ms = min(edge_idle_ms, idle_ms)
                 byte_count += edge_bytes
             edges[node_a, node_b] = idle_ms, byte_count
-        return edges, half_open
+        return edges, half_open, indirect
 
     def fresh(self) -> dict[End, bool] | None:
         """Map each TCP endpoint to whether it has received an ACK within the last ``FRESH_MS``.
@@ -202,7 +222,8 @@ class Table:
             yield name, peer, f"{local_label}>{remote_label}", stats
             # The opposite direction normally has its own entry in ``ends``. Behind NAT it has none, so find
             # the peer's endpoint by its port and yield it here.
-            nat_endpoint = nat_endpoints.get((peer_index, peer_port))
+            is_exact = (local_id, port, remote_id, peer_port) in self.exact_ends
+            nat_endpoint = None if is_exact else nat_endpoints.get((peer_index, peer_port))
             if nat_endpoint is not None and (remote_id, peer_port, local_id, port) not in self.ends:
                 peer_stats = nat_endpoint.last_ms, nat_endpoint.acked
                 yield peer, name, f"{remote_label}>{local_label}", peer_stats
@@ -225,6 +246,8 @@ def shape(graph: Mapping[str, Any]) -> tuple[Any, ...]:
         [(a, b, idle_ms < FRESH_MS) for a, b, idle_ms, _ in graph["edges"]],
         graph["half"],
         [(a, b, key, idle_ms < FRESH_MS) for a, b, key, idle_ms, _ in graph.get("far", ())],
+        [(node, port, idle_ms < FRESH_MS) for node, port, idle_ms, _ in graph.get("strays", ())],
+        graph.get("indirect"),
         graph["listening"],
     )
 
@@ -348,11 +371,33 @@ class Sockets:
                 yield None
                 slice_end = monotonic() + SLICE_S
 
+        nodes = {watched.index: watched for watched in selected}
+        unmatched = [end for end in unmatched if end.node in nodes]
+        exact: set[End] = set()
+        if self._nodes.aliases:
+            unmatched = [
+                end for end in unmatched if not self._resolve_alias(end, nodes[end.node], ends, exact)
+            ]
         self._exclude_probe_connections(ends)
         remote = {watched.index: watched.name for watched in self._nodes.remote.values()}
-        unmatched = [endpoint for endpoint in unmatched if endpoint.node in selected_indices]
-        nodes = {watched.index: watched for watched in selected}
-        return Table(at, nodes, ends, listening, remote_nodes=remote, unmatched_endpoints=unmatched)
+        return Table(
+            at, nodes, ends, listening, remote_nodes=remote, unmatched_endpoints=unmatched, exact_ends=exact
+        )
+
+    def _resolve_alias(
+        self, end: UnmatchedEndpoint, node: WatchedNode, ends: dict[End, tuple[int, int]], exact: set[End]
+    ) -> bool:
+        """Add an endpoint to ``ends`` if its remote address is an alias of a node. Return whether it is."""
+        address = unmap_address(end.peer)
+        port, peer_port = int.from_bytes(end.port, "big"), int.from_bytes(end.peer_port, "big")
+        found = self._nodes.behind(node, port, address if any(address[4:]) else address[:4], peer_port)
+        if found:
+            peer, alias = found
+            key = (node.index << SHIFT, end.port, peer.index << SHIFT, alias.node_port.to_bytes(2, "big"))
+            ends[key] = end.last_ms, end.acked
+            if not alias.is_proxy:
+                exact.add(key)
+        return bool(found)
 
     def unfiltered_pairs(self, pairs: set[tuple[str, str]]) -> Task[dict[str, list[list[str]]]]:
         """Find the node pairs among ``pairs`` whose traffic could bypass a partition. Raises Refused.

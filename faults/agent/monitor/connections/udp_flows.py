@@ -241,6 +241,9 @@ class UdpFlows:
         As a side effect, a doubtful flow records in ``_ambiguous`` why the receiver's peers are uncertain.
         """
         source_address, address, source_port, port = decode(key)
+        source_address, source_port = self._nodes.untranslated(
+            receivers[0], port, source_address, source_port
+        )
         sources = self._owners_of(source_address, source_port)
         targets = [node for node in self._owners_of(address, port) if node in receivers]
         # Every candidate node at either end of the flow, with the port that the flow uses there.

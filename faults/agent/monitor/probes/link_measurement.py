@@ -1,7 +1,10 @@
 """Link measurement: packet loss, duplication, reordering, corruption, latency and bandwidth.
 
-UDP datagrams go from one node's namespace to another's, so every figure is one-way. Both nodes are on this
-host and share a clock. Pairs are measured concurrently: first with a low-rate steady stream, then, to verify
+UDP datagrams go from one node's namespace to another's, so every figure is one-way. Between hosts, both
+agents run the same schedule and report their own ends, and each pair also has a flow in the opposite
+direction: the sum of the two delays is a round trip, in which the clocks' offset cancels.
+
+Pairs are measured concurrently: first with a low-rate steady stream, then, to verify
 a bandwidth limit, with a packet train that exceeds the limit. UDP checksums are disabled, so that corruption
 does not appear as loss.
 
@@ -12,7 +15,6 @@ are discarded, and the send lag is reported.
 from __future__ import annotations
 
 import errno
-import os
 import random
 import select
 import socket
@@ -48,6 +50,7 @@ _MAX_TRAIN_BIT_S = 300e6  # maximum bit/s of one train
 _SO_SNDBUFFORCE, _SO_RCVBUFFORCE = 32, 33
 _BURST_PAUSE_S = 0.002
 _STALL_MARGIN_S = 0.005  # delays read this soon after a stall are discarded too
+_FIRST_SHARED_PORT, _SHARED_PORTS = 61_000, 4000  # above the ephemeral ports
 _NO_CHECK = 11  # SO_NO_CHECK
 _NO_CHECK6 = (101, 102)  # UDP_NO_CHECK6_TX, UDP_NO_CHECK6_RX
 
@@ -56,7 +59,8 @@ _NO_CHECK6 = (101, 102)  # UDP_NO_CHECK6_TX, UDP_NO_CHECK6_RX
 class MeasurementRequest:
     """The ordered pairs to measure, packets per pair, duration, and bandwidth to verify (bit/s).
 
-    ``wait_s`` is how long to wait for late packets after the last send.
+    ``wait_s`` is how long to wait for late packets after the last send. Between hosts, ``at`` is the common
+    start time, and ``mark`` determines the packets' IDs and ports.
     """
 
     pairs: tuple[tuple[str, str], ...]
@@ -64,6 +68,8 @@ class MeasurementRequest:
     over_s: float = 2.0
     rate: float | None = None
     wait_s: float = WAIT_S
+    at: float = 0.0
+    mark: int = 0
 
     @classmethod
     def read(cls, fields: Mapping[str, Any]) -> MeasurementRequest:
@@ -76,6 +82,8 @@ class MeasurementRequest:
             over_s=float(fields.get("over") or 2.0),
             rate=None if rate is None else float(rate),
             wait_s=WAIT_S if fields.get("wait") is None else float(fields["wait"]),
+            at=min(float(fields.get("at") or 0.0), monotonic() + WAIT_S),
+            mark=int(fields.get("mark") or 0),
         )
         if not 1 <= len(pairs) <= MAX_PAIRS:
             raise Refused(f"measure: between 1 and {MAX_PAIRS} pairs can be measured at once")
@@ -139,26 +147,32 @@ class _Measurement:
         self._loop, self._request = loop, request
         self.names = {n for pair in request.pairs for n in pair}
         self.broken = False
-        self._flows = [Flow(i, a, b) for i, (a, b) in enumerate(request.pairs)]
-        self._stream_id, self._train_id = os.urandom(8), os.urandom(8)  # IDs for the packet headers
+        self._remote = self.names & nodes.remote.keys()
+        returns = [(b, a) for a, b in request.pairs if {a, b} & self._remote and (b, a) not in request.pairs]
+        self._flows = [Flow(i, a, b) for i, (a, b) in enumerate((*request.pairs, *returns))]
+        self._port = _FIRST_SHARED_PORT + request.mark % _SHARED_PORTS if self._remote else 0
+        ids = random.Random(request.mark if self._remote else None)
+        self._stream_id, self._train_id = ids.randbytes(8), ids.randbytes(8)  # IDs for the packet headers
         self._send_lags: list[float] = []
         self._stalls: list[tuple[float, float]] = []
         self._socks: dict[str, socket.socket] = {}
         self._overhead = _HEADER_BYTES[socket.AF_INET]  # IP and UDP headers; raised if a node uses IPv6
         self._stream_payload_bytes = _DEFAULT_PAYLOAD_BYTES
         try:
-            for name in sorted(self.names):
+            for name in sorted(self.names - self._remote):
                 self._socks[name] = self._open(nodes, name)
         except BaseException:
             self.close()
             raise
         self._addresses = {name: sock.getsockname() for name, sock in self._socks.items()}
+        for node in map(nodes.remote.__getitem__, self._remote):
+            self._addresses[node.name] = node.address, node.port(self._port)
         self._initial_drops = {name: dropped(sock) for name, sock in self._socks.items()}
 
     def _open(self, nodes: WatchedNodes, name: str) -> socket.socket:
         """Open a node's UDP socket, without checksums and with large buffers, and start receiving on it."""
         node = nodes.get(name)
-        sock = nodes.udp(node, port=0, purpose="a measurement")  # any free port
+        sock = nodes.udp(node, port=self._port, purpose="a measurement")
         self._overhead = max(self._overhead, _HEADER_BYTES[node.family])
         # With checksums, the kernel would drop corrupted packets, which would then count as lost.
         if node.family == socket.AF_INET6:
@@ -194,6 +208,8 @@ class _Measurement:
         a *train*: a burst of packets that exceeds the limit. ``late_s`` in the result is the p90 of the send
         lag.
         """
+        if self._remote:
+            yield self._request.at
         started_at = monotonic()
         yield from self._send_stream()
         last_sent_at = monotonic()
@@ -248,8 +264,13 @@ class _Measurement:
         return sorted(
             (start + duration_s * (number + random.random()) / count, flow.index, number)
             for flow in self._flows
-            for number in range(count)
+            if flow.a not in self._remote
+            for number in range(0, count, 4 if self._is_return(flow) else 1)
         )
+
+    def _is_return(self, flow: Flow) -> bool:
+        """Return whether a flow only completes a round trip. It then has few and small packets."""
+        return flow.index >= len(self._request.pairs)
 
     def _limit_stream(self) -> tuple[int, float]:
         """Fit the low-rate probe stream into the link's bandwidth limit, so that it causes no queueing.
@@ -270,8 +291,9 @@ class _Measurement:
     def _send(self, flow: Flow, sequence: int) -> None:
         """Send one packet of the steady stream. Count it as unsent if local overload prevents that."""
         header = HEAD.pack(self._stream_id, flow.index, sequence, monotonic())
+        size = LEAST if self._is_return(flow) else self._stream_payload_bytes
         try:
-            self._socks[flow.a].sendto(packet(header, self._stream_payload_bytes), self._addresses[flow.b])
+            self._socks[flow.a].sendto(packet(header, size), self._addresses[flow.b])
         except OSError as error:
             if error.errno in OURS:  # the errors of local overload
                 flow.unsent += 1
@@ -283,8 +305,8 @@ class _Measurement:
         return all(len(flow.received_copies) >= flow.sent for flow in self._flows)
 
     def _wait_for_packets(self, deadline: float, is_done: Callable[[float], bool]) -> Task[None]:
-        """Wait for packets in flight, extending the deadline by any stalls."""
-        while (now := monotonic()) < deadline and not is_done(now):
+        """Wait for packets in flight, extending the deadline by any stalls. Two hosts wait equally long."""
+        while (now := monotonic()) < deadline and (self._remote or not is_done(now)):
             wake_at = min(now + _TICK_S, deadline)
             yield wake_at
             deadline += self._record_stall(wake_at)
@@ -308,19 +330,22 @@ class _Measurement:
     def _batches(self, rate: float) -> list[list[Flow]]:
         """Split the flows into batches whose trains together stay within ``_MAX_TOTAL_BIT_S``."""
         size = max(1, int(_MAX_TOTAL_BIT_S / (rate * _OVERLOAD_FACTOR)))
-        return [self._flows[i : i + size] for i in range(0, len(self._flows), size)]
+        flows = self._flows[: len(self._request.pairs)]
+        return [flows[i : i + size] for i in range(0, len(flows), size)]
 
     def _send_trains(self, flows: list[Flow], rate: float) -> Task[None]:
         """Send each flow a packet train that exceeds ``rate`` (bit/s), and record the rate offered.
 
         A train is a short run of equal packets, whose arrival rate shows the link's bandwidth.
         """
-        payload_bytes = _train_size(rate) - self._overhead
+        # An overlay network between hosts has a smaller MTU.
+        payload_bytes = min(_train_size(rate), 1228 if self._remote else 1500) - self._overhead
         packet_bits = 8 * (payload_bytes + self._overhead)
         # The train lasts long enough for ``_TRAIN_PACKETS`` to pass at the limit, within fixed bounds.
         shortest_s, longest_s = _TRAIN_S
         duration_s = min(max(shortest_s, _TRAIN_PACKETS * packet_bits / rate), longest_s)
-        packets_per_s = _offered_bit_s(flows, rate) / packet_bits
+        flows = [flow for flow in flows if flow.a not in self._remote]
+        packets_per_s = _offered_bit_s([] if self._remote else flows, rate) / packet_bits
         # A train repeats one packet, whose sequence number and send time are unused.
         packets = {
             flow.index: HEAD.pack(self._train_id, flow.index, 0, 0.0).ljust(payload_bytes, b"\0")
@@ -402,7 +427,11 @@ class _Measurement:
 
     def _statistics(self, flow: Flow) -> dict[str, Any]:
         """Return a flow's statistics, with a warning (``doubt``) if local overload affected them."""
+        if flow.b in self._remote:
+            return {"sent": flow.sent, "offered_bit_s": None if flow.offered is None else round(flow.offered)}
         figures, warning = flow.statistics(self._stalls), self._warning(flow)
+        if flow.a in self._remote:
+            del figures["sent"], figures["offered_bit_s"]
         return {**figures, "doubt": warning or figures["doubt"], "counts_valid": warning is None}
 
     def _warning(self, flow: Flow) -> str | None:
@@ -427,7 +456,7 @@ def _offered_bit_s(flows: list[Flow], rate: float) -> float:
     Lossy links need a higher rate, so that the packets that survive still exceed the limit.
     """
     # Use the worst delivery ratio that the preceding low-rate stream measured among these flows.
-    delivery_ratio = min(len(flow.received_copies) / flow.sent if flow.sent else 0.0 for flow in flows)
+    delivery_ratio = min((len(flow.received_copies) / max(1, flow.sent) for flow in flows), default=1.0)
     offered_bit_s = _OVERLOAD_FACTOR * rate / max(delivery_ratio, _MIN_DELIVERY_RATIO)
     return min(offered_bit_s, _MAX_TRAIN_BIT_S)
 

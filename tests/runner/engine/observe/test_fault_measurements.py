@@ -34,7 +34,7 @@ class Fleet:
     def __init__(self):
         self.hello = {"capabilities": {"links": "netem"}}
         self.asked = []
-        self.fails = False
+        self.fails = self.has_indirect_connections = False
         self.streams, self.more = [], {}
         self.several, self.unlisted, self.unreachable = False, frozenset(), frozenset()
 

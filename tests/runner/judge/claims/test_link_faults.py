@@ -350,3 +350,33 @@ def test_confidence_intervals_match_reference_values():
     )
     assert confidence_interval(1, 6400)[1] == pytest.approx(0.00116037, abs=1e-8)
     assert confidence_interval(0, 0) == (0.0, 1.0)
+
+
+def round_trip(median, **rest):
+    return figures(median=median, p90=median and median + 0.0001, round_trip=True, **rest)
+
+
+@pytest.mark.parametrize(("measured_s", "is_effective"), [(0.33, True), (0.23, False)])
+def test_a_round_trip_is_compared_with_the_delays_of_both_directions(measured_s, is_effective):
+    journal = healthy_journal()
+    journal.step("bad", "link", 10.0, 20.0, claims=("shaped",), sides={"from": SIDES[0], "to": SIDES[1]})
+    both_ways = [[0, 1, {"delay_s": 0.1}], [1, 0, {"delay_s": 0.2}]]
+    journal.model(10.0, {"links": {"blocks": SIDES, "shaped": both_ways}}).model(20.0, {})
+    check(journal, 6.0, 8.0, trial=None, n1_n3=round_trip(0.03))
+    check(journal, 12.0, 14.0, n1_n3=round_trip(measured_s))
+    assert fault(journal)[0].effective is is_effective
+
+
+@pytest.mark.parametrize("has_firewall", [True, False])
+def test_total_loss_between_hosts_is_verified_only_if_probes_pass_without_it(has_firewall):
+    nothing = round_trip(None, received=0)
+    otherwise = nothing if has_firewall else round_trip(0.03)
+    found, _ = fault(shaped(nothing, otherwise, otherwise, loss=1.0))
+    assert (found.effective, found.healed) == ((None, None) if has_firewall else (True, True))
+
+
+def test_a_link_fault_that_misses_the_nodes_own_connection_is_unverified():
+    journal = shaped(None, figures(), loss=0.3)
+    fields = {"pairs": {PAIR: figures(received=281)}, "from": 12.0, "to": 14.0, "over": 2.0}
+    journal.add("links_check", 14.0, trial="bad", indirect=[["n2", "n4"]], **fields)
+    assert fault(journal)[0].effective is None

@@ -1,5 +1,6 @@
 """Splitting requests among hosts and merging their replies."""
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -66,11 +67,11 @@ def test_workload_and_read_back_are_routed_to_the_hosts_of_their_nodes():
     assert merge("seek", replies, NAMES, HOSTS.get) == {"nodes": {"a": True, "c": "refused"}}
 
 
-def test_heartbeat_request_is_routed_to_both_hosts_of_a_link_and_a_measurement_request_only_to_the_receiver():
+def test_heartbeat_and_measurement_requests_are_routed_to_both_hosts_of_a_link():
     pairs = [["a", "b"], ["b", "c"], ["d", "a"]]
     assert routed("watch", "east", pairs=pairs)["pairs"] == pairs
     assert routed("watch", "west", pairs=pairs)["pairs"] == pairs[1:]
-    assert routed("measure", "east", pairs=pairs)["pairs"] == [["a", "b"], ["d", "a"]]
+    assert routed("measure", "east", pairs=pairs)["pairs"] == pairs
     assert routed("measure", "west", pairs=[["a", "b"]]) is None
     ports = [["a", "b", "p2p"], ["b", "c", 7000]]
     assert routed("watch", "west", pairs=[], ports=ports)["ports"] == ports[1:]
@@ -221,3 +222,11 @@ def test_a_connection_to_a_remapped_port_is_matched_by_its_client_port():
         return merge_graphs([client, server], NAMES)["edges"]
 
     assert (edges(40000), edges(40001)) == ([["a", "c", 5, 3]], [])
+
+
+@pytest.mark.parametrize(("stray_port", "edges"), [(41000, [["a", "c", 30, 12]]), (41001, [])])
+def test_a_client_that_dialled_a_translated_address_is_matched_by_its_port(stray_port, edges):
+    east = {"at": 1.0, "far": [], "strays": [["a", stray_port, 30, 5]]}
+    west = {"at": 1.0, "far": [["c", "a", "7000>41000", 10, 7]]}
+    graph = merge("sockets", {"east": east, "west": west}, NAMES, HOSTS.get)
+    assert (graph["edges"], graph.get("indirect")) == (edges, [["c", "a"]] if edges else None)

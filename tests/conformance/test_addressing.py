@@ -1,0 +1,270 @@
+"""Every network fault meets the nodes' own traffic, however they address each other.
+
+The client n1 dials n2, on its own host, and n3, on another. nftables translates as kube-proxy, the portmap
+plugin and Docker do. The agents use netem if this kernel has it.
+"""
+
+from __future__ import annotations
+
+import os
+import select
+import socket
+import subprocess
+import time
+from contextlib import ExitStack, contextmanager, suppress
+from dataclasses import replace
+from functools import partial
+from types import SimpleNamespace
+
+import pytest
+
+from faults.agent.address_aliases import Alias
+from faults.agent.conditions.links.classifier import Rules
+from faults.agent.conditions.links.impairments import lay_out_of, pack, read_links
+from faults.agent.conditions.links.interfaces import AttachedInterfaces, choose_hook
+from faults.agent.discovery.location import in_namespace
+from faults.conditions.ports import PortCut
+from faults.model import LinkCondition
+from runner.networks.description import Group, Network
+from tests.conformance.driver_session import Session
+from tests.two_hosts import EAST, WEST, TwoHosts
+
+pytestmark = pytest.mark.root
+
+PORT, DELAY_S = 7000, 0.25
+HOSTS = {EAST: "198.18.0.1", WEST: "198.18.0.2"}
+NODES = {"n1": (EAST, "198.19.1.2"), "n2": (EAST, "198.19.2.2"), "n3": (WEST, "198.19.3.2")}
+SERVERS = ("n2", "n3")
+
+
+def routes():
+    """Yield (way, server, dialled address, its port, masquerading hosts, translating host)."""
+    for number, server in enumerate(SERVERS):
+        own_host, address = NODES[server]
+        yield "direct", server, address, PORT, (), None
+        yield "ClusterIP", server, f"198.18.64.{number + 1}", 80, (), EAST
+        yield "balanced ClusterIP", server, "198.18.65.1", 80, (), EAST
+        yield "near NodePort", server, HOSTS[EAST], 30000 + number, (EAST,), EAST
+        yield "far NodePort", server, HOSTS[WEST], 30010 + number, (WEST,), WEST
+        yield "hostPort", server, HOSTS[own_host], 30020 + number, (), own_host
+        yield "published port", server, HOSTS[own_host], 30030 + number, (EAST,), own_host
+
+
+class Hosts(TwoHosts):
+    """Each agent runs in its host's network namespace."""
+
+    prefix = ""
+
+    def _ways(self):
+        return {
+            host: replace(way, attach=["nsenter", f"--net=/run/netns/{self.prefix}{host}", *way.attach])
+            for host, way in super()._ways().items()
+        }
+
+    def _host_of(self, node):
+        return NODES[node.name][0]
+
+
+def build(prefix, stack):
+    def run(space, *argv, lines):
+        argv = ["nsenter", f"--net=/run/netns/{prefix}{space}", *argv]
+        subprocess.run(argv, input="\n".join(lines), text=True, check=True)
+
+    for space in (*HOSTS, *NODES):
+        subprocess.run(["ip", "netns", "add", prefix + space], check=True)
+        stack.callback(subprocess.run, ["ip", "netns", "delete", prefix + space], check=True)
+    commands = {space: ["link set lo up"] for space in (*HOSTS, *NODES)}
+    commands[EAST].append(f"link add out type veth peer name out netns {prefix}{WEST}")
+    for host, other in ((EAST, WEST), (WEST, EAST)):
+        commands[host] += [f"addr add {HOSTS[host]}/24 dev out", "link set out up"]
+        commands[host].append(f"route add default via {HOSTS[other]}")
+    for node, (host, address) in NODES.items():
+        gateway = address[:-1] + "1"
+        commands[host] += [f"link add {node} type veth peer name eth0 netns {prefix}{node}"]
+        commands[host] += [f"addr add {gateway}/24 dev {node}", f"link set {node} up"]
+        commands[node] += [
+            f"addr add {address}/24 dev eth0",
+            "link set eth0 up",
+            f"route add default via {gateway}",
+        ]
+    for space, lines in commands.items():
+        run(space, "ip", "-batch", "-", lines=lines)
+    for host in HOSTS:
+        run(host, "tee", "/proc/sys/net/ipv4/ip_forward", lines=["1"])
+        rules = ["add table ip nat"]
+        for chain, priority in (("prerouting", "dstnat"), ("postrouting", "srcnat")):
+            rules.append(f"add chain ip nat {chain} {{ type nat hook {chain} priority {priority}; }}")
+        for index, (way, server, address, port, masking, translating) in enumerate(routes()):
+            dialled = f"meta l4proto {{ tcp, udp }} ct original proto-dst {port}"
+            if host == translating:
+                choice = f"th sport {20000 + index}" * way.startswith("balanced")
+                target = f"{NODES[server][1]}:{PORT}"
+                rules.append(
+                    f"add rule ip nat prerouting ip daddr {address} {dialled} {choice} dnat to {target}"
+                )
+            if host in masking:
+                rules.append(f"add rule ip nat postrouting {dialled} masquerade fully-random")
+        run(host, "nft", "-f", "-", lines=rules)
+
+
+def connect(prefix, stack):
+    """Return (way, server, socket type) → (the client's socket, the server's)."""
+
+    def opened(node, kind, port):
+        with open(f"/run/netns/{prefix}{node}") as space, in_namespace(space.fileno()):
+            sock = stack.enter_context(socket.socket(socket.AF_INET, kind))
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        sock.settimeout(10)
+        sock.bind(("", port))
+        return sock
+
+    listening = {server: opened(server, socket.SOCK_STREAM, PORT) for server in SERVERS}
+    flows = {}
+    for index, (way, server, address, port, _, _) in enumerate(routes()):
+        listening[server].listen()
+        for kind in (socket.SOCK_STREAM, socket.SOCK_DGRAM):
+            near = opened("n1", kind, 20000 + index)
+            near.connect((address, port))
+            if kind == socket.SOCK_STREAM:
+                far = stack.enter_context(listening[server].accept()[0])
+            else:
+                far = opened(server, kind, PORT)
+                near.send(b"x")
+                far.connect(far.recvfrom(1)[1])
+            flows[way, server, kind] = near, far
+    return flows
+
+
+@contextmanager
+def attached(folder, name):
+    """Yield the network, once both ends of every connection are attributed."""
+    prefix = f"st-{name}{os.getpid()}-"
+    with ExitStack() as stack:
+        stack.enter_context(pytest.MonkeyPatch.context()).setenv("SEATRIAL_STATE", str(folder / "state"))
+        build(prefix, stack)
+        flows = connect(prefix, stack)
+        driver = Hosts(
+            Network(
+                "attach",
+                (Group("nodes", tuple(NODES), find={"netns": f"{prefix}$name"}, ports={"p2p": PORT}),),
+            ),
+            folder=folder,
+        )
+        driver.prefix = prefix
+        session = Session(SimpleNamespace(driver=lambda: driver), folder, lease_s=120.0)
+        stack.callback(session.close)
+        session.renew()
+        ask = partial(driver.link.request, eye=True)
+
+        def is_attributed():
+            time.sleep(0.2)
+            streams = ask("streams", of={"blocks": [["n1"], list(SERVERS)], "cut": [[0, 1]]})
+            return len(streams["streams"]) == len(flows) and "indirect" not in ask("sockets")
+
+        session.until(is_attributed, "all connections are attributed")
+        yield SimpleNamespace(session=session, flows=flows, ask=ask)
+
+
+@pytest.fixture(scope="module")
+def known(tmp_path_factory):
+    with attached(tmp_path_factory.mktemp("addressing"), "addr") as network:
+        yield network
+
+
+@pytest.fixture
+def fresh(tmp_path):
+    with attached(tmp_path, "fresh") as network:
+        yield network
+
+
+def transit_times(flows, kind, *, upstream, wait_s):
+    """Send a byte on each flow, and return the seconds until it arrived, for those that did."""
+    waiting, started, times = {}, time.monotonic(), {}
+    for (way, server, flow_kind), ends in flows.items():
+        if flow_kind == kind:
+            sender, receiver = ends if upstream else ends[::-1]
+            sender.send(b"x")
+            waiting[receiver] = way, server
+    while waiting and (ready := select.select(list(waiting), [], [], wait_s)[0]):
+        for receiver in ready:
+            receiver.recv(1)
+            times[waiting.pop(receiver)] = time.monotonic() - started
+    return times
+
+
+ALL = {(way, server) for way, server, *_ in routes()}
+BLOCKS = {
+    "cut": lambda model, senders, receivers: model.with_cut(senders, receivers),
+    "port cut": lambda model, senders, receivers: model.with_links(senders, receivers, PortCut(("p2p",))),
+    "loss": lambda model, senders, receivers: model.with_link(senders, receivers, LinkCondition(loss=1.0)),
+}
+
+
+def test_the_peer_graph_has_an_edge_for_each_pair(known):
+    graph = known.ask("sockets")
+    assert (sorted(edge[:2] for edge in graph["edges"]), graph["half"]) == ([["n1", "n2"], ["n1", "n3"]], [])
+
+
+@pytest.mark.parametrize("server", SERVERS)
+@pytest.mark.parametrize("upstream", [True, False])
+@pytest.mark.parametrize("fault", BLOCKS)
+def test_a_fault_blocks_exactly_its_direction_of_its_link(known, fault, upstream, server):
+    sender, receiver = ("n1", server) if upstream else (server, "n1")
+    known.session.change(BLOCKS[fault](known.session.healthy, [sender], [receiver]), ahead_s=0.05)
+    assert transit_times(known.flows, socket.SOCK_DGRAM, upstream=not upstream, wait_s=5).keys() == ALL
+    passed = transit_times(known.flows, socket.SOCK_DGRAM, upstream=upstream, wait_s=0.3)
+    assert passed.keys() == {route for route in ALL if route[1] != server}
+
+
+@pytest.mark.parametrize("upstream", [True, False])
+def test_latency_delays_every_connection(known, upstream):
+    ends = (["n1"], SERVERS) if upstream else (SERVERS, ["n1"])
+    known.session.change(known.session.healthy.with_link(*ends, LinkCondition(delay_s=DELAY_S)), ahead_s=0.05)
+    times = transit_times(known.flows, socket.SOCK_STREAM, upstream=upstream, wait_s=5)
+    assert {route for route, seconds in times.items() if seconds >= DELAY_S} == ALL
+
+
+def test_a_reset_ends_every_connection(fresh):
+    event = {"do": "reset", "pairs": {"blocks": [["n1"], list(SERVERS)], "pairs": [[0, 1]]}}
+    change = {"at": time.monotonic(), "key": "reset", "state": {}, "events": [event]}
+    fresh.session.driver.link.request("reconcile", generation=1000, changes=[change])
+    fresh.session.event("began", key="reset")
+    for (way, server, kind), ends in fresh.flows.items():
+        for end in ends if kind == socket.SOCK_STREAM else ():
+            end.settimeout(5)
+            with suppress(ConnectionError):
+                assert not end.recv(1), (way, server)
+
+
+def test_the_sender_selects_a_netem_class_for_packets_to_an_alias():
+    """This needs no netem: a rule that drops the class's packets stands in for it."""
+    prefix = f"st-class{os.getpid()}-"
+    aliases = [
+        Alias("198.18.64.1", 80, "n2", PORT, PORT),
+        Alias("198.18.65.1", 80, "n2", PORT, PORT, "n1", 20002),
+    ]
+    links = read_links({"blocks": [["n1"], ["n2"]], "shaped": [[0, 1, {"loss": 0.5}]]})
+    layout = lay_out_of(
+        links,
+        lambda n: pack([NODES[n][1]]),
+        lambda _: 0x10007,
+        ["n1"],
+        sending=True,
+        aliases=lambda _: aliases,
+    )
+    drop = "table ip t { chain c { type filter hook postrouting priority 9; meta priority 1:7 drop; }; }"
+    with ExitStack() as stack:
+        build(prefix, stack)
+        flows, classified = connect(prefix, stack), set()
+        with open(f"/run/netns/{prefix}n1") as space, in_namespace(space.fileno()):
+            rules = Rules(choose_hook(AttachedInterfaces(), netem=True, queue="", note=""))
+            subprocess.run(["nft", drop], check=True)
+        stack.callback(rules.close)
+        rules.renew(60, time.monotonic())
+        rules.commit(layout, frozenset(), time.monotonic())
+        for way, server in ALL:
+            try:
+                flows[way, server, socket.SOCK_DGRAM][0].send(b"x")
+            except PermissionError:
+                classified.add((way, server))
+    assert classified == {("direct", "n2"), ("ClusterIP", "n2"), ("balanced ClusterIP", "n2")}
