@@ -109,6 +109,9 @@ class Processes(Generic[Key]):
     and each event is tagged with its run.
     """
 
+    auto: AutoJobs | None = None
+    """With ``--jobs auto``, what a pool asks before it starts a trial here."""
+
     def __init__(self, heard: EventCallback | None = None, *, side_by_side: bool = False) -> None:
         self._on_event = heard
         self._parallel = side_by_side
@@ -129,8 +132,6 @@ class Processes(Generic[Key]):
         self.outer: Processes[Any] | None = None
         """An instance whose block encloses this one's. A signal to either stops both."""
         self.is_signalled = False
-        self.auto: AutoJobs | None = None
-        """With ``--jobs auto``, what a pool asks before it starts a trial here."""
 
     def __enter__(self) -> Self:
         # Only the main thread can install signal handlers.
