@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import statistics
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Container, Mapping, Sequence
 from typing import Any
 
 from runner.predicates.evidence import Coverage
@@ -307,19 +307,26 @@ def _went_as_planned(row: Mapping[str, Any]) -> bool:
 def recovery_by_group(verdict: Verdict) -> dict[str, str]:
     """Format the recovery of the ``faulted`` nodes and the ``bystanders``."""
     recovery, rows = verdict.get("recovery") or {}, verdict.get("expectations", ())
-    failed = any(row.get("phase") == "after" and row.get("verdict") == "violated" for row in rows)
+    failed = [row for row in rows if row.get("phase") == "after" and row.get("verdict") == "violated"]
+    results = [(node, one.get("verdict")) for row in failed for node, one in row.get("nodes", {}).items()]
+    unknown = {node for node, result in results if result == "unknown"}
+    unknown -= {node for node, result in results if result == "violated"}
     return {
-        group: format_recovery(recovery.get(group), failed=failed, resolution_s=verdict.get("sampled_s"))
+        group: format_recovery(
+            recovery.get(group), failed=bool(failed), resolution_s=verdict.get("sampled_s"), unknown=unknown
+        )
         for group in ("faulted", "bystanders")
     }
 
 
-def format_recovery(value: Any, *, failed: bool = True, resolution_s: float | None = None) -> str:
+def format_recovery(
+    value: Any, *, failed: bool = True, resolution_s: float | None = None, unknown: Container[str] = ()
+) -> str:
     """Format the recovery time of a group of nodes, such as ``median 2.1 s / max 3.4 s``.
 
     ``value`` is a number of seconds, or a mapping with ``median_s``, ``max_s`` and the nodes that have no
     recovery time (``not_recovered``). Those nodes are blamed only if an ``after`` expectation was violated
-    (``failed``).
+    (``failed``), and their own result is not ``unknown``.
     """
     if isinstance(value, Mapping):
         parts = [
@@ -328,8 +335,11 @@ def format_recovery(value: Any, *, failed: bool = True, resolution_s: float | No
             if key.endswith("_s") and isinstance(seconds, int | float)
         ]
         if not_recovered := value.get("not_recovered"):
-            state = "not recovered in time" if failed else "not seen to recover"
-            return " / ".join([f"{clean(names(not_recovered, 3))} {state}", *parts])
+            late = [node for node in not_recovered if failed and node not in unknown]
+            unseen = [node for node in not_recovered if not failed or node in unknown]
+            states = {"not recovered in time": late, "not seen to recover": unseen}
+            lines = [f"{clean(names(nodes, 3))} {state}" for state, nodes in states.items() if nodes]
+            return " / ".join([*lines, *parts])
         # If the median and the maximum read the same, show that duration once, without its label.
         durations_without_labels = {part.split(" ", 1)[1] for part in parts}
         if len(durations_without_labels) == 1:

@@ -11,7 +11,7 @@ from runner.predicates.block_interval import IntervalEstimator
 from runner.predicates.evidence import Coverage, Evidence, Observed
 from runner.predicates.predicate import Predicate, catalogue
 from runner.records.verdict import Verdict
-from runner.reports.run_summary import summary
+from runner.reports.run_summary import recovery_by_group, summary
 from runner.scenario.model import Expectation, Is, Named
 from tests.builders.journals import Journal, World, chain, expect, names, scenario
 
@@ -376,3 +376,12 @@ def test_insufficient_progress_is_unknown_until_the_run_has_ended():
 def test_brief_failure_after_the_hold_period_adds_a_caveat():
     found = result(split(lambda t, n: {"ok": not 26 <= t < 28}), after("ok"))
     assert found.caveats == ("the condition failed again in 4 samples, first 6.0 s after the end of split",)
+
+
+def test_a_node_is_not_blamed_for_the_missed_deadline_of_another():
+    nodes = {"n1": {"verdict": "violated"}, "n2": {"verdict": "unknown"}}
+    verdict = {
+        "expectations": [{"phase": "after", "verdict": "violated", "nodes": nodes}],
+        "recovery": {"faulted": {"not_recovered": ["n1", "n2"]}},
+    }
+    assert recovery_by_group(verdict)["faulted"] == "n1 not recovered in time / n2 not seen to recover"
