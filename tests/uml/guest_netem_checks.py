@@ -122,7 +122,10 @@ class Net:
             run(self.spaces[name], "ip", "neigh", "replace", ADDRESSES[other], "lladdr", mac, "dev", "eth0")
         lines = run(self.switch, "ip", "-o", "link", "show").splitlines()
         self._links = {x.split(":")[1].split("@")[0].strip(): int(x.split(":")[0]) for x in lines}
-        locations = {n: SimpleNamespace(is_discovered=False, addresses=(ip,)) for n, ip in ADDRESSES.items()}
+        locations = {
+            n: SimpleNamespace(is_discovered=False, aliases=(), addresses=(ip,))
+            for n, ip in ADDRESSES.items()
+        }
         self.nodes: dict[str, Any] = {n: SimpleNamespace(name=n, location=p) for n, p in locations.items()}
 
     def ends(self, node: Any) -> list[LinkEnd]:

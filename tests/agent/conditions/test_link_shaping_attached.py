@@ -210,6 +210,7 @@ class Trees:
             name: SimpleNamespace(
                 name=name,
                 location=SimpleNamespace(
+                    aliases=(),
                     is_discovered=True,
                     addresses=tuple(network.addresses[name]),
                     namespace=(fd := os.open(f"/run/netns/{network.netns[name]}", os.O_RDONLY)),
