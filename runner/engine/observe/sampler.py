@@ -276,7 +276,8 @@ def _response_time_s(sample: Mapping[str, Any], entries: Mapping[str, NodeEntry]
     # Only a changed body has a timestamp, and a node may respond again with its former one.
     if any(entry.get("answers") for entry in entries.values()):
         return round(float(sample.get("took_s", 0.0)), 3)
-    return round(max([0.0, *(float(at - sample["at"]) for at in sample.get("stamps", {}).values())]), 3)
+    last_response = float(max(sample.get("stamps", {}).values(), default=0.0))
+    return round(max(0.0, last_response - float(sample.get("at", last_response))), 3)
 
 
 def _reachability_test(reach: Mapping[str, Any] | None) -> Any:

@@ -66,7 +66,7 @@ def test_delays_caused_by_nodes_or_injected_limits_are_not_host_stalls(nodes, ho
 def test_cpu_throttling_and_quota_are_read_from_cgroup_v1_and_v2(tmp_path, files):
     for name, text in files.items():
         (tmp_path / name).write_text(text)
-    assert (KernelDelays()._throttled_s(str(tmp_path)), kernel_delays._quota(str(tmp_path))) == (2.5, 0.5)
+    assert (KernelDelays()._throttled_s(str(tmp_path)), kernel_delays.cpu_quota(str(tmp_path))) == (2.5, 0.5)
 
 
 def test_cpu_counters_are_read_for_live_processes_and_omitted_for_exited_ones():
