@@ -18,10 +18,16 @@ def test_devnet_has_at_least_ten_known_bugs():
 @pytest.mark.parametrize("name", sorted(KNOWN))
 def test_known_bug_is_caught_by_its_scenario_with_the_documented_reason(run, name):
     bug = KNOWN[name]
-    early = ["--fail-early"] if name != "loses-its-disk" else []  # what it is known by comes a little later
+    may_show_late = name in ("loses-its-disk", "forks-for-ever")
+    early = [] if may_show_late else ["--fail-early"]
     ended = run(ROOT / bug["caught_by"], *early, "--set", f"network.nodes.bugs=[{name}]")
     assert ended.code == 1, str(ended)
-    assert any(bug["reason_has"] in reason for reason in ended.verdict["reasons"]), ended.verdict["reasons"]
+    # A list's reason quotes one sample, in which a member may be unknown. The causes cover every member.
+    causes = [
+        cause["reason"] for result in ended.verdict["expectations"] for cause in result.get("causes", ())
+    ]
+    reasons = [*ended.verdict["reasons"], *causes]
+    assert any(bug["reason_has"] in reason for reason in reasons), reasons
 
 
 def test_custom_bug_loaded_from_bugs_path_is_caught(run, tmp_path):
