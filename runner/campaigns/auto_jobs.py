@@ -27,7 +27,7 @@ PERIOD_S = 1.0
 """The time between two measurements, and at least between two starts, because a start is a burst of work."""
 MEASURE_S = 3.0
 """How long a trial is measured from its steady state before others of its kind may start."""
-CPU_SHARE = 0.8
+CPU_SHARE = 0.9
 JOBS_PER_CORE = 4
 MEMORY_MARGIN, EARLY_MEMORY_MARGIN = 1.25, 2.0
 """Factors on the peak memory of a kind. The second applies until one of its trials has run to its end."""

@@ -76,7 +76,7 @@ class Machine:
 @pytest.mark.parametrize(
     ("cost", "machine", "expected"),
     [
-        ((1, 1), {}, 6),
+        ((1, 1), {}, 7),
         ((1, 1), {"cores": 3}, 2),
         ((0.01, 0), {"cores": 2}, 8),
         ((0.1, 8), {}, 4),
@@ -106,9 +106,9 @@ def test_a_stall_lowers_the_number_of_trials_until_a_trial_has_none(tmp_path):
     machine.run("a", 1)
     machine.end()
     machine.end()
-    assert machine.run("a") == 5
-    machine.end()
     assert machine.run("a") == 6
+    machine.end()
+    assert machine.run("a") == 7
 
 
 class Eager(AutoJobs):
