@@ -213,12 +213,11 @@ def test_a_pod_starts_its_next_trial_only_after_the_orphaned_trial_has_ended(tmp
     time.sleep(2)
     assert list(runs.glob("*/ready")), "the first goes on"
     os.close(first.write_fd)
-    results = []
-    for stream in (first, second):
-        with open(stream.read_fd, "rb") as pipe:
-            results.append(trial_job.unpack(pipe.read().lstrip(b"\n"), tmp_path / "out")[0])
+    os.close(first.read_fd)  # its client is gone, so the next trial may delete its result at once
+    with open(second.read_fd, "rb") as pipe:
+        assert trial_job.unpack(pipe.read().lstrip(b"\n"), tmp_path / "out")[0] == 0
     os.close(second.write_fd)
-    assert results == [4, 0]
+    first.end()
 
 
 def test_in_cluster_gate_requires_a_context_and_an_image(call, tmp_path):
