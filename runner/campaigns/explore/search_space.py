@@ -314,14 +314,21 @@ class SearchSpace:
         outage = _step_with_tag(step.spares, steps)
         conditions: list[Mapping[str, Any]] = [self.service] if outage and step.cue == "service" else []
         if step.role and not _step_with_tag(step.same_as, steps):
-            conditions.append(
-                {"is": "leader", "share": "any", **({"but": self.name(outage)} if outage else {})}
-            )
+            conditions.append({"is": "leader", "share": "any", **self._but_deposed(step, outage)})
         if not conditions:
             return {}
         # Allow for an election after the last fault of the round has ended.
         within_s = (self.election_s or 0) + max(map(self.end_s, steps)) * step.scale
         return {"when": conditions if conditions[1:] else conditions[0], "within": f"{within_s:.0f}s"}
+
+    def _but_deposed(self, step: GeneratedStep, outage: GeneratedStep | None) -> dict[str, str]:
+        """Return the ``but`` that excludes an outage's nodes, as they may still claim to lead.
+
+        Waits can push a late step beyond the outage's end, when one of them may be the only leader.
+        """
+        if not outage or self.kind(outage) in ("kill", "pause") or step.at_s > self.end_s(outage) / 2:
+            return {}
+        return {"but": self.name(outage)}
 
     def _after_heal(self, step: GeneratedStep, steps: Schedule) -> str:
         """Return a step's start as ``end of OTHER + 0.3s`` if it follows the heal of one of ``steps``.
@@ -352,9 +359,13 @@ class SearchSpace:
         source = _step_with_tag(step.same_as, steps)
         if source and (victim := self._victim_of(source)):
             return {**fields, kind: {**without_pick, **victim}}
+        if step.role == "leader":
+            return {
+                **fields,
+                kind: {**fault, "pick": 1, "where": "leader", **self._but_deposed(step, outage)},
+            }
         if step.role:
-            where = "leader" if step.role == "leader" else {"not": "leader"}
-            return {**fields, kind: {**fault, "pick": 1, "where": where, **spared}}
+            return {**fields, kind: {**fault, "pick": 1, "where": {"not": "leader"}, **spared}}
         # On a fresh network, an outage of a role may hit one of the former victims.
         if step.victims and "repeat" not in fields and not (outage and outage.role):
             victims = step.victims[:1] if fault["pick"] == 1 else step.victims

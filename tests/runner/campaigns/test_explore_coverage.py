@@ -106,6 +106,17 @@ def test_schedules_in_a_long_outage_wait_for_the_quorum_and_spare_the_outage(spa
         assert not any(set(one.chosen.targets) & set(down.chosen.targets) for one in during)
 
 
+@pytest.mark.parametrize(
+    ("kind", "at_s", "excludes"),
+    [("isolate", 2, True), ("isolate", 30, False), ("kill", 2, False), ("pause", 2, False)],
+)
+def test_a_node_that_may_have_returned_from_an_outage_can_be_the_awaited_leader(kind, at_s, excludes):
+    space = SearchSpace([{"for": "40s", kind: {"pick": 1}}, PAUSE], election_s=9)
+    steps = (GeneratedStep(0, (), 0, tag=1), GeneratedStep(1, (), at_s, 2, "leader", spares=1))
+    _, step = space.timeline(steps)
+    assert ("but" in step["when"], "but" in step["pause"]) == (excludes, excludes)
+
+
 def test_an_outage_that_leaves_no_quorum_runs_alone(space):
     lone = space.generate(random.Random(1), first=min(space.outages))
     assert queued(store(quorum="quorum: 90%, "), space, 1)._filled_outage(lone, set()) == lone
