@@ -322,11 +322,11 @@ class SearchSpace:
         return {"when": conditions if conditions[1:] else conditions[0], "within": f"{within_s:.0f}s"}
 
     def _but_deposed(self, step: GeneratedStep, outage: GeneratedStep | None) -> dict[str, str]:
-        """Return the ``but`` that excludes an outage's nodes, as they may still claim to lead.
+        """Return the ``but`` that excludes an outage's isolated nodes, which may still claim to lead.
 
         Waits can push a late step beyond the outage's end, when one of them may be the only leader.
         """
-        if not outage or self.kind(outage) in ("kill", "pause") or step.at_s > self.end_s(outage) / 2:
+        if not outage or self.kind(outage) != "isolate" or step.at_s > self.end_s(outage) / 2:
             return {}
         return {"but": self.name(outage)}
 

@@ -108,9 +108,9 @@ def test_schedules_in_a_long_outage_wait_for_the_quorum_and_spare_the_outage(spa
 
 @pytest.mark.parametrize(
     ("kind", "at_s", "excludes"),
-    [("isolate", 2, True), ("isolate", 30, False), ("kill", 2, False), ("pause", 2, False)],
+    [("isolate", 2, True), ("isolate", 30, False), ("kill", 2, False), ("fsync", 2, False)],
 )
-def test_a_node_that_may_have_returned_from_an_outage_can_be_the_awaited_leader(kind, at_s, excludes):
+def test_the_victim_of_an_outage_can_be_the_awaited_leader_unless_it_is_still_isolated(kind, at_s, excludes):
     space = SearchSpace([{"for": "40s", kind: {"pick": 1}}, PAUSE], election_s=9)
     steps = (GeneratedStep(0, (), 0, tag=1), GeneratedStep(1, (), at_s, 2, "leader", spares=1))
     _, step = space.timeline(steps)
