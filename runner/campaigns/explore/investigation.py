@@ -294,9 +294,11 @@ class Investigator(TrialRunner):
             name = failure.suspect if symptom.at_s is None else failure.fault_before(symptom.at_s)
         name = name.partition(".")[0]  # an occurrence of a repeated step is named STEP.NUMBER
         rounds = rounds_of(original)
-        suspect = in_rounds([next((r for r in rounds if name in map(self.space.name, r)), rounds[-1])])
+        index = next((n for n, r in enumerate(rounds) if name in map(self.space.name, r)), len(rounds) - 1)
+        alone, with_earlier = in_rounds([rounds[index]]), in_rounds(rounds[: index + 1])
         # A fresh network may elect another leader, so first target the leader by role instead of by name.
-        return [variant for variant in (self.space.aimed_at_leader(suspect), suspect) if variant != original]
+        variants = (self.space.aimed_at_leader(alone), alone, with_earlier)
+        return [variant for variant in variants if variant != original]
 
     def _has_time(self, allowances: int) -> bool:
         return self._clock.now() < self._began_s + allowances * self._allowance_s

@@ -125,8 +125,9 @@ class Trial:
         return self.fault_before(min((write.acknowledged_s for write in lost_writes), default=-math.inf))
 
     def fault_before(self, at_s: float) -> str:
-        """Return the name of the last fault that began by ``UNREPLICATED_S`` after a time, or ""."""
-        earlier = _started_faults(self.verdict, until_s=at_s + UNREPLICATED_S)
+        """Return the last fault that began by ``UNREPLICATED_S`` after a time and may have acted, or ""."""
+        started = _started_faults(self.verdict, until_s=at_s + UNREPLICATED_S)
+        earlier = [fault for fault in started if fault.effective or fault.ended_by != "plan"]
         return max(earlier, key=lambda fault: fault.intervals[0].started_s or 0.0).name if earlier else ""
 
 

@@ -73,6 +73,20 @@ def investigated(folder, bugs, *rounds, network=None):
     return search
 
 
+def test_shrinking_begins_with_the_last_schedule_that_had_an_effect_before_the_failure(tmp_path):
+    search = Buggy(load(MISSING).scenario, SearchSpace([KILL, PAUSE, RESTART]), tmp_path, 7)
+    rounds = [(GeneratedStep(n, (), 0, tag=n + 1),) for n in range(3)]
+    schedule = in_rounds(rounds)
+    faults = tuple(
+        FaultVerdict(search.space.name(step), "", (), (Interval(10 * n, None),), "plan", n < 2 or None, True)
+        for n, step in enumerate(schedule)
+    )
+    verdict = Verdict("", "", {}, 1, "violated", 1, ("",), (), faults)
+    trial = Trial(schedule, schedule, Result(GateTrial("explore", 1), "", "violated", 1, ("",)), verdict)
+    suspects = search._suspects(trial, Symptom("", "", rank=2, at_s=21))
+    assert list(dict.fromkeys(suspects)) == [in_rounds(rounds[1:2]), in_rounds(rounds[:2])]
+
+
 def found(search):
     return [(f.reason, kinds(f.timeline), f.reproductions) for f in search.findings]
 
