@@ -57,6 +57,7 @@ class Investigator(TrialRunner):
     _allowance_s: float = math.inf
     """The time after which a finding is shrunk no further. Its reruns end after twice that time."""
     _began_s: float = 0.0
+    _investigating_s: float = 0.0
     _trials_left: int = MAX_SHRINKING_TRIALS
 
     def _save(self) -> None:
@@ -199,13 +200,19 @@ class Investigator(TrialRunner):
 
     # -- shrinking
 
-    def _investigate(self) -> list[Counterexample]:
-        """Shrink and confirm the open cases, the worst first, and return their findings."""
+    def _investigate(self, share: float = 1.0) -> list[Counterexample]:
+        """Shrink and confirm the open cases, the worst first, and return their findings.
+
+        The cases stay open while investigations have taken more than ``share`` of the time.
+        """
         investigated: list[Counterexample] = []
-        while len(investigated) < MAX_INVESTIGATIONS and (cases := [c for c in self._cases if c.trial]):
+        while len(investigated) < MAX_INVESTIGATIONS and (cases := self._open_cases()):
+            if self._investigating_s > share * self._clock.now():
+                return investigated
             case = min(cases, key=lambda case: case.finding.symptom.rank)
             self._began_s, self._trials_left = self._clock.now(), MAX_SHRINKING_TRIALS
             self._close(case)
+            self._investigating_s += self._clock.now() - self._began_s
             investigated.append(case.finding)
             self._publish()
         self._tried.clear()
@@ -213,6 +220,9 @@ class Investigator(TrialRunner):
         for case in self._cases:
             case.trial = None
         return investigated
+
+    def _open_cases(self) -> list[Case]:
+        return [case for case in self._cases if case.trial]
 
     def _close(self, case: Case) -> None:
         """Give a case its final finding. One that needs a default hazard is not shrunk."""

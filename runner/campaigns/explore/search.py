@@ -55,6 +55,8 @@ SHRINKING_SHARE = 0.1
 """The part of a time budget after which ``keep_going`` stops shrinking one finding, ..."""
 MIN_SHRINKING_S = 180.0
 """... unless that is less than this."""
+ALL_SHRINKING_SHARE = 1 / 3
+"""With ``keep_going``, findings wait while shrinking has taken more of the time so far."""
 NEED_DISK_USE = ("crash_point", "fsync", "power_loss")
 SIMULATION_BUDGET_S = 180.0
 """Time limit for simulations, which matters on a busy machine."""
@@ -98,8 +100,10 @@ class Search(Investigator):
             )
         budget = Budget(most, within_s, self._clock.now)
         queue = ScheduleQueue(self.scenario, self.space, self.seed, budget, self.pace)
+        shrinking_share = 1.0
         if self.keep_going and within_s:
             self._allowance_s = max(MIN_SHRINKING_S, SHRINKING_SHARE * within_s)
+            shrinking_share = ALL_SHRINKING_SHARE
         simulated_failures = self._simulated_failures(
             rehearsals if can_simulate(self.scenario.network) else 0
         )
@@ -113,10 +117,12 @@ class Search(Investigator):
                     self._retry_with_verified_faults(failure)
                 elif failure and failure.uncounted_failure:
                     self._leave_unresolved(failure)
-                for finding in self._investigate():
+                for finding in self._investigate(shrinking_share):
                     queue.rare |= self._repeating_templates(finding)
                 if self.trials == trials_before:  # the budget or the search space is exhausted
                     break
+            self._allowance_s /= max(1, len(self._open_cases()))
+            self._investigate()
         self._save()
         return next(iter(self.findings), None)
 

@@ -3,6 +3,7 @@
 import json
 from dataclasses import replace
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -85,6 +86,23 @@ def test_shrinking_begins_with_the_last_schedule_that_had_an_effect_before_the_f
     trial = Trial(schedule, schedule, Result(GateTrial("explore", 1), "", "violated", 1, ("",)), verdict)
     suspects = search._suspects(trial, Symptom("", "", rank=2, at_s=21))
     assert list(dict.fromkeys(suspects)) == [in_rounds(rounds[1:2]), in_rounds(rounds[:2])]
+
+
+def test_rare_failures_leave_most_of_a_time_budget_to_new_schedules(tmp_path):
+    search = Buggy(load(MISSING).scenario, SearchSpace([KILL, PAUSE, RESTART]), tmp_path, 7, keep_going=True)
+    search._clock = SimpleNamespace(now=lambda: 60.0 * search.trials)
+    search.bugs = lambda used: [] if search._close.is_running else ["no_crash", "no_conflict"]
+
+    def close(case):
+        close.is_running = True
+        Buggy._close(search, case)
+        close.is_running = False
+
+    search._close, close.is_running = close, False
+    search.run(most=None, within_s=3600)
+    assert search.coverage.schedules >= 33
+    assert [finding.confirmation_runs > 0 for finding in search.findings] == [True, True]
+    assert search.trials <= 60 + 15
 
 
 def found(search):
