@@ -144,14 +144,13 @@ def cut_by(cut: Sequence[Kind], start: float, end: float) -> list[Kind]:
     just after it are left out, because another fault explains their silence. If none would remain, all are
     returned.
     """
-    just_before = start - 0.01
-    after_heal = end + 2 * TOLERANCE_S  # the heal takes time to apply
-    exclusive = [
-        heartbeats
-        for heartbeats in cut
-        if not (heartbeats.is_cut(just_before) and heartbeats.is_cut(after_heal))
-    ]
+    exclusive = [heartbeats for heartbeats in cut if not all(map(heartbeats.is_cut, around(start, end)))]
     return exclusive or list(cut)
+
+
+def around(start: float, end: float) -> tuple[float, float]:
+    """Return a time just before a fault, and one at which its heal has been applied."""
+    return start - 0.01, end + 2 * TOLERANCE_S
 
 
 def verify_heal(

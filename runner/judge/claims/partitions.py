@@ -9,7 +9,14 @@ from math import inf
 from faults.conditions.cuts import LinkCut
 from runner.judge.claims.claim import Claim
 from runner.judge.claims.escapes import escaped_at
-from runner.judge.claims.heartbeats import Heartbeats, cut_by, longest_transit_s, monitoring_gap, verify_heal
+from runner.judge.claims.heartbeats import (
+    Heartbeats,
+    around,
+    cut_by,
+    longest_transit_s,
+    monitoring_gap,
+    verify_heal,
+)
 from runner.judge.claims.result import TOLERANCE_S, ClaimResult, format_span, three_valued
 from runner.judge.claims.stream_measurement import StreamMeasurement
 from runner.judge.state.index import JournalIndex
@@ -87,7 +94,9 @@ def cut_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -
     observed_pairs = {heartbeats.pair for heartbeats in (*stopped, *excluded)}
     unmonitored_link = ""
     if not scan_times and not is_disproved:  # a scan covers every link
-        unmonitored_link = _unmonitored_link(index, occurrence, fault_midpoint, observed_pairs)
+        unmonitored_link = _unmonitored_link(
+            index, occurrence, fault_midpoint, observed_pairs, around(interval.start, end)
+        )
     coverage_gap = (
         unmonitored_link
         or _never_reachable(index, occurrence, fault_midpoint, monitored)
@@ -201,13 +210,19 @@ def _is_cut(index: JournalIndex, pair: Pair, t: float) -> bool:
     return index.model_timeline.is_cut(t, *pair)
 
 
-def _unmonitored_link(index: JournalIndex, occurrence: Occurrence, t: float, observed: set[Pair]) -> str:
+def _unmonitored_link(
+    index: JournalIndex, occurrence: Occurrence, t: float, observed: set[Pair], outside: tuple[float, float]
+) -> str:
     """Describe a link cut at ``t`` that has no evidence, or return an empty string.
 
-    Each ordered pair of partition blocks needs at least one observed node pair.
+    Each ordered pair of partition blocks needs at least one observed node pair, unless another fault also
+    cuts it at the times ``outside`` this one, and so has to prove that.
     """
     for senders, receivers in _cut_links(index, occurrence, t):
-        if not any(a in senders and b in receivers for a, b in observed):
+        if any(a in senders and b in receivers for a, b in observed):
+            continue
+        pairs = ((a, b) for a in senders for b in receivers if a != b)
+        if not all(_is_cut(index, pair, at) for pair in pairs for at in outside):
             source, target = names(sorted(senders), 3), names(sorted(receivers), 3)
             return f"no heartbeat or reachability scan confirmed that {source} could not reach {target}"
     return ""

@@ -137,6 +137,16 @@ def test_partition_is_unverified_if_probes_in_one_direction_never_succeeded():
     assert verdict.exit_code == 3
 
 
+@pytest.mark.parametrize(("is_cut_longer", "verified"), [(True, True), (False, None)])
+def test_a_partition_need_not_prove_the_links_that_another_fault_cuts_for_longer(is_cut_longer, verified):
+    others = [[0, 1], [1, 0]]
+    before = {"cuts": {"blocks": [["n1", "n2", "n3"], ["n4"]], "cut": others}} if is_cut_longer else {}
+    journal = healthy_journal().step("split", "partition", 10.0, 20.0, sides={"a": SIDES[0], "b": SIDES[1]})
+    journal.model(5.0, before).model(10.0, {"cuts": {"blocks": SIDES, "cut": [*others, [1, 1]]}})
+    found, _ = fault(journal.model(20.0, before).beats(PAIRS, (10.04, False), (20.06, True)))
+    assert found.effective is verified
+
+
 def test_partition_is_unverified_if_one_direction_was_not_probed():
     found, verdict = fault(commanded(healthy_journal()).beats(PAIRS[:1], (10.04, False), (20.06, True)))
     assert found.effective is None
