@@ -116,6 +116,9 @@ class NothingLost(ReadBackPredicate, name="nothing_lost", short="load"):
                 f"{describe_first_write(load, reported_writes, view, problem)}; "
                 f"lost: {'at least ' if may_be_more(losses) else ''}{lost_count} of {total} acknowledged"
             )
+            lacking = {*losses.lost, *losses.pending, *losses.unread}
+            if complete := [node for node in load.running_readers if node not in lacking]:
+                counterexample += f", but none at {names(complete)}"
             if losses.unread:
                 counterexample += " (the read-back is incomplete)"
             if losses.wrong:

@@ -79,7 +79,7 @@ class Search(Investigator):
     _searching_s: float = 0.0
     """The time spent on new schedules."""
     _reruns: list[Schedule] = field(default_factory=list)
-    """The beginnings of trials, up to a schedule after which a node lagged."""
+    """The beginnings of trials, whose writes have still to be read back."""
 
     def continue_from(self, earlier: Earlier) -> None:
         """Take over the coverage and the findings of the earlier searches in the folder."""
@@ -252,7 +252,7 @@ class Search(Investigator):
         queue.uses.update(orderings)
         self._skip_useless_faults(trial, queue)
         self._measure_pace(trial)
-        self._rerun_if_a_node_lagged(trial)
+        self._rerun_unread_rounds(trial)
         if trial.unexplained_outage:
             self.unresolved.append(f"trial {trial.result.trial.number}: {trial.unexplained_outage}")
             self.note(f"possible finding in {self.unresolved[-1]}; {MORE_RESOURCES}")
@@ -340,18 +340,24 @@ class Search(Investigator):
             for names in names_by_round
         ]
 
-    def _rerun_if_a_node_lagged(self, trial: Trial) -> None:
-        """If a node had not caught up after one of a trial's rounds, queue a rerun that ends with that round.
+    def _rerun_unread_rounds(self, trial: Trial) -> None:
+        """Queue a rerun of a trial's first rounds, if their writes may be lost without the trial showing it.
 
-        Writes are read back only at the end of a trial, by when a later round may have repaired the node.
+        Writes are read back only at the end of a trial, by when a later round may have repaired a node that
+        lagged. A trial that ends at a violation does not read them back at all.
         """
-        reads_back = any(workload.find for workload in self.scenario.workload)
-        if trial.failed or not reads_back or not trial.faults or not trial.result.run:
+        if not any(workload.find for workload in self.scenario.workload) or not trial.faults:
+            return
+        rounds = rounds_of(trial.executed_schedule)
+        if trial.result.ended == "violated" and rounds[:-1]:
+            self.note("the trial ended before its writes were read back; rerunning its earlier schedules")
+            self._reruns.append(in_rounds(rounds[:-1]))
+        if trial.failed or not trial.result.run:
             return
         if laggard := first_laggard(self.scenario, self._journal(trial), self._faults_by_round(trial)):
             index, node = laggard
             self.note(f"{node} had not caught up after schedule {index + 1}; rerunning up to that schedule")
-            self._reruns.append(in_rounds(rounds_of(trial.executed_schedule)[: index + 1]))
+            self._reruns.append(in_rounds(rounds[: index + 1]))
 
     def _take_reruns(self) -> Iterator[Schedule]:
         """Yield and remove the queued reruns."""

@@ -23,6 +23,7 @@ REPLICA = LIVENESS - 0.5
 """The rank of writes that only some nodes lack: below safety, above liveness."""
 RECOVERY = LIVENESS + 0.5
 """The rank of a failed recovery, which is below a broken invariant."""
+_DATED_BY_HISTORY = ("nothing_lost", "linearizable")
 
 
 @dataclass(frozen=True)
@@ -43,20 +44,20 @@ class Symptom:
 
 
 def symptoms_of(scenario: Scenario, verdict: Verdict, journal: Iterable[Event] = ()) -> list[Symptom]:
-    """Return a symptom for each failed condition, the worst first. ``journal`` is read only after a loss."""
+    """Return a symptom for each failed condition, the worst first. ``journal`` is read only if needed."""
     violations = [e for e in verdict.expectations if e.verdict == "violated"]
-    has_loss = any(cause.condition == "nothing_lost" for e in violations for cause in e.causes)
-    losses = _losses(scenario, journal) if has_loss else {}
+    has_history = any(cause.condition in _DATED_BY_HISTORY for e in violations for cause in e.causes)
+    loads, zero = _workloads(scenario, journal) if has_history else ({}, 0.0)
     symptoms: list[Symptom] = []
     for violation in violations:
         for cause in violation.causes:
-            is_classified = cause.condition == "nothing_lost" and losses.get(cause.workload)
-            if is_classified:
-                symptoms += [
-                    replace(s, reason=f"{violation.name}: {s.reason}") for s in losses[cause.workload]
-                ]
-            else:
-                symptoms.append(_symptom(violation, cause, verdict.faults))
+            symptom, load = _symptom(violation, cause, verdict.faults), loads.get(cause.workload)
+            losses: list[Symptom] = []
+            if load and cause.condition == "nothing_lost" and load.read_back is not None:
+                losses = list(_loss_symptoms(load, scenario, zero))
+            elif load and load.register and load.register.anomalies:
+                symptom = replace(symptom, at_s=load.register.anomalies[0].t - zero)
+            symptoms += [replace(s, reason=f"{violation.name}: {s.reason}") for s in losses] or [symptom]
         if not violation.causes:
             symptom = untyped_symptom(scenario, f"{violation.name}: {violation.reason}")
             symptoms.append(replace(symptom, rank=_liveness_rank(violation), at_s=violation.failed_s))
@@ -102,24 +103,18 @@ def _is_active(fault: FaultVerdict, at_s: float | None) -> bool:
     )
 
 
-def _losses(scenario: Scenario, journal: Iterable[Event]) -> dict[str, list[Symptom]]:
-    """Return the symptoms of each workload's read-back."""
+def _workloads(scenario: Scenario, journal: Iterable[Event]) -> tuple[Mapping[str, WorkloadHistory], float]:
+    """Return the workloads' histories, and the start of the timeline on their clock."""
     judge = LiveJudge(replace(scenario, expect=()))
     for event in journal:
         judge.feed(event)
+    return judge.history.memory.loads, judge.history.zero or 0.0
+
+
+def _loss_symptoms(load: WorkloadHistory, scenario: Scenario, zero: float) -> Iterator[Symptom]:
+    """Tell apart the writes that are lost, those with a wrong value, and those that only a minority lacks."""
     stakes = {node.name: node.stake for node in nodes_of(scenario.network)}
     quorum = scenario.network.quorum if "quorum" in scenario.resolved["network"] else 1 / 2
-    return {
-        load.name: list(_loss_symptoms(load, stakes, quorum, judge.history.zero or 0.0))
-        for load in judge.history.memory.loads.values()
-        if load.read_back is not None
-    }
-
-
-def _loss_symptoms(
-    load: WorkloadHistory, stakes: Mapping[str, float], quorum: float, zero: float
-) -> Iterator[Symptom]:
-    """Tell apart the writes that are lost, those with a wrong value, and those that only a minority lacks."""
     losses = missing(load)
     wrong = list(affected_writes(load, losses.wrong))
     wrong_keys, complete_readers = {write.key for write in wrong}, {*load.running_readers} - {*losses.unread}

@@ -19,13 +19,14 @@ from runner.judge.judge import judge
 from runner.records.cause import Cause
 from runner.records.verdict import ExpectationVerdict, FaultVerdict, Interval, Verdict
 from runner.scenario import load
-from tests.builders.journals import Journal, World, expect, names, scenario
+from tests.builders.journals import ZERO, Journal, World, expect, names, scenario
 from tests.builders.workload_events import Load
 from tests.runner.campaigns.reference_model import KillTrials
 from tests.runner.campaigns.scripted_project import Project
 from tests.runner.campaigns.test_explore import KILL, MISSING, kinds
 from tests.runner.campaigns.test_explore_evidence import PAUSE
 from tests.runner.campaigns.test_explore_strategy import AFTER, store
+from tests.runner.predicates.test_linearizable import recorded, stale
 
 RESTART = {"restart": {"pick": 1}}
 PHASES = {"up": "after", "agree": "after"}
@@ -103,6 +104,26 @@ def test_rare_failures_leave_most_of_a_time_budget_to_new_schedules(tmp_path):
     assert search.coverage.schedules >= 33
     assert [finding.confirmation_runs > 0 for finding in search.findings] == [True, True]
     assert search.trials <= 60 + 15
+
+
+def test_the_schedules_before_an_early_violation_run_again_to_read_their_writes_back(tmp_path):
+    class Crashing(Buggy):
+        def _run_schedules(self, schedules):
+            for trial in super()._run_schedules(schedules):
+                yield replace(trial, result=replace(trial.result, ended="violated" * trial.failed))
+
+    search = Crashing(store(), SearchSpace([KILL, PAUSE], 1), tmp_path, 7)
+    search.bugs = by_kind(pause="no_crash")
+    rounds = [(GeneratedStep(n, (), 0, tag=n + 1),) for n in range(2)]
+    [trial] = search._trials([in_rounds(rounds)], is_new=True)
+    search._rerun_unread_rounds(trial)
+    assert list(search._take_reruns()) == [in_rounds(rounds[:1])]
+
+
+def test_a_history_without_a_valid_order_is_dated_by_its_anomaly():
+    events, one = list(recorded(stale(20.0, 20.2)).events()), scenario(expect("always", "linearizable"))
+    [symptom] = symptoms_of(one, judge(one, events), events)
+    assert symptom.at_s == pytest.approx(20.1 - ZERO, abs=0.1)
 
 
 def found(search):

@@ -49,7 +49,7 @@ def test_lost_write_violates_always_during_and_after_expectations_and_the_reason
         (
             "violated",
             "payments: st3fa9c1s0001n000000100, acknowledged by n2 at 8.0 s, is missing at n3; "
-            "lost: 1 of 1650 acknowledged",
+            "lost: 1 of 1650 acknowledged, but none at n1, n2, n4",
         )
     }
     assert by["always"].bound_distance.value == 1
