@@ -172,15 +172,21 @@ class Investigator(TrialRunner):
         reruns = self._tried.setdefault(self._key(finding.schedule), [])
         while not self._count(reruns, finding.symptom) and len(reruns) < CONFIRMATION_RUNS:
             list(self._trials(iter([finding.schedule])))
-        for trial in reruns:
-            if shown := self._shown(trial, finding.symptom):
-                current = self._finding(finding.schedule, trial, shown).succeeding(finding)
-                case.finding = replace(
-                    current, reproductions=finding.reproductions, confirmation_runs=finding.confirmation_runs
-                )
-                case.trial = None if finding.reproductions or self._is_beyond_model(finding) else trial
-                return ""
-        if not finding.run or not inputs_differ(finding.run, self.folder / TRIALS / reruns[-1].result.run):
+        has_changed = finding.run and inputs_differ(finding.run, self.folder / TRIALS / reruns[-1].result.run)
+        if trial := next((one for one in reruns if self._shown(one, finding.symptom)), None):
+            while has_changed and len(reruns) < CONFIRMATION_RUNS:  # the old rate is that of another program
+                list(self._trials(iter([finding.schedule])))
+            if has_changed:
+                reproductions = self._count(reruns, finding.symptom)
+                finding = replace(finding, reproductions=reproductions, confirmation_runs=len(reruns))
+            shown = self._shown(trial, finding.symptom) or finding.symptom
+            current = self._finding(finding.schedule, trial, shown).succeeding(finding)
+            case.finding = replace(
+                current, reproductions=finding.reproductions, confirmation_runs=finding.confirmation_runs
+            )
+            case.trial = None if finding.reproductions or self._is_beyond_model(finding) else trial
+            return ""
+        if not has_changed:
             return ""
         # A rare failure is often absent from three runs.
         is_refuted = finding.reproductions > 1 and all(trial.result.outcome == "held" for trial in reruns)

@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 from itertools import islice
 from pathlib import Path
 
+from runner.campaigns.explore.continuation import RESOLVED
 from runner.campaigns.explore.findings import Counterexample
 from runner.campaigns.explore.search_space import kind_of
 from runner.judge.state.occurrences import Event
@@ -122,6 +123,8 @@ def upstream_report(finding: Counterexample) -> str:
         _fenced(finding.reason),
         f"The failure was {finding.status}." + (f" Note: {finding.limit}." if finding.limit else ""),
     ]
+    if finding.file.name.startswith(RESOLVED):
+        parts.append("**A later search, with changed inputs, no longer reproduced it.**")
     if others := [reason for reason in finding.violations if reason != finding.reason]:
         parts += ["## Other violations in the same run", _fenced("\n".join(others))]
     command = f"seatrial run {finding.file.name}{' --allow-exec' if finding.needs_exec else ''}"

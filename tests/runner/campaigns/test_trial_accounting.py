@@ -93,6 +93,15 @@ def test_a_continued_search_drops_a_finding_only_if_changed_inputs_fixed_it(call
     assert json.loads((folder / "search.json").read_text())["earlier_trials"] == 4
 
 
+def test_a_continued_search_gives_the_reproduction_rate_of_the_changed_program(call):
+    command = "explore s.yaml --budget 1 --steps 1 --seed 1"
+    call(command, "fork")
+    [folder] = Path("runs").iterdir()
+    call(f"{command} --out {folder}", "rebuild", "fork", "held")
+    [finding] = json.loads((folder / "search.json").read_text())["findings"]
+    assert finding["confirmed"] == {"broke": 1, "tried": 3}
+
+
 def test_a_continued_search_cannot_pass_on_earlier_trials_or_with_a_damaged_state(call):
     assert call("explore s.yaml --budget 3 --steps 1 --per-network 1", "held")[0] == 0
     [folder] = Path("runs").iterdir()
