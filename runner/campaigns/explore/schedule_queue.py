@@ -236,7 +236,7 @@ class ScheduleQueue:
             novelty = self._novelty if attempt < GUIDED_ATTEMPTS else None
             schedule = self._space.generate(self._rng, unavailable | left_out, first_template, novelty)
             if schedule[0].template in self._space.outages:
-                schedule = self._filled_outage(schedule, unavailable)
+                schedule = self._filled_outage(schedule, unavailable | (self.rare & self._left_out))
             schedule = self._aged(schedule)
             if not (rejection := self._admit(schedule)):
                 self._untried -= {first_template}
@@ -263,6 +263,8 @@ class ScheduleQueue:
         """Return a long outage with as many schedules as fit in it, if it leaves a quorum."""
         space, outage = self._space, steps[0]
         without = without | space.outages | hazardous_defaults(space, HAZARDS_FROM)
+        if outage.template in self._untried:  # lost data could hide what the outage itself does
+            without |= power_loss_defaults(space)
         plan, _ = self._plan(steps)
         has_quorum = plan and all(phase.quorate for phase in phases(plan))
         if not has_quorum or space.most_steps == 1 or len(without) == len(space.templates):

@@ -117,8 +117,8 @@ class Search(Investigator):
                     self._retry_with_verified_faults(failure)
                 elif failure and failure.uncounted_failure:
                     self._leave_unresolved(failure)
-                for finding in self._investigate(shrinking_share):
-                    queue.rare |= self._repeating_templates(finding)
+                self._investigate(shrinking_share)
+                self._avoid_repetitions(queue)
                 if self.trials == trials_before:  # the budget or the search space is exhausted
                     break
             self._allowance_s /= max(1, len(self._open_cases()))
@@ -133,8 +133,7 @@ class Search(Investigator):
         self._publish()
         self._recheck_earlier()
         self._investigate()
-        for finding in self.findings:
-            queue.rare |= self._repeating_templates(finding)
+        self._avoid_repetitions(queue)
         self.unresolved += [
             f"{file.name}, an earlier finding that this search could not check; run it, then remove it"
             for file in sorted(self.folder.glob(f"{UNCHECKED}-*.yaml"))
@@ -190,10 +189,16 @@ class Search(Investigator):
         is_doubtful = self._is_beyond_model(finding) or finding.limit
         return bool(finding.reproductions) and not case.is_earlier and not is_doubtful
 
+    def _avoid_repetitions(self, queue: ScheduleQueue) -> None:
+        queue.rare = {
+            template for case in self._cases for template in self._repeating_templates(case.finding)
+        }
+
     def _repeating_templates(self, finding: Counterexample) -> set[int]:
         """Return the default faults that would use up the budget by repeating a finding."""
         templates = hazardous_defaults(self.space, finding.hazards)
-        if finding.reproductions and any(map(cuts_power, finding.timeline)):
+        is_refuted = finding.confirmation_runs and not finding.reproductions
+        if not is_refuted and any(map(cuts_power, finding.timeline)):
             templates |= power_loss_defaults(self.space)
         if finding.reproductions and len(finding.schedule) == 1:
             templates |= self.space.outages & {finding.schedule[0].template}

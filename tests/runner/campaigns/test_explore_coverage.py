@@ -9,7 +9,7 @@ from runner.api.searches import SearchResult
 from runner.campaigns.explore import outages
 from runner.campaigns.explore.documents import plan_timeline
 from runner.campaigns.explore.findings import Coverage
-from runner.campaigns.explore.hazards import labels_of
+from runner.campaigns.explore.hazards import labels_of, power_loss_defaults
 from runner.campaigns.explore.orderings import planned_orderings, possible_orderings, verified_orderings
 from runner.campaigns.explore.schedule_queue import Budget, ScheduleQueue
 from runner.campaigns.explore.search_space import GeneratedStep, SearchSpace
@@ -115,6 +115,18 @@ def test_the_victim_of_an_outage_can_be_the_awaited_leader_unless_it_is_still_is
     steps = (GeneratedStep(0, (), 0, tag=1), GeneratedStep(1, (), at_s, 2, "leader", spares=1))
     _, step = space.timeline(steps)
     assert ("but" in step["when"], "but" in step["pause"]) == (excludes, excludes)
+
+
+@pytest.mark.parametrize("is_untried", [True, False])
+def test_no_power_loss_runs_beneath_an_untried_outage_or_after_it_has_caused_a_finding(space, is_untried):
+    queue = queued(store(), space, 1)
+    queue._untried = set(space.outages) if is_untried else set()
+    queue.rare = queue._left_out = set() if is_untried else power_loss_defaults(space)
+    schedules = []
+    while len(schedules) < 3:
+        steps = queue._generate(set())
+        schedules += [steps] if steps[0].template in space.outages else []
+    assert not {step.template for steps in schedules for step in steps} & power_loss_defaults(space)
 
 
 def test_an_outage_that_leaves_no_quorum_runs_alone(space):
