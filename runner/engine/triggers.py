@@ -320,13 +320,19 @@ class Triggers:
 
         There is no error yet if a node that has still to respond may be the missing target.
         """
+        began_s = self._clock.timeline()
         try:
             activated = planning.activate(
                 plan, step.name, at_s, facts=self._watch.facts(), graphs=self._watch.graph
             )
-            if step.fault.graphs_needed() and (earliest := self._clock.timeline() + LEAD_S) > at_s:
-                # Selecting the targets from a large graph has used up the lead time. Schedule the step again
-                # with the same targets, but later, so that the fault keeps its duration.
+            now = self._clock.timeline()
+            earliest = now + LEAD_S if step.fault.graphs_needed() else 0.0
+            has_waited = (step.after_recovery or step.when is not None) and step.name not in plan.next_draws
+            if has_waited and now > at_s:
+                earliest = earliest or now + LEAD_S + (now - began_s)  # planning again takes as long
+            if earliest > at_s:
+                # A large graph or a long timeline has used up the lead time. Schedule the step again with
+                # the same targets, but later, so that the fault keeps its duration.
                 chosen = {
                     occurrence.name: occurrence.chosen
                     for occurrence in activated.occurrences

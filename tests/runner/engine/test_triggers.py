@@ -4,6 +4,7 @@ from itertools import pairwise
 
 import pytest
 
+from runner.engine import triggers
 from tests.builders.simulated_engine import EVERY_S, simulated_run
 
 SEEN_WITHIN_S = EVERY_S + 0.15
@@ -20,6 +21,21 @@ def test_triggered_step_starts_when_its_condition_is_observed(monkeypatch, tmp_p
         assert 9 < started < 9 + SEEN_WITHIN_S
         assert healed == pytest.approx(started + 5)
         assert [(e["step"], e["met"]) for e in run.events("trigger")] == [("split", True)]
+
+
+def test_a_triggered_fault_keeps_its_duration_if_planning_is_slow(monkeypatch, tmp_path):
+    step = {**SPLIT, "when": "height >= 9", "within": "60s"}
+    with simulated_run(monkeypatch, tmp_path, timeline=[step]) as run:
+        activate = triggers.planning.activate
+
+        def slowly(*arguments, **options):
+            run.clock.pass_time(1.0)
+            return activate(*arguments, **options)
+
+        monkeypatch.setattr(triggers.planning, "activate", slowly)
+        assert run.end() == ("plan", "")
+        started, healed = run.when("model")[:2]
+        assert healed == pytest.approx(started + 5)
 
 
 def test_a_condition_that_is_not_met_in_time_ends_the_run(monkeypatch, tmp_path):
