@@ -13,12 +13,15 @@ from runner.judge.outcome import UNVERIFIED
 from runner.judge.state.occurrences import Event
 from runner.plan.model import Plan
 from runner.predicates.predicate import Answer
+from runner.records.seriousness import LIVENESS, failure_rank
 from runner.records.verdict import FaultVerdict, Verdict
 from runner.scenario.model import Scenario
 from runner.scenario.predicates import relative_bounds
 
-EarlyEndMode = Literal["", "violated", "decided"]
-"""``violated``: end at a definitive violation. ``decided``: also end once only ``always`` remains."""
+EarlyEndMode = Literal["", "violated", "decided", "unsafe"]
+"""``violated``: end at a definitive violation. ``decided``: also end once only ``always`` remains.
+``unsafe``: like ``decided``, but go on after a liveness failure, which must not hide a lost write.
+"""
 EVERY_S = 1.0
 MAX_INTERVAL_S = 8.0
 AFTER_S = 2.0
@@ -38,6 +41,7 @@ class EarlyEnd:
         self._mode, self._scenario, self._watch = early, scenario, watch
         self._next_check_at = 0.0
         self._every_s = EVERY_S
+        self._outlasts_violation = False
 
     def check(self, plan: Plan, now: float, at: float, events: Iterable[Event]) -> EarlyEndMode:
         """Return why the run can end now, or "" if it must continue.
@@ -53,14 +57,15 @@ class EarlyEnd:
             return ""
         self._next_check_at = now + self._every_s
         live_statuses = self._watch.pending(now)
-        live_violations = _possibly_final_violations(live_statuses)
+        live_violations = [] if self._outlasts_violation else _possibly_final_violations(live_statuses)
         # Without expectations, ``closes_at`` gives a time just after the last fault's end.
         faults_end_s = closes_at(plan, ())
         if faults_end_s is not None:
             faults_end_s = max(faults_end_s, self._watch.stops_end(now) - (now - at))
         are_windows_finished = self._are_recovery_windows_finished(live_statuses)
-        # Only the mode ``decided`` may end a run that has no violation.
-        are_faults_over = self._mode == "decided" and faults_end_s is not None and at > faults_end_s + AFTER_S
+        are_faults_over = (
+            self._mode != "violated" and faults_end_s is not None and at > faults_end_s + AFTER_S
+        )
         seems_decided = are_windows_finished and are_faults_over
         if not (live_violations or seems_decided):
             return ""
@@ -72,9 +77,12 @@ class EarlyEnd:
         # The recovery window of an unfinished rolling step will open again, after its last batch.
         occurrences = plan.occurrences if faults_end_s is None else ()
         unfinished = {name for one in occurrences if one.pending for name in (one.name, "faults")}
-        violated = (result for result in verdict.expectations if result.verdict == "violated")
+        violated = [result for result in verdict.expectations if result.verdict == "violated"]
         if any(result.phase != "after" or result.of not in unfinished for result in violated):
-            return "violated"
+            is_unsafe = any(failure_rank(result.causes) < LIVENESS for result in violated)
+            if self._mode != "unsafe" or (is_unsafe and not seems_decided):
+                return "violated"
+            self._outlasts_violation, live_violations = True, []
         # A live violation of an ``always`` expectation may still be confirmed later, so keep running.
         may_fail = any(status.phase == "always" for status in live_violations)
         since_faults_s = at - (faults_end_s or 0.0)

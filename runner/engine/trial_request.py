@@ -45,7 +45,7 @@ def flags_of(options: RunOptions, *, verbose: bool = False) -> list[str]:
     switches = {
         "--allow-exec": options.allow_exec,
         "--keep-failed": options.keep_failed,
-        "--brief": options.early == "decided",
+        "--brief": options.early in ("decided", "unsafe"),
         "--fail-early": options.early == "violated",
         "--undisturbed": options.undisturbed,
         "--blind-spots": options.blind_spots,

@@ -21,6 +21,7 @@ from runner.campaigns.model import GateTrial, Reset, Result
 from runner.campaigns.trial_identity import Identity, conflicts
 from runner.campaigns.trial_pool import TrialPool
 from runner.campaigns.trial_processes import POLL_INTERVAL_S, Processes, ProcessExit
+from runner.engine.early_end import EarlyEndMode
 from runner.engine.run import RunOptions
 from runner.engine.trial_request import TrialRequest
 from runner.input_files import read_json
@@ -238,8 +239,9 @@ class TrialRunner:
         scenario = with_aged_volumes(self.scenario) if is_aged(schedule) else self.scenario
         file.write_text(trial_text(scenario, self.space.timeline(schedule), self.seed), encoding="utf-8")
         name = f"{folder_name(f'{self.scenario.name}-explored')}-{number}"
+        early: EarlyEndMode = "unsafe" if any(load.find for load in scenario.workload) else "decided"
         options = RunOptions(
-            seed=self.seed, early="decided", name=name, allow_exec=self.allow_exec, skip_blind_spots=True
+            seed=self.seed, early=early, name=name, allow_exec=self.allow_exec, skip_blind_spots=True
         )
         return TrialRequest(str(file), str(self.folder / TRIALS), options)
 

@@ -7,6 +7,7 @@ import pytest
 from runner.engine import early_end
 from runner.judge.outcome import UNVERIFIED
 from runner.predicates.predicate import Answer
+from runner.records.cause import Cause
 from runner.records.verdict import FaultVerdict, Interval
 from tests.builders.journals import expect, scenario
 
@@ -18,7 +19,13 @@ def fault(effective, healed):
 def window(state="held", answer=Answer.HELD, verdict="held", remedy="", phase="after"):
     """Return one expectation's live state and its result from the full judge."""
     return SimpleNamespace(
-        name="after faults", phase=phase, state=state, answer=answer, verdict=verdict, remedy=remedy
+        name="after faults",
+        phase=phase,
+        state=state,
+        answer=answer,
+        verdict=verdict,
+        remedy=remedy,
+        causes=(),
     )
 
 
@@ -65,6 +72,27 @@ def test_run_delays_its_early_end_only_for_fault_evidence_that_can_still_arrive(
 )
 def test_run_does_not_end_early_while_an_expectation_can_still_be_violated(check, other, result):
     assert check(30.0, [fault(None, True)], [window(), other]) == result
+
+
+@pytest.mark.parametrize(
+    ("mode", "condition", "reasons"),
+    [
+        ("unsafe", "available", ["", "decided"]),
+        ("unsafe", "no_crash", ["violated", "decided"]),
+        ("decided", "available", ["violated", "violated"]),
+    ],
+)
+def test_a_search_goes_on_after_a_liveness_failure_to_read_the_writes_back(
+    monkeypatch, mode, condition, reasons
+):
+    broken = window("open", Answer.VIOLATED, "violated", phase="always")
+    broken.causes, windows = [Cause(condition)], [window(), broken]
+    verdict = SimpleNamespace(expectations=windows, faults=[fault(True, True)])
+    monkeypatch.setattr(early_end, "judge", lambda *_, **__: verdict)
+    monkeypatch.setattr(early_end, "closes_at", lambda *_: 20.0)
+    watch = SimpleNamespace(stops_end=lambda now: 0.0, pending=lambda now: windows)
+    end = early_end.EarlyEnd(mode, scenario(expect("after", "up", of="faults")), watch)
+    assert [end.check(None, at, at, []) for at in (10.0, 30.0)] == reasons
 
 
 @pytest.mark.parametrize(("pending", "reason"), [((("n2",),), ""), ((), "violated")])
