@@ -140,7 +140,8 @@ def explore(
         with session.running(), resume.locked(search.folder, session.note), between_batches:
             _run_search(search, max_trials, within_s)
     except Interrupted as interruption:
-        return session.finish(SearchResult(search, _with_trials(f"interrupted ({interruption})", search)))
+        lines = [_with_trials(f"interrupted ({interruption})", search), *gap_lines(search.gaps())]
+        return session.finish(SearchResult(search, "; ".join(lines)))
     except SearchError as error:
         raise error_of(error.exit_code, [_with_trials(str(error), search)], None) from None
     result = SearchResult(search)
@@ -213,7 +214,7 @@ def _finding_lines(finding: Counterexample, trials: str) -> list[str]:
     reruns = (
         f"reproduced in {finding.reproductions} of {finding.confirmation_runs} reruns"
         if finding.confirmation_runs
-        else "not shrunk or rerun"
+        else "not fully shrunk or rerun"
     )
     lines.append(f"the violation was {reruns}")
     if finding.duplicates:

@@ -64,7 +64,7 @@ class Counterexample:
         text = (
             f"reproduced in {self.reproductions} of {self.confirmation_runs} reruns"
             if self.confirmation_runs
-            else "not shrunk or confirmed"
+            else "not fully shrunk or confirmed"
         )
         return text + (f"; beyond the usual fault model: {', '.join(self.hazards)}" if self.hazards else "")
 

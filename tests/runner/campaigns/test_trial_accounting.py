@@ -64,6 +64,7 @@ def call(project, monkeypatch, capsys):
         (["held", "rebuild", "held"], 4, "inputs changed during the search: node program"),
         (["held", "held", "rebuild", "unobserved"], 4, "inputs changed during the search: node program"),
         (["fork", "interrupted"], 4, f"{search.FOUND} in that folder has a failing schedule"),
+        (["held", "interrupted"], 4, "never ran: "),
         (["fork"], 1, "3 of 3"),
     ],
 )
