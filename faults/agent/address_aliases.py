@@ -29,6 +29,8 @@ class Alias(NamedTuple):
     viewer_port: int = 0
     is_proxy: bool = False
     """Whether a proxy may serve the address, so that the server cannot recognize its client."""
+    first_clients: str = ""
+    """The nodes that dialled the address before it was known, separated by spaces."""
 
     def is_seen_by(self, name: str) -> bool:
         """Return whether the node ``name`` may meet the alias."""
@@ -56,6 +58,7 @@ class AliasLearner:
     """Derives aliases from a host's translations. A server's alias is remembered after its flows end."""
 
     def __init__(self) -> None:
+        self._first_clients: dict[Endpoint, str] = {}
         self._servers: dict[Endpoint, set[tuple[str, int]]] = {}
         """Dialled address → the (node, port) pairs that it has led to."""
         self._node_at: dict[str, str] = {}
@@ -73,8 +76,10 @@ class AliasLearner:
         node_at = self._node_at = {**self._node_at, **node_at}
         masks = {(a.address, a.port): (a.node, a.node_port) for a in remote if a.viewer and not a.viewer_port}
         far: dict[Endpoint, set[tuple[str, int]]] = {}
+        clients: dict[Endpoint, set[str]] = {}
         for alias in remote:
             if not alias.viewer:
+                clients.setdefault((alias.address, alias.port), set()).update(alias.first_clients.split())
                 far.setdefault((alias.address, alias.port), set()).add((alias.node, alias.node_port))
 
         def server_of(flow: Translation) -> tuple[str, int]:
@@ -98,6 +103,7 @@ class AliasLearner:
         for flow in flows:
             address, port = flow.client
             client, client_port = masks.get(flow.client) or (node_at.get(address, ""), port)
+            clients.setdefault(flow.dialled, set()).update(client.split())
             name, server_port = server_of(flow)
             if not client or not name or client == name:
                 continue
@@ -107,17 +113,18 @@ class AliasLearner:
                 of_flows.add(Alias(*flow.dialled, name, server_port, server_port, client, client_port))
         proxied = {flow.dialled for flow in flows if not flow.client[0]}
         unbalanced = {dialled: behind for dialled, behind in servers.items() if len(behind) == 1}
+        for dialled in servers.keys() - self._first_clients.keys():
+            self._first_clients[dialled] = " ".join(sorted(clients.get(dialled, ())))
         applied = (
-            of_flows | _server_aliases(unbalanced, proxied) | {alias for alias in remote if alias.viewer}
+            of_flows | self._server_aliases(unbalanced, proxied) | {alias for alias in remote if alias.viewer}
         )
-        return of_flows | _server_aliases(self._servers), applied
+        return of_flows | self._server_aliases(self._servers), applied
 
-
-def _server_aliases(
-    servers: Mapping[Endpoint, set[tuple[str, int]]], proxied: Container[Endpoint] = ()
-) -> set[Alias]:
-    return {
-        Alias(*dialled, node, port, port, is_proxy=dialled in proxied)
-        for dialled, behind in servers.items()
-        for node, port in behind
-    }
+    def _server_aliases(
+        self, servers: Mapping[Endpoint, set[tuple[str, int]]], proxied: Container[Endpoint] = ()
+    ) -> set[Alias]:
+        return {
+            Alias(*end, node, port, port, is_proxy=end in proxied, first_clients=self._first_clients[end])
+            for end, behind in servers.items()
+            for node, port in behind
+        }

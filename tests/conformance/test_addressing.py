@@ -1,7 +1,7 @@
 """Every network fault meets the nodes' own traffic, however they address each other.
 
 The client n1 dials n2, on its own host, and n3, on another. nftables translates as kube-proxy, the portmap
-plugin and Docker do. The agents use netem if this kernel has it.
+plugin and Docker do. The agents use netem if this kernel has it; tests/emulated provides one that does.
 """
 
 from __future__ import annotations
@@ -35,6 +35,7 @@ PORT, DELAY_S = 7000, 0.25
 HOSTS = {EAST: "198.18.0.1", WEST: "198.18.0.2"}
 NODES = {"n1": (EAST, "198.19.1.2"), "n2": (EAST, "198.19.2.2"), "n3": (WEST, "198.19.3.2")}
 SERVERS = ("n2", "n3")
+UNUSED_SERVICE = "198.18.66.1"
 
 
 def routes():
@@ -104,20 +105,22 @@ def build(prefix, stack):
                 )
             if host in masking:
                 rules.append(f"add rule ip nat postrouting {dialled} masquerade fully-random")
+        rules.append(f"add rule ip nat prerouting ip daddr {UNUSED_SERVICE} dnat to {NODES['n3'][1]}")
         run(host, "nft", "-f", "-", lines=rules)
+
+
+def open_socket(prefix, stack, node, kind, port):
+    with open(f"/run/netns/{prefix}{node}") as space, in_namespace(space.fileno()):
+        sock = stack.enter_context(socket.socket(socket.AF_INET, kind))
+    sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+    sock.settimeout(10)
+    sock.bind(("", port))
+    return sock
 
 
 def connect(prefix, stack):
     """Return (way, server, socket type) → (the client's socket, the server's)."""
-
-    def opened(node, kind, port):
-        with open(f"/run/netns/{prefix}{node}") as space, in_namespace(space.fileno()):
-            sock = stack.enter_context(socket.socket(socket.AF_INET, kind))
-        sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        sock.settimeout(10)
-        sock.bind(("", port))
-        return sock
-
+    opened = partial(open_socket, prefix, stack)
     listening = {server: opened(server, socket.SOCK_STREAM, PORT) for server in SERVERS}
     flows = {}
     for index, (way, server, address, port, _, _) in enumerate(routes()):
@@ -154,6 +157,8 @@ def attached(folder, name):
         session = Session(SimpleNamespace(driver=lambda: driver), folder, lease_s=120.0)
         stack.callback(session.close)
         session.renew()
+        mechanism = driver.link.hello["capabilities"]["links"]
+        assert mechanism == os.environ.get("SEATRIAL_TEST_SHAPING", mechanism)
         ask = partial(driver.link.request, eye=True)
 
         def is_attributed():
@@ -162,7 +167,7 @@ def attached(folder, name):
             return len(streams["streams"]) == len(flows) and "indirect" not in ask("sockets")
 
         session.until(is_attributed, "all connections are attributed")
-        yield SimpleNamespace(session=session, flows=flows, ask=ask)
+        yield SimpleNamespace(session=session, flows=flows, ask=ask, prefix=prefix)
 
 
 @pytest.fixture(scope="module")
@@ -177,18 +182,19 @@ def fresh(tmp_path):
         yield network
 
 
-def transit_times(flows, kind, *, upstream, wait_s):
-    """Send a byte on each flow, and return the seconds until it arrived, for those that did."""
+def transit_times(flows, kind, *, upstream, wait_s, sizes=(1,)):
+    """Send messages on each flow, and return the seconds until the last, of one byte, arrived, if it did."""
     waiting, started, times = {}, time.monotonic(), {}
     for (way, server, flow_kind), ends in flows.items():
         if flow_kind == kind:
             sender, receiver = ends if upstream else ends[::-1]
-            sender.send(b"x")
+            for size in sizes:
+                sender.send(bytes(size))
             waiting[receiver] = way, server
     while waiting and (ready := select.select(list(waiting), [], [], wait_s)[0]):
         for receiver in ready:
-            receiver.recv(1)
-            times[waiting.pop(receiver)] = time.monotonic() - started
+            if len(receiver.recv(2)) == 1:
+                times[waiting.pop(receiver)] = time.monotonic() - started
     return times
 
 
@@ -222,6 +228,47 @@ def test_latency_delays_every_connection(known, upstream):
     known.session.change(known.session.healthy.with_link(*ends, LinkCondition(delay_s=DELAY_S)), ahead_s=0.05)
     times = transit_times(known.flows, socket.SOCK_STREAM, upstream=upstream, wait_s=5)
     assert {route for route, seconds in times.items() if seconds >= DELAY_S} == ALL
+
+
+@pytest.mark.parametrize("upstream", [True, False])
+def test_a_bandwidth_limit_slows_every_flow(known, upstream):
+    ends = (["n1"], SERVERS) if upstream else (SERVERS, ["n1"])
+    known.session.change(known.session.healthy.with_link(*ends, LinkCondition(rate_bit_s=2e5)), ahead_s=0.05)
+    for route in sorted(ALL):  # one by one, so that no flow is only slowed by another
+        flow = {key: ends for key, ends in known.flows.items() if key[:2] == route}
+        times = transit_times(flow, socket.SOCK_DGRAM, upstream=upstream, wait_s=5, sizes=(*[1000] * 6, 1))
+        assert times[route] >= 0.1, route  # 3 kB beyond the burst
+
+
+def test_a_full_link_does_not_block_a_socket_that_other_links_share(known):
+    slow = known.session.healthy.with_link(["n1"], ["n2"], LinkCondition(rate_bit_s=8e6))
+    known.session.change(slow, ahead_s=0.05)
+    with ExitStack() as stack:
+        sender, _ = (open_socket(known.prefix, stack, name, socket.SOCK_DGRAM, 9000) for name in ("n1", "n2"))
+        sender.setblocking(False)
+        for _ in range(300):
+            assert sender.sendto(bytes(1000), (NODES["n2"][1], 9000))
+
+
+@pytest.mark.parametrize("way", ["ClusterIP", "unused ClusterIP", "near NodePort"])
+def test_a_new_flow_is_shaped_at_once_or_reported_as_a_lapse(known, way):
+    """Only a known address that stands for one node, without masquerading, is attributed in advance."""
+    session, port = known.session, 9001 + len(way)
+    dialled = {route[0]: route[2:4] for route in routes() if route[1] == "n3"}.get(
+        way, (UNUSED_SERVICE, PORT)
+    )
+    session.change(session.healthy.with_link(NODES, NODES, LinkCondition(delay_s=DELAY_S)), ahead_s=0.05)
+    with ExitStack() as stack:
+        server = open_socket(known.prefix, stack, "n3", socket.SOCK_DGRAM, PORT)
+        open_socket(known.prefix, stack, "n1", socket.SOCK_DGRAM, port).sendto(b"x", dialled)
+        server.recv(1)
+    if way == "ClusterIP":
+        watch_until = time.monotonic() + 1.5
+        session.until(lambda: time.monotonic() > watch_until, "the next polls")
+        assert not [event for event in session.events if event["event"] == "lapsed"]
+    else:
+        for _ in ("start", "end"):
+            session.event("lapsed", what="links", node="n1" if way.endswith("IP") else "n3")
 
 
 def test_a_reset_ends_every_connection(fresh):

@@ -35,7 +35,7 @@ from tests.builders.udp_stream import Arrivals, stream
 ADDRESSES = {"a": "10.0.0.1", "b": "10.0.0.2"}
 PORT = 7000
 MODULES = Path("/usr/lib/uml/modules")
-WANTED = ("veth", "bridge", "sch_netem", "sch_htb", "nf_tables")
+WANTED = ("veth", "bridge", "sch_netem", "sch_htb", "sch_tbf", "nf_tables")
 _FINIT_MODULE = 313
 _TRIES = 4
 CORRUPTED_FRACTION = 236 / 242
@@ -123,7 +123,7 @@ class Net:
         lines = run(self.switch, "ip", "-o", "link", "show").splitlines()
         self._links = {x.split(":")[1].split("@")[0].strip(): int(x.split(":")[0]) for x in lines}
         locations = {
-            n: SimpleNamespace(is_discovered=False, aliases=(), addresses=(ip,))
+            n: SimpleNamespace(is_discovered=False, aliases=(), others=(), addresses=(ip,))
             for n, ip in ADDRESSES.items()
         }
         self.nodes: dict[str, Any] = {n: SimpleNamespace(name=n, location=p) for n, p in locations.items()}

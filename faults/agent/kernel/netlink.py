@@ -21,7 +21,8 @@ RTM_NEWQDISC, RTM_DELQDISC, RTM_GETQDISC, RTM_NEWTCLASS, RTM_DELTCLASS = 36, 37,
 TC_ROOT = 0xFFFF_FFFF
 IFF_UP = 1
 _IFLA_ADDRESS, _IFLA_IFNAME, _IFLA_LINKINFO, _IFLA_GROUP, _IFLA_NET_NS_FD = 1, 3, 18, 27, 28
-_IFLA_NUM_TX_QUEUES, _IFLA_NUM_RX_QUEUES = 31, 32
+_IFLA_MTU, _IFLA_NUM_TX_QUEUES, _IFLA_NUM_RX_QUEUES, _IFLA_LINK_NETNSID = 4, 31, 32, 37
+_RTM_GETLINK = 18
 _NESTED = 0x8000
 _NUD_PERMANENT = 0x80
 SCOPE_UNIVERSE, SCOPE_LINK = 0, 253
@@ -268,6 +269,28 @@ def traffic_class(link: int, number: int, parent: int, kind: str, options: bytes
 def delete_class(link: int, number: int) -> bytes:
     """Build a request that deletes a class and its leaf qdisc. It fails while the class has child classes."""
     return message(RTM_DELTCLASS, REQUEST | ACK, _traffic_header(link, number, 0))
+
+
+class Interface(NamedTuple):
+    """A network interface. ``kind`` is its driver, and ``master_kind`` that of its bridge or bond."""
+
+    link: int
+    mtu: int
+    kind: str
+    master_kind: str
+    leaves_namespace: bool
+
+
+def list_interfaces(socket_: Netlink, link: int = 0) -> list[Interface]:
+    """List the interface with index ``link``, or all of the socket's namespace if it is 0."""
+    interfaces = []
+    for body in socket_.ask(_RTM_GETLINK, 0 if link else DUMP, _link_header(link)):
+        fields = attributes(body[16:])
+        info = attributes(fields.get(_IFLA_LINKINFO, b""))  # IFLA_INFO_KIND (1), IFLA_INFO_SLAVE_KIND (4)
+        kind, master_kind = (info.get(key, b"").rstrip(b"\0").decode() for key in (1, 4))
+        index, mtu = struct.unpack("=iI", body[4:8] + fields[_IFLA_MTU])
+        interfaces.append(Interface(index, mtu, kind, master_kind, _IFLA_LINK_NETNSID in fields))
+    return interfaces
 
 
 class Qdisc(NamedTuple):

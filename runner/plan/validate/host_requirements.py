@@ -54,7 +54,7 @@ _REQUIREMENTS: Mapping[str, _Requirement] = {
     "shape": _Requirement(
         "shape traffic (latency, packet loss, corruption, bandwidth)",
         (("netem", "htb"), ("nfqueue",)),
-        "load the kernel modules sch_netem and sch_htb, or nfnetlink_queue (as root: modprobe sch_netem)",
+        "load the modules sch_netem, sch_htb and sch_tbf, or nfnetlink_queue (as root: modprobe sch_netem)",
     ),
     "clock": _Requirement(
         "inject clock skew",

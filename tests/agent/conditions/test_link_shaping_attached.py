@@ -10,6 +10,7 @@ import threading
 import time
 from collections.abc import Iterator
 from contextlib import ExitStack
+from functools import partial
 from types import SimpleNamespace
 from typing import Any
 
@@ -31,7 +32,7 @@ from tests.external_network import ExternalNetwork, differences
 pytestmark = pytest.mark.root
 PORT = 7100
 ONLY_RATES = ShapingSupport(netem="", htb="", nfqueue="", queue="", mixes=True)
-"""As if this kernel had netem: conditions that are nothing but a rate need none."""
+"""As if this kernel had netem: conditions that are nothing but a low rate need none."""
 
 
 @pytest.fixture
@@ -182,7 +183,7 @@ def test_shaping_is_fully_removed_after_the_agent_is_killed(network: ExternalNet
         assert differences(before, network.snapshot()) == []
 
 
-# --- htb, as where the kernel has netem; rates alone need none
+# --- htb, as where the kernel has netem; low rates alone need none
 
 
 class Notes:
@@ -211,6 +212,7 @@ class Trees:
                 name=name,
                 location=SimpleNamespace(
                     aliases=(),
+                    others=(),
                     is_discovered=True,
                     addresses=tuple(network.addresses[name]),
                     namespace=(fd := os.open(f"/run/netns/{network.netns[name]}", os.O_RDONLY)),
@@ -276,13 +278,47 @@ def test_each_link_of_a_sender_has_its_own_rate_limit(network: ExternalNetwork, 
     assert rate_of(seen, 958) == pytest.approx(1e6, rel=0.15)
     assert seen.delays[-1] < 0.4
     assert rate_of(send(network, "n2", "n1", 200, size=958, every_s=0.002), 958) > 2e6
-    assert trees.hold({"blocks": [["n1"], ["n2"]], "shaped": [[0, 1, {"rate_bit_s": 4e6}]]}) == []
-    seen = send(network, "n1", "n2", 600, size=958, every_s=0.0015)
-    assert rate_of(seen, 958) == pytest.approx(4e6, rel=0.15)
+    assert trees.hold({"blocks": [["n1"], ["n2"]], "shaped": [[0, 1, {"rate_bit_s": 2e6}]]}) == []
+    seen = send(network, "n1", "n2", 400, size=958, every_s=0.0025)
+    assert rate_of(seen, 958) == pytest.approx(2e6, rel=0.15)
     assert trees.hold(None) == []
     trees.turn(0.6)
     assert differences(before, network.snapshot()) == []
     assert not trees.notes.open
+
+
+def test_a_rate_limit_passes_gso_packets_that_exceed_its_queue(
+    network: ExternalNetwork, trees: Trees
+) -> None:
+    """TCP sends such packets. They used to be dropped whole, which left it 5% of the rate."""
+    assert trees.hold(links(("1", "2", {"rate_bit_s": 1e5}))) == []
+    datagrams = partial(socket.socket, socket.AF_INET, socket.SOCK_DGRAM)
+    with network.inside("n1", datagrams) as sender, network.inside("n2", datagrams) as receiver:
+        receiver.bind(("", PORT))
+        receiver.settimeout(10)
+        sender.setsockopt(socket.SOL_UDP, 103, 1000)  # UDP_SEGMENT
+        sender.sendto(bytes(40_000), (network.addresses["n2"][0], PORT))
+        assert len(receiver.recv(40_000)) == 1000
+
+
+def test_only_one_of_stacked_interfaces_is_shaped(network: ExternalNetwork, trees: Trees) -> None:
+    """Otherwise a packet would be delayed at the bridge, and again at its port."""
+    script = f"link add top type bridge\nlink set {network.link_of('n1')} master top"
+    network.inside("n1", lambda: subprocess.run(["ip", "-batch", "-"], input=script, text=True, check=True))
+    top = network.inside("n1", lambda: socket.if_nametoindex("top"))
+    assert trees.hold(links(("1", "2", {"rate_bit_s": 1e6}))) == []
+    assert [record["links"] for record in trees.notes.open.values()] == [[top]]
+
+
+def test_the_only_sender_is_shaped_again_after_it_had_no_namespace(trees: Trees) -> None:
+    node = trees.nodes["n1"]
+    trees.hold(links(("1", "2", {"rate_bit_s": 1e6})))
+    present = node.location
+    for location in (SimpleNamespace(**{**vars(present), "namespace": -1, "inode": 0}), present):
+        node.location = location
+        trees.shape.follow(node)
+        trees.turn(0.2)
+        assert bool(trees.notes.open) == (location is present)
 
 
 def test_foreign_root_qdisc_is_refused_and_left_in_place(network: ExternalNetwork, trees: Trees) -> None:

@@ -18,8 +18,8 @@ other software's marks are overwritten only on shaped packets. With HTB, which c
 priority set`` replaces the last mark and the queue. Groups are renumbered on every change, so a packet that
 traverses the chain during a commit matches no class and passes unshaped.
 
-Once a peer has an alias, further maps classify by its address and a port: ``remote4`` by the peer's port, and
-``local4`` by the node's own.
+Once a peer has an alias, further maps classify by both addresses and the peer's port (``remote4``), or by
+both ports (``local4``).
 """
 
 from __future__ import annotations
@@ -168,9 +168,11 @@ class Rules:
                 if len(address) == ip_version.address_size
             }
         sets.update({name: {} for name in self._sets or () if name in _ALIAS_MAPS})
-        for (address, remote_port, local_port), class_number in layout.aliases.items():
-            name = ("local" if local_port else "remote") + ("4" if len(address) == 4 else "6")
-            key = address + struct.pack(">Hxx", local_port or remote_port)
+        for (near, far, remote_port, local_port), class_number in layout.aliases.items():
+            name = ("local" if local_port else "remote") + ("4" if len(far) == 4 else "6")
+            key = (
+                near + far + b"".join(struct.pack(">Hxx", port) for port in (remote_port, local_port) if port)
+            )
             sets.setdefault(name, {})[key] = _pack_u32(class_number)
         return sets
 
@@ -312,16 +314,17 @@ class Rules:
     def _alias_rules(self, name: str) -> list[bytes]:
         """Build one of ``_ALIAS_MAPS``, and the rule that looks packets up in it."""
         ip_version = _IP_VERSIONS[name.endswith("6")]
-        is_incoming, size = self._hook.hook == nft.HOOK_PREROUTING, ip_version.address_size
-        address_offset = ip_version.source_offset if is_incoming else ip_version.destination_offset
-        is_source_port = name.startswith("remote") == is_incoming
-        load_key = (
-            *_match_protocol(ip_version),
-            nft.load_network(address_offset, size, nft.REG32_00),
-            nft.load_transport(0 if is_source_port else 2, 2, nft.REG32_00 + size // 4),
-        )
-        key_type = (ip_version.address_type << 6 | nft.TYPE_PORT, size + 4)
-        return self._class_map_rules((name, _ALIAS_MAPS[name]), key_type, load_key)
+        near, far = (ip_version.source_offset, 0), (ip_version.destination_offset, 2)  # of address and port
+        if self._hook.hook == nft.HOOK_PREROUTING:
+            near, far = far, near
+        loads, key_type, size = [*_match_protocol(ip_version)], 0, 0
+        for offset, _ in (near, far):
+            loads.append(nft.load_network(offset, ip_version.address_size, nft.REG32_00 + size // 4))
+            key_type, size = key_type << 6 | ip_version.address_type, size + ip_version.address_size
+        for _, offset in (far, near) if name.startswith("local") else (far,):
+            loads.append(nft.load_transport(offset, 2, nft.REG32_00 + size // 4))
+            key_type, size = key_type << 6 | nft.TYPE_PORT, size + 4
+        return self._class_map_rules((name, _ALIAS_MAPS[name]), (key_type, size), tuple(loads))
 
     def _class_map_rules(
         self, class_map: _SetRef, key_type: tuple[int, int], load_key: tuple[bytes, ...]

@@ -8,7 +8,8 @@ million. In a node's own namespace, (source, destination) maps directly to a cla
 from __future__ import annotations
 
 import socket
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence, Set
+from itertools import product
 from types import MappingProxyType
 from typing import Any, NamedTuple
 
@@ -105,13 +106,13 @@ class Layout(NamedTuple):
     """The packet classification maps of one namespace, with packed addresses.
 
     ``groups`` maps source address → group, and ``classes`` maps (group, destination address) → class. Without
-    groups, ``classes`` maps (source address, destination address) → class, and ``aliases`` maps (a peer's
-    translated address, its port, 0) or (that address, 0, the local port) → class.
+    groups, ``classes`` maps (source address, destination address) → class, and ``aliases`` maps (the local
+    address, a peer's translated address, its port, the local port or 0 for any) → class.
     """
 
     groups: dict[bytes, int]
     classes: dict[tuple[int | bytes, bytes], int]
-    aliases: Mapping[tuple[bytes, int, int], int] = MappingProxyType({})
+    aliases: Mapping[tuple[bytes, bytes, int, int], int] = MappingProxyType({})
 
 
 Addresses = Callable[[str], Collection[bytes]]
@@ -174,7 +175,7 @@ def lay_out_of(
     of the class that is reserved for the node, or of the shared class if the node is "".
     """
     classes: dict[tuple[int | bytes, bytes], int] = {}
-    by_alias: dict[tuple[bytes, int, int], int] = {}
+    by_alias: dict[tuple[bytes, bytes, int, int], int] = {}
     for from_block, to_block, condition in links.shaped:
         sources, targets = links.blocks[from_block], links.blocks[to_block]
         # Restrict the local end of the link to ``own``: the sources when sending, otherwise the targets.
@@ -193,11 +194,28 @@ def lay_out_of(
                         if len(from_address) == len(to_address):  # the same IP version
                             classes[from_address, to_address] = class_number
                 local, peer = (source, target) if sending else (target, source)
-                for alias in aliases(peer):
-                    if alias.is_seen_by(local):
-                        remote_port = 0 if alias.viewer_port else alias.port
-                        by_alias[pack([alias.address])[0], remote_port, alias.viewer_port] = class_number
+                for alias in (alias for alias in aliases(peer) if alias.is_seen_by(local)):
+                    for near, far in product(addresses(local), pack([alias.address])):
+                        if len(near) == len(far):
+                            by_alias[near, far, alias.port, alias.viewer_port] = class_number
     return Layout({}, classes, by_alias)
+
+
+def late_links(links: Links, before: Set[Alias], after: Set[Alias], *, sending: bool) -> dict[str, Alias]:
+    """Return the nodes that should have shaped a flow before its alias was known, each with such an alias.
+
+    Senders shape with ``sending``, otherwise receivers.
+    """
+    covered = {(a.address, a.port, a.node) for a in before if not a.viewer}
+    blocks = [set(block) for block in links.blocks]
+    ends = [(blocks[i], blocks[j]) if sending else (blocks[j], blocks[i]) for i, j, _ in links.shaped]
+    return {
+        name: alias
+        for alias in sorted(after - before)
+        if (alias.address, alias.port, alias.node) not in covered
+        for name in (alias.viewer or alias.first_clients).split()
+        if any(name in near and alias.node in far for near, far in ends)
+    }
 
 
 def pack(addresses: Iterable[str]) -> list[bytes]:

@@ -7,16 +7,19 @@ they are in each node's own namespace.
 from __future__ import annotations
 
 import socket
+from contextlib import closing
 from typing import NamedTuple, Protocol
 
 from faults.agent.conditions.links.classifier import NetfilterHook
 from faults.agent.discovery.location import in_namespace
-from faults.agent.kernel import nft
+from faults.agent.kernel import netlink, nft
 from faults.agent.kernel.syscalls import net_namespace
 from faults.agent.lab_network import LabLocation
 from faults.agent.node_state import Node
 
 _LOOPBACK = 1
+_MASTERS = ("bridge", "bond", "team")
+_ENCAPSULATING = ("vlan", "vxlan", "geneve", "ipip", "sit", "gre")
 _RAW, _MANGLE = -300, -150
 """Standard netfilter chain priorities."""
 
@@ -77,12 +80,21 @@ class AttachedInterfaces:
     family = nft.NFPROTO_INET
 
     def ends(self, node: Node) -> list[LinkEnd]:
-        """Return the node's interfaces except loopback; empty while it has no namespace."""
+        """Return the node's interfaces except loopback; empty while it has no namespace.
+
+        A packet keeps its class through stacked interfaces, so only one of each stack is returned.
+        """
         namespace = node.location.namespace
         if namespace < 0:
             return []
-        with in_namespace(namespace):
-            return [LinkEnd(namespace, index) for index, _ in socket.if_nameindex() if index != _LOOPBACK]
+        with in_namespace(namespace), closing(netlink.Netlink(buffer=1 << 16)) as client:
+            return [
+                LinkEnd(namespace, one.link)
+                for one in netlink.list_interfaces(client)
+                if one.link != _LOOPBACK
+                and one.master_kind not in _MASTERS
+                and (one.kind not in _ENCAPSULATING or one.leaves_namespace)
+            ]
 
 
 def choose_hook(ground: InterfaceSource, *, netem: bool, queue: str, note: str) -> NetfilterHook:

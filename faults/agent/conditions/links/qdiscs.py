@@ -6,10 +6,11 @@ rate, and its netem leaf applies the other impairments::
 
     htb 5ea7: root default 0
     └─ class 5ea7:N rate …            (effectively unlimited if no rate is set)
-       └─ netem delay … loss …        (bfifo if only a rate is set)
+       └─ tbf N:                      (only with a rate)
+          └─ netem delay … loss …     (bfifo if only a rate is set)
 
 netem's own rate limit is not used, because it is computed from packet to packet and is inaccurate with
-jitter.
+jitter. tbf limits nothing: it segments GSO packets, which can be larger than the whole queue.
 """
 
 from __future__ import annotations
@@ -25,7 +26,8 @@ from faults.agent.kernel.netlink import Netlink, Qdisc, attr, u32
 
 MAJOR = 0x5EA7
 ROOT = MAJOR << 16
-LAST_CLASS = 0xFFFE
+LAST_CLASS = MAJOR - 1
+"""A class's number is also the handle of its tbf, so it must differ from the root's."""
 _NO_RATE_BYTES_S = 125_000_000_000
 _TICK_NS = 64
 """Traffic control counts time in units of 64 ns."""
@@ -36,6 +38,8 @@ _ETHERNET = 1
 _NETEM_PACKETS = 200_000
 """Large enough for a tenth of a second of full frames at 20 Gbit/s."""
 _FULL_FRAME = 1514
+_HEADROOM = 256
+"""Bytes for link-layer headers beyond the MTU."""
 _BATCH_SIZE = 128
 _U32_MAX = 0xFFFF_FFFF
 
@@ -111,7 +115,15 @@ class QdiscTrees:
             [netlink.traffic_class(link, handle, ROOT, "htb", _class_options(condition.rate_bit_s))]
         )
         try:
-            self._transact([netlink.add_qdisc(link, kind, options, parent=handle)])
+            parent = handle
+            if condition.rate_bit_s:
+                mtu = netlink.list_interfaces(self._netlink, link)[0].mtu
+                tbf = netlink.add_qdisc(
+                    link, "tbf", _segmenter_options(mtu), parent=handle, handle=number << 16
+                )
+                self._transact([tbf])
+                parent = number << 16 | 1
+            self._transact([netlink.add_qdisc(link, kind, options, parent=parent)])
         except OSError as problem:
             with contextlib.suppress(OSError):
                 self._transact([netlink.delete_class(link, handle)])
@@ -124,7 +136,8 @@ class QdiscTrees:
             for number in removed & installed.keys():
                 self._delete(netlink.delete_class(link, class_of(number)))
                 del installed[number]
-                self._snapshot.pop((link, class_of(number)), None)
+                for parent in (class_of(number), number << 16 | 1):
+                    self._snapshot.pop((link, parent), None)
 
     def remove(self, links: Collection[int] | None = None) -> None:
         """Delete the root qdiscs of ``links`` (None: all); the kernel restores its default qdisc."""
@@ -248,6 +261,14 @@ def leaf_of(condition: Impairment) -> tuple[str, bytes]:
 def _root_options() -> bytes:
     """Encode TCA_HTB_INIT: version 3, rate-to-quantum 10, and no default class."""
     return attr(2, struct.pack("=5I", 3, 10, 0, 0, 0))
+
+
+def _segmenter_options(mtu: int) -> bytes:
+    """Encode a tbf without an effective rate limit, whose burst is one frame."""
+    rate_spec = struct.pack("=BBHhHI", 0, _ETHERNET, 0, 0, 0, _U32_MAX)
+    options = rate_spec + bytes(len(rate_spec) + 12)  # struct tc_tbf_qopt, without a peak rate or a queue
+    # TCA_TBF_PARMS, RATE64, BURST
+    return attr(1, options) + attr(4, struct.pack("=Q", _NO_RATE_BYTES_S)) + attr(6, u32(mtu + _HEADROOM))
 
 
 def _class_options(rate_bit_s: float) -> bytes:

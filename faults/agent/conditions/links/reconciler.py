@@ -12,6 +12,7 @@ from collections.abc import Iterator, Mapping
 from functools import cached_property, partial
 from typing import Any, ClassVar
 
+from faults.agent.address_aliases import Alias
 from faults.agent.conditions.kind import Done
 from faults.agent.conditions.links import kernel_support
 from faults.agent.conditions.links.classifier import NetfilterHook
@@ -21,6 +22,7 @@ from faults.agent.conditions.links.impairments import (
     Key,
     Layout,
     Links,
+    late_links,
     lay_out_all,
     lay_out_of,
     pack,
@@ -42,6 +44,12 @@ _SETTLE_S = 0.1
 """Safety margin added to a class's maximum drain time."""
 _FIRST_LEASE_S = 5.0
 _MAX_RATE_LIMITED_NODES = 20_000
+_SOCKET_BUFFER_BYTES = 64_000
+"""A longer queue can fill a UDP socket's default send buffer, and so block its packets to other peers."""
+_LATE_ALIAS = (
+    "a new connection with {0.node} through {0.address} port {0.port} passed unshaped until that address was "
+    "attributed; let the nodes dial each other's own address"
+)
 
 
 class LinksReconciler:
@@ -95,6 +103,9 @@ class LinksReconciler:
         self._bind_errors: dict[int, str] = {}
         """Errors by namespace inode, for namespaces whose queues the engine could not bind."""
         self._update_errors: list[str] = []
+        self._aliases: set[Alias] = set()
+        self._late_aliases: dict[str, Alias] = {}
+        """By node: the alias of a flow that has escaped since the last ``find_drift``."""
         self._timer: Timer | None = None
 
     @cached_property
@@ -202,6 +213,9 @@ class LinksReconciler:
         """
         self._links = prepared
         self._update_errors = []
+        self._aliases = self._current_aliases()
+        if not prepared.shaped:
+            self._late_aliases.clear()
         if self._engine and self._engine.ended and prepared.shaped:
             self._restart_engine()
         self._apply(done, rebuild=True)
@@ -362,7 +376,12 @@ class LinksReconciler:
                 for name in shaped.names
                 for interface in self._interfaces.ends(self._nodes[name])
             }
-            return {link: dict(classes) for link in interfaces}
+            leaves = dict(classes)
+            if self._support.mixes or not any(one.duplicate for one in classes.values()):
+                for number, one in classes.items():
+                    if one.backlog_bytes > _SOCKET_BUFFER_BYTES and not one.delay_s:
+                        leaves[number] = one._replace(delay_s=1e-6)  # netem then releases the socket's buffer
+            return dict.fromkeys(interfaces, leaves)
         # In the namespace that routes all nodes, an interface needs the classes of the links into its node.
         # A block is a group of nodes.
         classes_by_interface: dict[int, dict[int, Impairment]] = {}
@@ -377,7 +396,12 @@ class LinksReconciler:
         return classes_by_interface
 
     def _addresses(self, name: str) -> list[bytes]:
-        return pack(self._location_of(name).addresses)
+        location = self._location_of(name)
+        return pack((*location.addresses, *location.others))
+
+    def _current_aliases(self) -> set[Alias]:
+        located = (name for name in self._links.names if name in self._nodes or name in self._peers)
+        return {alias for name in located for alias in self._location_of(name).aliases}
 
     def _location_of(self, name: str) -> Location:
         """Return the location of a local node or a peer."""
@@ -507,8 +531,11 @@ class LinksReconciler:
     def follow_peers(self) -> None:
         """Rebuild the packet classification after an address change."""
         # With a central routing namespace (the local driver), addresses never change.
-        if not self._namespaces or self._interfaces.central:
+        if not (self._namespaces or self._links.shaped) or self._interfaces.central:
             return
+        before, self._aliases = self._aliases, self._current_aliases()
+        late = late_links(self._links, before, self._aliases, sending=self._uses_netem)
+        self._late_aliases |= {name: alias for name, alias in late.items() if name in self._nodes}
         occupied_inodes = {node.location.inode for node in self._nodes.values()}
         vacated = [
             namespace for namespace in self._namespaces.values() if namespace.inode not in occupied_inodes
@@ -523,11 +550,14 @@ class LinksReconciler:
         self._update_errors = problems
 
     def find_drift(self, now: float) -> Mapping[str | None, str]:
-        """Describe failed updates, delay engine failures and modified rules or qdiscs, by node name.
+        """Describe failed updates, escaped flows, engine failures and modified rules or qdiscs, by node.
 
         The key None stands for the whole host.
         """
         drift: dict[str | None, str] = {None: "; ".join(self._update_errors)} if self._update_errors else {}
+        for name, alias in self._late_aliases.items():
+            drift[name] = _LATE_ALIAS.format(alias)
+        self._late_aliases.clear()
         if self._engine and (error := self._engine.check(now)):
             drift[None] = error
         for shaped in self._namespaces.values():
