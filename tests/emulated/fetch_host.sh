@@ -20,7 +20,7 @@ apt-get "${with[@]}" install --yes --download-only --no-install-recommends linux
   openssh-server python3 iproute2 kmod sudo busybox-static bash dash grep libc-bin sed >/dev/null
 unused=()
 for path in usr/share/{doc,man,locale,lintian,bash-completion} usr/lib/udev boot/{System.map,config}-\* \
-  lib/modules/\*/kernel/{arch,fs,sound} lib/modules/\*/kernel/drivers/{gpu,hv,infiniband,md,nvme,scsi,usb,xen,target}; do
+  lib/modules/\*/kernel/{arch,sound,fs/[!f]\*} lib/modules/\*/kernel/drivers/{gpu,hv,infiniband,md,nvme,scsi,usb,xen,target}; do
   unused+=(--exclude="./$path")
 done
 for package in "$apt"/archives/*.deb; do

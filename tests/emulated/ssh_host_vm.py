@@ -23,10 +23,8 @@ EMULATOR = "qemu-system-x86_64"
 PARTS = Path(os.environ.get("SEATRIAL_EMULATED_HOST", f"{tempfile.gettempdir()}/seatrial-emulated-host"))
 ROOT = Path(__file__).resolve().parents[2]
 FILES = Path(__file__).resolve().parent / "files"
-MODULES = (
-    *("virtio_ring", "virtio", "virtio_pci_legacy_dev", "virtio_pci_modern_dev", "virtio_pci"),
-    "virtio_blk",
-)
+VIRTIO = ("virtio_ring", "virtio", "virtio_pci_legacy_dev", "virtio_pci_modern_dev", "virtio_pci")
+MODULES = (*VIRTIO, "virtio_blk")
 """Of the kernel, in the order in which they are loaded: then there is a disk."""
 FOLDERS = ("dev", "proc", "sys", "run", "tmp", "root", "var/log", "var/lib/chain", "etc/chain", "etc/ssh")
 LAYER_S = 8.0
