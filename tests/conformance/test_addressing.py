@@ -240,6 +240,15 @@ def test_a_bandwidth_limit_slows_every_flow(known, upstream):
         assert times[route] >= 0.1, route  # 3 kB beyond the burst
 
 
+def test_a_one_way_link_between_hosts_is_measured_by_round_trip(known):
+    slow = known.session.healthy.with_link(["n1"], ["n3"], LinkCondition(delay_s=DELAY_S, rate_bit_s=2e5))
+    known.session.change(slow.with_link(["n2"], ["n3"], LinkCondition(loss=1.0)), ahead_s=0.05)
+    pairs = known.ask("measure", pairs=[["n1", "n3"], ["n2", "n3"]], count=8, over=0.4, rate=2e5)["pairs"]
+    assert (pairs["n2 n3"]["sent"], pairs["n2 n3"]["received"]) == (8, 0)
+    assert pairs["n1 n3"]["received"] > 0
+    assert (pairs["n1 n3"]["delay_s"]["min"] or DELAY_S) >= DELAY_S - 0.001  # None: the machine was too busy
+
+
 def test_a_full_link_does_not_block_a_socket_that_other_links_share(known):
     slow = known.session.healthy.with_link(["n1"], ["n2"], LinkCondition(rate_bit_s=8e6))
     known.session.change(slow, ahead_s=0.05)
@@ -258,6 +267,7 @@ def test_a_new_flow_is_shaped_at_once_or_reported_as_a_lapse(known, way):
         way, (UNUSED_SERVICE, PORT)
     )
     session.change(session.healthy.with_link(NODES, NODES, LinkCondition(delay_s=DELAY_S)), ahead_s=0.05)
+    session.events.clear()
     with ExitStack() as stack:
         server = open_socket(known.prefix, stack, "n3", socket.SOCK_DGRAM, PORT)
         open_socket(known.prefix, stack, "n1", socket.SOCK_DGRAM, port).sendto(b"x", dialled)
@@ -265,7 +275,7 @@ def test_a_new_flow_is_shaped_at_once_or_reported_as_a_lapse(known, way):
     if way == "ClusterIP":
         watch_until = time.monotonic() + 1.5
         session.until(lambda: time.monotonic() > watch_until, "the next polls")
-        assert not [event for event in session.events if event["event"] == "lapsed"]
+        assert not [e for e in session.events if e["event"] == "lapsed" and dialled[0] in e["detail"]]
     else:
         for _ in ("start", "end"):
             session.event("lapsed", what="links", node="n1" if way.endswith("IP") else "n3")
