@@ -264,11 +264,11 @@ def _root_options() -> bytes:
 
 
 def _segmenter_options(mtu: int) -> bytes:
-    """Encode a tbf without an effective rate limit, whose burst is one frame."""
+    """Encode a tbf whose burst is one frame. A frame takes 0 ns at its rate, so it never awaits a timer."""
     rate_spec = struct.pack("=BBHhHI", 0, _ETHERNET, 0, 0, 0, _U32_MAX)
     options = rate_spec + bytes(len(rate_spec) + 12)  # struct tc_tbf_qopt, without a peak rate or a queue
     # TCA_TBF_PARMS, RATE64, BURST
-    return attr(1, options) + attr(4, struct.pack("=Q", _NO_RATE_BYTES_S)) + attr(6, u32(mtu + _HEADROOM))
+    return attr(1, options) + attr(4, struct.pack("=Q", 10**15)) + attr(6, u32(mtu + _HEADROOM))
 
 
 def _class_options(rate_bit_s: float) -> bytes:
