@@ -50,6 +50,10 @@ IN_NETWORK = (
     ),
 )
 """Permissions in the network's namespace."""
+_EVENTS = Permission(
+    EVENTS, ("list",), "recognize restarts by liveness probes, and explain a failed deployment"
+)
+"""Optional in an existing network's namespace: without it, the cause of such a restart may be unknown."""
 FOR_AGENTS = (
     Permission(JOBS, ("create", "delete"), "deploy an agent to each host for the duration of a run"),
     Permission(PODS, ("list",), "check that the agent pods are running"),
@@ -88,7 +92,7 @@ _IN_TRIAL = (
     Permission(CLAIMS, ("delete", "get"), "wipe nodes"),
     Permission(Kind("pods/exec"), ("get", "create"), "run set-up steps"),
     Permission(LOGS, ("get",), "collect logs before teardown"),
-    Permission(EVENTS, ("list",), "explain a failed deployment"),
+    _EVENTS,
 )
 """Permissions for ``deploy`` in a trial's namespace."""
 TO_DEPLOY = (*_EVERYWHERE, *_IN_TRIAL)
@@ -286,7 +290,11 @@ def manifests(
     """
     by_namespace: dict[str, tuple[Permission, ...]] = {agents: FOR_AGENTS}
     for namespace in dict.fromkeys(namespaces):  # may include the agents' namespace
-        by_namespace[namespace] = (*by_namespace.get(namespace, ()), *_network_permissions(mechanism))
+        by_namespace[namespace] = (
+            *by_namespace.get(namespace, ()),
+            *_network_permissions(mechanism),
+            _EVENTS,
+        )
     objects: list[dict[str, Any]] = [
         _object("v1", "Namespace", agents, labels={"pod-security.kubernetes.io/enforce": "privileged"}),
         _object("v1", "ServiceAccount", ACCOUNT, agents),

@@ -28,6 +28,14 @@ def test_namespace_shared_by_network_and_agents_gets_one_combined_role():
     assert {"jobs", "leases"} <= {name for rule in role["rules"] for name in rule["resources"]}
 
 
+def test_listing_events_is_granted_but_not_required():
+    (role,) = (
+        o for o in rbac.manifests(["net"]) if o["kind"] == "Role" and o["metadata"]["namespace"] == "net"
+    )
+    assert {"apiGroups": [""], "resources": ["events"], "verbs": ["list"]} in role["rules"]
+    assert "events" not in [permission.kind.plural for permission in rbac.IN_NETWORK]
+
+
 def test_chaos_mesh_permissions_are_granted_only_if_chaos_mesh_injects_the_faults():
     def resources(mechanism):
         manifests = rbac.manifests(["net"], mechanism=mechanism)
