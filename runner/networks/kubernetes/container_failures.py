@@ -95,6 +95,10 @@ class ContainerFailures:
         ``item`` is the pod's JSON. It is kept until the pod is deleted, for later queries such as
         ``unfinished``.
         """
+        # Helm's teardown orphans pods, whose owner tells which of their containers are nodes.
+        earlier = self._pods.get(item["metadata"]["uid"], item)["metadata"]
+        if earlier.get("ownerReferences") and not item["metadata"].get("ownerReferences"):
+            item = {**item, "metadata": {**item["metadata"], "ownerReferences": earlier["ownerReferences"]}}
         pod = pods.read(item)
         if pod.name.startswith(PULL_POD_PREFIX):
             return

@@ -247,6 +247,14 @@ def test_tasks_without_a_result_are_reported_as_unfinished(history, kinds):
     assert [one.kind for one in failures.unfinished()] == kinds
 
 
+def test_a_node_stays_a_node_when_helm_orphans_its_pod():
+    ledger = ContainerLedger()
+    failures = ContainerFailures(ledger, [GROUP], flush=list, output=lambda *_: "")
+    for meta in ({}, {"ownerReferences": []}):
+        failures.update_pod(node(running(), main=running(1, last=137), meta=meta), False)
+    assert not judged(ledger)
+
+
 @pytest.mark.parametrize("skew_s", [-40, 0, 40])
 @pytest.mark.parametrize(("second", "codes"), [(57, [1]), (60, []), (61, [])])
 def test_exit_seen_during_teardown_is_a_failure_only_if_it_happened_before_teardown(skew_s, second, codes):
