@@ -30,8 +30,11 @@ def test_container_restarted_by_its_policy_is_rediscovered_and_stays_partitioned
     os.kill(pid, signal.SIGKILL)
     session.until(lambda: bench.pids(one) not in ([], [pid]), "its policy has started it again")
     (again,) = bench.pids(one)
-    # One poll can see the new process but not yet its namespace, to which the next poll applies the cut.
-    session.event("place", node=one, pids=[again], netns=os.stat(f"/proc/{again}/ns/net").st_ino)
+    # The process, its namespace and its address appear in turn, and Docker may assign another address.
+    form = "{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}"
+    address = bench.docker("inspect", "--format", form, bench.container(one)).strip()
+    netns = os.stat(f"/proc/{again}/ns/net").st_ino
+    session.event("place", node=one, pids=[again], netns=netns, addresses=[address])
     assert bench.reach() == cut
 
 
