@@ -11,6 +11,7 @@ import urllib.request
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
+from textwrap import indent
 from typing import Any
 from urllib.parse import urlencode
 
@@ -23,16 +24,17 @@ Ask = Callable[..., list[dict[str, Any]]]
 
 
 @contextmanager
-def prometheus(folder: Path, target: int) -> Iterator[Ask]:
-    """Start a Prometheus that scrapes a port every second.
+def prometheus(folder: Path, target: int, rules: str = "") -> Iterator[Ask]:
+    """Start a Prometheus that scrapes a port, and evaluates ``rules`` (a YAML list), every second.
 
     Yield a function for instant queries or, with ``past_s`` and ``step_s``, range queries.
     """
     if not shutil.which("prometheus"):
         pytest.skip("prometheus is missing (Debian: prometheus)")
     port = free_port()
+    (folder / "rules.yml").write_text(f"groups:\n- name: seatrial\n  rules:\n{indent(rules, '  ')}")
     (folder / "prometheus.yml").write_text(
-        "global: {scrape_interval: 1s}\n"
+        "global: {scrape_interval: 1s, evaluation_interval: 1s}\nrule_files: [rules.yml]\n"
         f"scrape_configs: [{{job_name: seatrial, static_configs: [{{targets: ['127.0.0.1:{target}']}}]}}]\n"
     )
     command = [

@@ -92,6 +92,7 @@ FULL_ONLY = (
     "docker/test_start_up_crashes.py",
     "cluster/test_stops.py",
     "cluster/test_realistic_chart.py",
+    "system/test_dashboard.py::test_prometheus_fires",
     "system/test_cloud_hosts.py::test_a_link_fault",
     "system/test_systemd.py::test_a_restart_by_the_watchdog",
     "system/test_compose_starts.py::test_a_sidecar_follows",

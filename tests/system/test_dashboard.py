@@ -5,7 +5,8 @@ import pytest
 from tests.builders.alertmanager import free_port
 from tests.builders.grafana_dashboard import annotation_values, panel_values
 from tests.builders.prometheus import prometheus
-from tests.system.conftest import pause
+from tests.system.conftest import ROOT, pause
+from tests.system.external_devnet import ExternalDevnet
 
 pytestmark = [pytest.mark.system, pytest.mark.lab]
 
@@ -21,6 +22,10 @@ timeline:
 expect:
   - {before: faults, that: [connected, {agree: head}]}
   - {after: faults, within: 10s, that: [connected, {agree: head}, nothing_lost]}
+"""
+VIOLATED = """
+timeline: [{at: 1s, for: 8s, isolate: n1, name: alone}]
+expect: [{before: faults, that: connected}, {during: alone, within: 2s, that: connected}]
 """
 NAMES = {
     "Your network": {""},
@@ -59,3 +64,24 @@ def test_each_panel_shows_the_expected_series_and_each_fault_is_annotated(trial,
     assert found["Active faults"] == {"split (partition)": 1, "crash (kill)": 1}
     assert found["Affected nodes"] == {"split: nodes": 4, "crash: nodes": 1}
     assert found["Left behind"] == found["Exit code"] == {"": 0}
+
+
+def test_prometheus_fires_the_manuals_alert_on_the_first_violation_under_watch(trial, tmp_path, monkeypatch):
+    monkeypatch.setenv("SEATRIAL_STATE", str(tmp_path / "state"))
+    page, port = (ROOT / "docs/monitoring.md").read_text(), free_port()
+    rule = page[page.index("- alert: SeatrialViolation") :].partition("```")[0]
+    with ExternalDevnet(3) as network, prometheus(tmp_path, port, rule) as run_query:
+        (tmp_path / "new.yaml").write_text(f"seatrial: 1\nname: new\n{network.network()}{VIOLATED}")
+        live = trial(
+            tmp_path / "new.yaml", "--every", "1h", "--export", f"prometheus:{port}", command="watch"
+        )
+        while not (alerts := run_query('ALERTS{alertstate="firing"}')):
+            assert live.process.poll() is None, live.end()
+            pause(0.2)
+        (count,) = run_query('seatrial_verdicts_total{verdict="violated"}')
+        live.process.terminate()
+        live.end()
+    assert [(a["metric"]["alertname"], a["metric"]["scenario"]) for a in alerts] == [
+        ("SeatrialViolation", "new")
+    ]
+    assert count["value"][1] == "1"
