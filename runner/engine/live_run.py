@@ -474,11 +474,12 @@ class LiveRun:
         """End the run if it has reached its planned end, or if its verdict allows an early end.
 
         The planned end is ``closes_s``, the timeline time at which the last expectation window closes. It is
-        None while unknown. Four things can postpone that end:
+        None while unknown. Five things can postpone that end:
 
         - Nodes were slow to stop or were restarted late, by ``restart_delay_s``.
         - A host stalled, and an expectation is failing.
         - A restarted node is still starting. The run waits for at most ``_start_wait_s``.
+        - A liveness probe may be restarting a node. This also postpones an early end.
         - The judge needs more time to see whether the chain keeps growing.
         """
         # The time since the run was due to end. It is negative before then, and while the end is unknown.
@@ -493,14 +494,15 @@ class LiveRun:
         is_over = overdue_s >= 0 and not awaits_starting_nodes
         # An externally controlled run is ended by its client instead.
         if is_over and not self.run_control.is_externally_controlled and not self.watch.awaits_progress:
-            self.process_events()
-            self.end("plan", "")
-        elif not self.triggers.has_undecided_exit and (
-            early_end_reason := self._early_end.check(
+            if overdue_s > MAX_START_WAIT_S or not self.driver.link.awaits_probe_kill():
+                self.process_events()
+                self.end("plan", "")
+        elif not self.triggers.has_undecided_exit:
+            reason = self._early_end.check(
                 self.scheduler.plan, self.clock.now(), self.clock.timeline(), self.record
             )
-        ):
-            self.end(early_end_reason, "")
+            if reason and not self.driver.link.awaits_probe_kill():
+                self.end(reason, "")
 
     def _last_window_closes_s(self) -> float | None:
         """Return the timeline time at which the current plan's last window closes; None if unknown."""

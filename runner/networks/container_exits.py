@@ -47,6 +47,11 @@ class ExitAudit:
         self._running_since: dict[str, float] = {}
         self._exited_at: dict[str, float] = {}
         """Node → the time of its last exit, if no fault requested it."""
+        self._pids: dict[str, set[int]] = {}
+        self._found_again: dict[str, dict[str, Any]] = {}
+        """Node → the time and PID of its first new process after that exit; its sidecars run on."""
+        self._probe_killed: set[str] = set()
+        """The nodes that a probe has stopped, and that do not run again yet."""
         self._stopped: set[str] = set()
         """The nodes that a fault has stopped, and that have not been started since."""
         self._fault_codes: dict[str, int | None] = {}
@@ -65,12 +70,19 @@ class ExitAudit:
             self._record(event, event.get("node", ""))
         self._on_event(event)
 
+    def _emit_probe_restart(self, node: str) -> None:
+        """Emit ``started`` once a probe's kill and the next process are known: the agent did not await it."""
+        if node in self._probe_killed and (place := self._found_again.get(node)):
+            self._probe_killed.remove(node)
+            self._on_event({"event": "started", "node": node, **place, "why": "supervisor"})
+
     def _record(self, event: Mapping[str, Any], node: str) -> None:
         """Update a node's state from its agent's event. The caller holds the lock."""
         kind = event["event"]
         if kind == "exited" and event["pid"] is not None:
             self._record_exit(node, is_expected=bool(event.get("expected")))
             self._exited_at.pop(node, None)
+            self._found_again.pop(node, None)
             if not event.get("expected"):
                 self._exited_at[node] = event["at"]
         # During a replacement, the agent kills a node's new instances until it is due to run (``awaited``).
@@ -78,12 +90,18 @@ class ExitAudit:
             self._kept_down.add(node)
         elif kind in ("awaited", "started"):
             self._kept_down.discard(node)
+        elif kind == "place":
+            if new_pids := set(event["pids"]) - self._pids.get(node, set()):
+                self._found_again.setdefault(node, {"at": event["at"], "pid": min(new_pids)})
+                self._emit_probe_restart(node)
+            self._pids[node] = set(event["pids"])
         elif kind == "stopping":
             self._stopping.add(node)
         elif kind == "problem" and event.get("command") == "stop":
             self._failed_stops.add(node)
         if kind == "started" and event["pid"] is not None:
             self._running_since[node] = event["at"]
+            self._probe_killed.discard(node)
             self._stopped.discard(node)
 
     def _record_exit(self, node: str, *, is_expected: bool) -> None:
@@ -113,6 +131,10 @@ class ExitAudit:
         for node in nodes:
             self._emit_crash(node, code=None, certain=False, in_deployment=True)
 
+    def last_unexpected_exit(self, node: str) -> float | None:
+        """Return the time of a node's last exit, unless a fault or a probe is known to have caused it."""
+        return self._exited_at.get(node)
+
     def report_probe_kill(self, node: str, at: float | None, **fields: Any) -> None:
         """Report that a probe explains the last exit that the agent saw. ``at`` defaults to that exit."""
         with self._lock:  # so that ``awaited`` precedes the ``started`` that ends the wait
@@ -122,6 +144,8 @@ class ExitAudit:
                 self._on_event({"event": "probe_kill", "at": killed_at, "node": node, **fields})
                 if node not in self._running_since:
                     self._on_event({"event": "awaited", "at": time.monotonic(), "node": node, "why": "probe"})
+                    self._probe_killed.add(node)
+                    self._emit_probe_restart(node)
 
     def check(self, node: str, ended: ContainerExit) -> None:
         """Compare the runtime's record of an exit with the agent's; emit ``crashed`` if it is unexplained.

@@ -82,13 +82,17 @@ class AttachedNodes:
         """Return whether a node is in the agent's or host's network namespace, which outlives the node."""
         return place.inode in self._host_namespaces
 
-    def rediscover(self, place: NodeLocation) -> FoundProcesses | None:
+    def rediscover(self, place: NodeLocation, container: str | None = None) -> FoundProcesses | None:
         """Rediscover a node; return None if it is absent. Raises ValueError if it is ambiguous.
 
         A new process often starts in the host's namespace and enters its own shortly afterward. A move into
         the host's namespace is therefore accepted only after several consecutive polls.
+        With ``container``, an absent node is also looked for under that name in its pod.
         """
         processes = place.discover(self._excluded)
+        if processes is None and container:
+            place.follow_restart(container, self._excluded)
+            processes = place.discover(self._excluded)
         if processes is None or place.inode in self._host_namespaces:
             return processes
         try:

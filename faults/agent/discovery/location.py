@@ -179,6 +179,13 @@ class NodeLocation:
         except NotFound:
             return running_main
 
+    def follow_restart(self, container: str, foreign: ExcludedProcesses) -> None:
+        """Switch to a new instance of a pod's ``container``, which the kubelet reports only seconds later."""
+        if self.what.way == CONTAINER and self.group and not self.is_discovery_suspended:
+            members = inside_of(POD, os.path.dirname(self.group), foreign).members
+            if (new_id := self.containers.id_of(container, members)) and new_id != self.what.value:
+                self.what, self.group = Description(CONTAINER, new_id), None
+
     def _running_main(self, foreign: ExcludedProcesses) -> FoundProcesses | None:
         """Return the last known main process, if it is still running."""
         if self.main is None:

@@ -55,6 +55,12 @@ class PodContainers:
         _, container = self._processes[pid]
         return container.name in (name, "")
 
+    def id_of(self, name: str, members: Sequence[Member]) -> str | None:
+        """Return the ID of the container with this name, if one of these processes is in it."""
+        self.record(members)
+        found = (self._processes[member.pid][1] for member in members if member.pid in self._processes)
+        return next((container_id for its_name, container_id in found if its_name == name), None)
+
     def take_unreported(self, pids: Iterable[int]) -> set[PodContainer]:
         """Return the containers of these processes that no earlier call has returned."""
         records = (self._processes[pid] for pid in pids if pid in self._processes)

@@ -206,11 +206,13 @@ class NodeTracker:
         two count as a move. If the lookup fails, the result is None too.
         """
         location = _location(node)
-        previous_main = location.main
+        previous_main, previous_description = location.main, location.what
         if node.starting:
             return None  # the agent is starting it, and it may not be in its namespace yet
         try:
-            processes = self._attached.rediscover(location)
+            # After a fault's stop, the runner decides which container is the node.
+            is_ours = node.is_exit_expected or node.must_stop or node.replacement
+            processes = self._attached.rediscover(location, None if is_ours else node.spec.container)
             if processes:
                 # A new cgroup under the same container name means that the container was recreated.
                 has_new_cgroup = processes.group != location.group
@@ -235,6 +237,8 @@ class NodeTracker:
             return _Change(reason, moved=True)
         if addresses_changed:
             return _Change("its addresses have changed", moved=True)
+        if location.what != previous_description:
+            return _Change("its container was restarted", moved=True)  # the monitor needs the new cgroup
         main = location.main
         if main is None:
             return None

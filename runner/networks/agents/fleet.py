@@ -68,6 +68,8 @@ class Fleet:
         self._aliases: Mapping[str, Sequence[Any]] = {}
         self.has_indirect_connections = False
         """Whether a sample has shown a connection of which only one end recognizes the other."""
+        self.awaits_probe_kill: Callable[[], bool] = bool
+        """Whether the platform has yet to report a restart by a probe, which may excuse a failure."""
         self._peers_lock = threading.Lock()
         self._placement_lock = threading.RLock()
         """A lock that keeps nodes from changing hosts while desired states are split and sent."""

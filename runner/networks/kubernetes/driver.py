@@ -8,6 +8,7 @@ import threading
 import time
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -144,6 +145,7 @@ class KubernetesDriver(FoundDriver):
         self._watcher = PodWatcher(
             self._cluster, self._namespace, self._discovered, self._pod_changed, exits.update
         )
+        self.link.awaits_probe_kill = partial(exits.awaits_probe_kill, self._watcher.pod_of)
 
     def start(self, report: Report, meanwhile: Meanwhile = nothing) -> None:
         """Wait for pods that earlier kills left in CrashLoopBackOff, then for readiness."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 
 from runner.networks.container_exits import ContainerExit, ExitAudit
 from runner.networks.kubernetes.pods import Pod
@@ -51,6 +51,11 @@ class PodExits:
             )
             if self._kills and is_last and not is_oom:
                 self._kills.check(node, pod, self._container(node, pod), last_code)
+
+    def awaits_probe_kill(self, pod_of: Callable[[str], Pod]) -> bool:
+        """Return whether a probe may be stopping a node, or may explain an exit that is not checked yet."""
+        nodes = ((node, pod := pod_of(node), self._container(node, pod)) for node in self._counted)
+        return self._kills is not None and self._kills.is_pending(nodes)
 
     def _exits(self, node: str, pod: Pod) -> tuple[int, int | None]:
         """Return the number of exits of a node's container, and its last exit code."""

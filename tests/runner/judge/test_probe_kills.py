@@ -2,6 +2,7 @@
 
 import time
 from datetime import UTC, datetime
+from types import SimpleNamespace
 
 import pytest
 
@@ -90,8 +91,65 @@ def test_the_kubelets_event_explains_an_exit(message, code, certain):
     assert [event["certain"] for event in emitted if event["event"] == "probe_kill"] == certain
 
 
+@pytest.mark.parametrize("is_found_first", [True, False])
+def test_the_wait_for_a_probes_restart_ends_when_the_agent_finds_the_new_process(is_found_first):
+    emitted = []
+    audit = ExitAudit(emitted.append, lambda: None)
+    audit.forward({"event": "place", "node": "n1", "pids": [5], "at": 1.0})
+    audit.forward({"event": "exited", "node": "n1", "pid": 5, "at": 7.0})
+    steps = [
+        lambda: audit.report_probe_kill("n1", 6.0),
+        lambda: audit.forward({"event": "place", "node": "n1", "pids": [6], "at": 8.0}),
+    ]
+    for step in reversed(steps) if is_found_first else steps:
+        step()
+    awaited, started = (event for event in emitted if event["event"] in ("awaited", "started"))
+    assert (awaited["event"], started["at"], started["pid"]) == ("awaited", 8.0, 6)
+
+
+def test_a_run_cannot_end_while_a_probe_may_yet_explain_a_failure(monkeypatch):
+    clock, events = [100.0], []
+    monkeypatch.setattr("runner.networks.kubernetes.probes.time", SimpleNamespace(monotonic=lambda: clock[0]))
+    audit = ExitAudit(lambda event: None, lambda: None)
+    kills = ProbeKills(audit, lambda: events, lambda node, at: at)
+
+    def is_pending(at, container="node"):
+        clock[0] = at
+        return kills.is_pending([("n1", POD, container)])
+
+    assert not is_pending(105)
+    about, at = (
+        {"uid": "u", "fieldPath": "spec.containers{node}"},
+        datetime.fromtimestamp(110, UTC).isoformat(),
+    )
+    events.append(
+        {"involvedObject": about, "reason": "Killing", "message": "liveness probe", "lastTimestamp": at}
+    )
+    assert is_pending(130)  # the grace period
+    assert not is_pending(130, "exporter")
+    audit.forward({"event": "exited", "node": "n1", "pid": 5, "at": 131.0})
+    kills.check("n1", POD, "node", 137)
+    assert not is_pending(135)
+    audit.forward({"event": "exited", "node": "n1", "pid": 6, "at": 140.0})
+    assert is_pending(141)  # the pod's status does not show the exit yet
+    assert not is_pending(160)
+
+
 @pytest.mark.parametrize(("duration", "count"), [("4s", 0), ("6s", 1)])
 def test_a_plan_warns_about_a_fault_that_outlasts_a_probe(duration, count):
     scenario = loaded(duration)
     warnings = plan_warnings(make(scenario, nodes_of(scenario.network), seed=1))
     assert sum("liveness probe" in warning for warning in warnings) == count
+
+
+def test_a_sample_from_just_before_the_restart_does_not_disprove_the_pause():
+    def state(t, node):
+        return "running" if node != "n1" or not 10 < t < 20 else "none" if 15 <= t <= 16 else "stopped"
+
+    journal = Journal(World(list(names(4)), process_state=state), until=30.0)
+    journal.step("nap", "pause", 10.0, 20.0, claims=("paused",), targets=["n1"])
+    journal.model(10.0, {"status": {"n1": {"is": "paused"}}}).model(20.0, {})
+    journal.add("paused", 10.01, node="n1", pids=[5]).add("resumed", 20.01, node="n1", pids=[6])
+    journal.add("exited", 14.9, node="n1", pid=5, code=None, expected=False)
+    journal.add("started", 16.1, node="n1", pid=6, why="supervisor")
+    assert judge(loaded(), journal.events()).faults[0].effective
