@@ -63,6 +63,9 @@ class AliasLearner:
         """Dialled address → the (node, port) pairs that it has led to."""
         self._node_at: dict[str, str] = {}
         """It keeps a replaced pod's former address, to which old flows lead."""
+        self._known: set[tuple[Endpoint, Endpoint]] = set()
+        self.missed: set[Alias] = set()
+        """The aliases of the connections that both began and ended since the previous ``learn``."""
 
     def learn(
         self, flows: Iterable[Translation], node_at: Mapping[str, str], remote: Iterable[Alias]
@@ -99,7 +102,7 @@ class AliasLearner:
         }
         for flow in translated:  # an address may also lead to programs that are no nodes
             servers.get(flow.dialled, set()).add(server_of(flow))
-        of_flows = set()
+        of_flows, self.missed = set(), set()
         for flow in flows:
             address, port = flow.client
             client, client_port = masks.get(flow.client) or (node_at.get(address, ""), port)
@@ -107,10 +110,15 @@ class AliasLearner:
             name, server_port = server_of(flow)
             if not client or not name or client == name:
                 continue
+            own = []
             if flow.masked != flow.client and flow.masked[0] not in node_at:
-                of_flows.add(Alias(*flow.masked, client, client_port, server_port, name))
+                own.append(Alias(*flow.masked, client, client_port, server_port, name))
             if len(servers.get(flow.dialled, ())) > 1:
-                of_flows.add(Alias(*flow.dialled, name, server_port, server_port, client, client_port))
+                own.append(Alias(*flow.dialled, name, server_port, server_port, client, client_port))
+            of_flows.update(own)
+            if flow.is_finished and (flow.client, flow.dialled) not in self._known:
+                self.missed.update(own)
+        self._known = {(flow.client, flow.dialled) for flow in flows}
         proxied = {flow.dialled for flow in flows if not flow.client[0]}
         unbalanced = {dialled: behind for dialled, behind in servers.items() if len(behind) == 1}
         for dialled in servers.keys() - self._first_clients.keys():

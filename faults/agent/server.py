@@ -112,7 +112,11 @@ class Server:
         )
         self._tracker.moved = self._on_nodes_moved
         self._alias_watch = AliasWatch(
-            loop, lambda: self._nodes.places, self._on_addresses_changed, self._share_aliases
+            loop,
+            lambda: self._nodes.places,
+            self._on_addresses_changed,
+            self._share_aliases,
+            self._report_short_flows,
         )
         self._crashes = CrashWatch(
             loop, self.emit, self._nodes.all, self.foreign, lambda: self._timeline.next_at
@@ -282,6 +286,10 @@ class Server:
 
     def _share_aliases(self, aliases: list[Alias]) -> None:
         self.emit("aliases", aliases=aliases)
+
+    def _report_short_flows(self, since: float, flows: list[tuple[Any, ...]]) -> None:
+        if faulted := [flow for flow in flows if self._timeline.concerns(flow[0], moved=True)]:
+            self.emit("short_flows", since=since, flows=faulted)
 
     def _do_refind(self, request: Mapping[str, Any], reply: Reply) -> dict[str, Any]:
         """Rediscover externally replaced nodes. Each value is a ``find`` as in ``attach``, or null."""

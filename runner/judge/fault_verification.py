@@ -11,6 +11,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any, Literal
 
+from runner.judge.claims import unattributed
 from runner.judge.claims.claim import claims, instantaneous_claims
 from runner.judge.claims.disk_wipes import unverified_wipe, wipe_evidence
 from runner.judge.claims.escapes import escape_evidence, escaped
@@ -161,6 +162,8 @@ def _prove(index: JournalIndex, occurrence: Occurrence) -> Proof:
         effective = None
         reason = missing_evidence.seen
         evidence = (*evidence, missing_evidence)
+    if effective and (bypass := next(unattributed.missed_traffic(index, occurrence, intervals), "")):
+        effective, reason, remedy = None, bypass, unattributed.REMEDY
 
     # The heal is unverified if any node was lost, even one that is not a target.
     if healed and (lost := _lost_nodes(index, occurrence)):

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from runner.observers.peer_lists import OBSERVED_GRAPHS, list_fact
 from runner.predicates import observations
 from runner.predicates.baselines import graph_baseline
-from runner.predicates.evidence import Evidence, Needs, NodeEvidence, Observed
+from runner.predicates.evidence import Evidence, Gap, Needs, NodeEvidence, Observed
+from runner.predicates.graph_algorithms import Edges
 from runner.predicates.share import names
 from runner.predicates.snapshot import ReportedGraph
 from runner.predicates.visibility import exceeds_resolution
@@ -18,6 +19,9 @@ if TYPE_CHECKING:
     from runner.predicates.view import View
 
 REMEDY = "check 'graphs' and 'id' in 'observe' for every node, or mark non-peers with 'helper: true'"
+UNATTRIBUTED = (
+    "let the nodes dial each other without a proxy, list their 'addresses', or use a reported graph"
+)
 _NO_REPORTS = ReportedGraph({}, {})
 
 
@@ -59,9 +63,11 @@ def at_both_ends(view: View, graph: str, examine: Callable[[View], Evidence]) ->
     counts.
 
     This applies only if the graph comes from peer lists, and the peers listed each other before the faults.
-    Any other graph is examined once.
+    An observed graph is examined again only if it has unattributed connections.
     """
     evidence = examine(view)
+    if view.now.unattributed and graph in ("overlay", "sockets"):
+        return _despite_unattributed(view, graph, evidence, examine)
     baseline = graph_baseline(view) if graph in view.now.reported else None
     if baseline is None or graph not in baseline.mutual:
         return evidence
@@ -79,6 +85,34 @@ def at_both_ends(view: View, graph: str, examine: Callable[[View], Evidence]) ->
     if view.negated:
         return min(evidence, mutual_evidence, key=_failures)
     return max(evidence, mutual_evidence, key=_failures)
+
+
+def _despite_unattributed(
+    view: View, graph: str, evidence: Evidence, examine: Callable[[View], Evidence]
+) -> Evidence:
+    """Make each outcome unknown that the unattributed connections would change if they were edges."""
+    edges, pairs = getattr(view.now, graph), view.now.unattributed
+    if edges is None:
+        return evidence
+    possible: dict[str, Any] = {graph: Edges((*edges, *pairs))}
+    other = examine(replace(view, now=replace(view.now, **possible)))
+    nodes_with_doubt = names(sorted({node for pair in pairs for node in pair}))
+    text = (
+        f"connections of {nodes_with_doubt} with unknown addresses, which may be a proxy or NAT between them"
+    )
+    if evidence.nodes is None or other.nodes is None:
+        is_same = bool(evidence.counterexample) == bool(other.counterexample) and evidence.gaps == other.gaps
+        return evidence if is_same else Evidence(gaps=(Gap(f"the graph lacks the {text}", UNATTRIBUTED),))
+    gaps = {
+        node: (Observed.GAP, f"may depend on the {text}")
+        for node, (outcome, _) in evidence.nodes.items()
+        if node in other.nodes and other.nodes[node][0] is not outcome
+    }
+    if not gaps:
+        return evidence
+    return replace(
+        evidence, nodes={**evidence.nodes, **gaps}, remedy=UNATTRIBUTED, distance=None, mismatch=""
+    )
 
 
 def _one_sided(view: View, graph: str) -> dict[str, list[str]]:

@@ -104,6 +104,8 @@ class Snapshot:
     """The journal's ``UdpStatus``, if UDP traffic is part of ``overlay`` and ``sockets``."""
     took_s: float = 0.0
     """How long after ``t`` the nodes may have computed their responses."""
+    unattributed: tuple[tuple[str, str], ...] = ()
+    """The pairs without an edge that may be connected through a proxy or NAT."""
 
     @cached_property
     def has_stopped_nodes(self) -> bool:

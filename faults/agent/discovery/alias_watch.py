@@ -21,7 +21,10 @@ _FLOWS_S, _IDLE_S, _PROXIES_S = 0.25, 1.0, 5.0
 
 
 class AliasWatch:
-    """Sets each location's ``aliases``, then calls ``changed``. ``share`` reaches the other hosts."""
+    """Sets each location's ``aliases``, then calls ``changed``. ``share`` reaches the other hosts.
+
+    ``missed`` gets a time, and the rows of a ``short_flows`` event for the connections since then.
+    """
 
     def __init__(
         self,
@@ -29,7 +32,9 @@ class AliasWatch:
         places: Callable[[], Mapping[str, Any]],
         changed: Callable[[], None],
         share: Callable[[list[Alias]], None],
+        missed: Callable[[float, list[tuple[Any, ...]]], None],
     ) -> None:
+        self._missed = missed
         self._loop, self._places, self._changed, self._share = loop, places, changed, share
         self._learner = AliasLearner()
         self._namespaces: list[str] = []
@@ -61,7 +66,9 @@ class AliasWatch:
 
     def _poll(self) -> Iterator[float]:
         """Poll forever, yielding the seconds to wait."""
+        polled_at = 0.0
         while True:
+            since, polled_at = polled_at, now()
             if now() >= self._proxies_due:
                 self._read_proxies()
             cpu_before_s, flows = time.thread_time(), []
@@ -76,6 +83,8 @@ class AliasWatch:
                 for address in place.addresses:
                     node_at[address] = "" if address in node_at else name  # a shared address identifies none
             shared, aliases = self._learner.learn([*flows, *self._proxies], node_at, self._remote)
+            if since and self._learner.missed:
+                self._missed(since, list(dict.fromkeys(map(self._short_flow, self._learner.missed))))
             if shared != self._shared:
                 self._shared = shared
                 self._share(sorted(shared))
@@ -85,6 +94,11 @@ class AliasWatch:
                 self._changed()
             interval_s = _FLOWS_S if any(alias.viewer for alias in aliases) else _IDLE_S
             yield max(interval_s, 10 * busy_s)  # a large table is polled less often
+
+    def _short_flow(self, alias: Alias) -> tuple[Any, ...]:
+        server = self._places().get(alias.node if alias.viewer_port else alias.viewer)
+        names = [name for name, port in (server.ports if server else {}).items() if port == alias.server_port]
+        return alias.node, alias.viewer, alias.server_port, *names
 
     def _translations(self, path: str) -> Iterator[list[Translation]]:
         with open(path, "rb") as namespace, in_namespace(namespace.fileno()):

@@ -13,7 +13,9 @@ from faults.agent.kernel import netlink
 SOURCE_NAT, DESTINATION_NAT = 0x10, 0x20
 _NETLINK_NETFILTER = 12
 _GET = 1 << 8 | 1  # NFNL_SUBSYS_CTNETLINK, IPCTNL_MSG_CT_GET
-_ORIGINAL, _REPLY, _STATUS, _STATUS_MASK = 1, 2, 3, 26
+_ORIGINAL, _REPLY, _STATUS, _PROTOCOL_INFO, _STATUS_MASK = 1, 2, 3, 4, 26
+_ASSURED = 0x4
+_CLOSED = (b"\x07", b"\x08")  # TIME_WAIT and CLOSE
 
 Endpoint = tuple[str, int]
 
@@ -25,6 +27,8 @@ class Translation(NamedTuple):
     dialled: Endpoint
     server: Endpoint
     masked: Endpoint
+    is_finished: bool = False
+    """Whether it is a TCP connection that was established, and has ended."""
 
 
 def is_in_use() -> bool:
@@ -51,9 +55,12 @@ def translations(client: netlink.Netlink, status: int) -> Iterator[list[Translat
                 yield batch
                 return
             fields = netlink.attributes(body[4:])
-            if int.from_bytes(fields.get(_STATUS, b""), "big") & status:  # Linux before 5.15 does not filter
+            flags = int.from_bytes(fields.get(_STATUS, b""), "big")
+            if flags & status:  # Linux before 5.15 does not filter
+                tcp = netlink.attributes(netlink.attributes(fields.get(_PROTOCOL_INFO, b"")).get(1, b""))
+                is_finished = bool(flags & _ASSURED) and tcp.get(1) in _CLOSED
                 with contextlib.suppress(KeyError):  # a protocol without ports
-                    batch.append(Translation(*_ends(fields[_ORIGINAL]), *_ends(fields[_REPLY])))
+                    batch.append(Translation(*_ends(fields[_ORIGINAL]), *_ends(fields[_REPLY]), is_finished))
         yield batch
 
 

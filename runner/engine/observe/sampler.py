@@ -48,6 +48,9 @@ class Sampler:
         self._graph: dict[str, Edges] | None = None
         self._raw_sockets: Mapping[str, Any] | None = None
         self._reach: Mapping[str, Any] | None = None
+        self._components = {name: {name} for name in names}
+        """Node → the nodes to which connections have ever linked it, also through others."""
+        self._unattributed: Edges = []
         self._processes: dict[str, str] = {}
         self._start_times: dict[str, float | None] = {}
         self._resources: dict[str, Sequence[int] | None] = {}
@@ -228,6 +231,27 @@ class Sampler:
             if is_key_frame or graph != self._graph:
                 event["graph"] = graph
                 self._graph = graph
+                self._join_components(graph["sockets"])
+            pairs = self._unattributed_pairs(self._raw_sockets.get("unattributed", ()))
+            if pairs != self._unattributed or (is_key_frame and pairs):
+                event["unattributed"] = self._unattributed = pairs
+
+    def _join_components(self, edges: Edges) -> None:
+        for a, b in edges:
+            first, second = self._components.setdefault(a, {a}), self._components.setdefault(b, {b})
+            if first is not second:
+                smaller, larger = sorted((first, second), key=len)
+                larger |= smaller
+                self._components.update(dict.fromkeys(smaller, larger))
+
+    def _unattributed_pairs(self, ends: Sequence[Sequence[str]]) -> Edges:
+        """Return the pairs that a proxy may connect: one dials an unknown address, and one accepts another.
+
+        Nodes that were ever linked evidently use known addresses, so their other connections are external.
+        """
+        dialling, accepting = ([node for node, way in ends if way == wanted] for wanted in ("out", "in"))
+        pairs = {(min(a, b), max(a, b)) for a in dialling for b in accepting if b not in self._components[a]}
+        return sorted(map(list, pairs))
 
     def _connection_graphs(self, tcp_edges: Sequence[Sequence[Any]]) -> dict[str, Edges]:
         """Return the graph of all connections (``sockets``), and of those that pass packets (``overlay``).

@@ -302,6 +302,7 @@ class History(Timeline):
         previous = self._last_sampled
         nodes = self._nodes.apply_sample(event, self.roster.names, previous.nodes if previous else {})
         last_reachability_scan_at = float(event.get("swept", t))
+        unattributed = previous.unattributed if previous and not event.get("key") else ()
         return Snapshot(
             t,
             nodes,
@@ -312,6 +313,7 @@ class History(Timeline):
             escaped=self._escaped(last_reachability_scan_at, t),
             udp=event.get("udp", previous.udp if previous else None),
             took_s=float(event.get("took_s", 0.0)),
+            unattributed=tuple((a, b) for a, b in event.get("unattributed", unattributed)),
         )
 
     def _hide_unreachable(self, snapshot: Snapshot) -> Snapshot:

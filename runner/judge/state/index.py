@@ -27,6 +27,7 @@ from runner.predicates.stops import Stop
 from runner.predicates.visibility import resolution_s
 from runner.records.events import evidence, run, workloads
 from runner.records.events import nodes as node_events
+from runner.records.events.base import Pairs
 from runner.records.events.observations import FatalLineEvent, SampleEvent
 from runner.records.events.union import EVENTS, kinds, typed
 from runner.workload.history import WorkloadHistories
@@ -64,6 +65,9 @@ class JournalIndex(Timeline):
     """Per node, the time from which it stayed unobservable, e.g. because its host was lost."""
     reachability_scans: list[tuple[float, Reach]] = field(default_factory=list)
     streams: list[evidence.StreamsEvent] = field(default_factory=list)
+    unattributed: list[tuple[float, Pairs]] = field(default_factory=list)
+    """Each change of the node pairs that may be connected through a proxy or NAT."""
+    short_flows: list[evidence.ShortFlowsEvent] = field(default_factory=list)
     pending_nat_checks: dict[str, int] = field(default_factory=dict)
     """Fault occurrence → the number of its cuts whose check for paths through NAT is not done."""
     lifecycle_events: list[node_events.LifeEvent] = field(default_factory=list)
@@ -287,6 +291,8 @@ class JournalIndex(Timeline):
     def _sample(self, event: SampleEvent) -> None:
         t = float(event["t"])
         self.samples.append(t)
+        if "unattributed" in event or (event.get("key") and self.unattributed):
+            self.unattributed.append((t, event.get("unattributed", ())))
         for node, entry in (event.get("nodes") or {}).items():
             facts = entry.get("facts") or {}
             # A node in ``_version_due`` has started, and has not confirmed its version since.

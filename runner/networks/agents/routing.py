@@ -248,6 +248,7 @@ def merge_graphs(parts: Sequence[Reply], order: Sequence[str]) -> dict[str, Any]
             remote_streams[mirror] = strays[remote, remote_port]
             indirect.append([local, remote])
     edges, half_open_pairs = _match_endpoints(remote_streams, order)
+    unattributed = [row for table in parts for row in table.get("unattributed", ())]
     return {
         "at": min(table["at"] for table in parts),
         "edges": [*(local_edge for table in parts for local_edge in table.get("edges", ())), *edges],
@@ -256,6 +257,7 @@ def merge_graphs(parts: Sequence[Reply], order: Sequence[str]) -> dict[str, Any]
             *half_open_pairs,
         ],
         **({"indirect": indirect} if indirect else {}),
+        **({"unattributed": unattributed} if unattributed else {}),
         "listening": listening,
     }
 

@@ -111,6 +111,15 @@ class LinksCheckEvent(Stamped, Since):
     indirect: NotRequired[Sequence[Sequence[str]]]
 
 
+class ShortFlowsEvent(FromHost):
+    """Translated connections began and ended after ``since``, before a fault could recognize them."""
+
+    event: NotRequired[Literal["short_flows"]]
+    since: float
+    flows: Sequence[Sequence[Any]]
+    """Each has a node, the node that did not recognize it, and the server port's number and names."""
+
+
 class UsageCheckEvent(Stamped):
     """The measured resource usage of nodes."""
 

@@ -38,6 +38,7 @@ class SampleEvent(FromHost):
     skipped: NotRequired[dict[str, list[str]]]
     unchained: NotRequired[dict[str, list[list[int]]]]
     graph: NotRequired[Mapping[str, Pairs] | None]
+    unattributed: NotRequired[Pairs]
     reach: NotRequired[Mapping[str, Any]]
     udp: NotRequired[UdpStatus | None]
     swept: NotRequired[float]

@@ -71,12 +71,17 @@ class Table:
         ``since`` is in monotonic seconds; None keeps all edges. ``half`` lists the pairs that have only
         half-open connections. For a connection to another host only the local endpoint is visible, and it is
         reported separately in ``far``, or in ``strays`` if it dialled an unknown address.
-        ``indirect`` lists the pairs
-        with a connection of which only the first recognizes the other.
+        ``indirect`` lists the pairs with a connection of which only the first recognizes the other.
+        ``unattributed`` lists each [node, direction] that has a connection with an unknown address.
         """
         edges, half_open, indirect = self._local_edges()
         max_idle_ms = None if since is None else (self.at - since) * 1000
         names = {node_index: node.name for node_index, node in self.nodes.items()}
+        unattributed = {
+            (name, "in" if int.from_bytes(end.port, "big") in self.listening[name] else "out")
+            for end in self.unmatched_endpoints
+            for name in [names[end.node]]
+        }
         return {
             "at": self.at,
             "edges": [
@@ -88,6 +93,7 @@ class Table:
             **({"far": self._remote_streams(max_idle_ms)} if self.remote_nodes else {}),
             **({"strays": strays} if (strays := self._strays(max_idle_ms)) else {}),
             **({"indirect": [[names[a], names[b]] for a, b in sorted(indirect)]} if indirect else {}),
+            **({"unattributed": sorted(map(list, unattributed))} if unattributed else {}),
             "listening": self.listening,
         }
 
@@ -248,6 +254,7 @@ def shape(graph: Mapping[str, Any]) -> tuple[Any, ...]:
         [(a, b, key, idle_ms < FRESH_MS) for a, b, key, idle_ms, _ in graph.get("far", ())],
         [(node, port, idle_ms < FRESH_MS) for node, port, idle_ms, _ in graph.get("strays", ())],
         graph.get("indirect"),
+        graph.get("unattributed"),
         graph["listening"],
     )
 
@@ -378,7 +385,7 @@ class Sockets:
             unmatched = [
                 end for end in unmatched if not self._resolve_alias(end, nodes[end.node], ends, exact)
             ]
-        self._exclude_probe_connections(ends)
+        self._exclude_probe_connections(ends, unmatched)
         remote = {watched.index: watched.name for watched in self._nodes.remote.values()}
         return Table(
             at, nodes, ends, listening, remote_nodes=remote, unmatched_endpoints=unmatched, exact_ends=exact
@@ -567,8 +574,10 @@ class Sockets:
             self._diag_sockets.pop(node.name).close()  # it may hold a partial response
             raise
 
-    def _exclude_probe_connections(self, ends: dict[End, tuple[int, int]]) -> None:
-        """Remove the monitor process's own connections from ``ends``."""
+    def _exclude_probe_connections(
+        self, ends: dict[End, tuple[int, int]], unmatched: list[UnmatchedEndpoint]
+    ) -> None:
+        """Remove the monitor process's own connections from ``ends`` and ``unmatched``."""
         # Each of those connections is registered as (node name, local port).
         if self._nodes.probe_connections:
             node_index_by_name = {node.name: node.index for node in self._nodes}
@@ -584,3 +593,8 @@ class Sockets:
             ]
             for end in own_ends:
                 del ends[end]
+            unmatched[:] = [
+                end
+                for end in unmatched
+                if own_ports.isdisjoint([(end.node, end.port), (end.node, end.peer_port)])
+            ]

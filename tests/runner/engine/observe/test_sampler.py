@@ -113,6 +113,17 @@ def test_open_socket_between_nodes_that_cannot_reach_each_other_is_not_an_edge_o
     assert out["graph"] == {"overlay": [["n2", "n3"]], "sockets": [["n1", "n2"], ["n2", "n3"]]}
 
 
+def test_unknown_addresses_may_connect_only_nodes_that_were_never_linked(sampler):
+    def pairs(*edges):
+        event = sample({}, edges=[(a, b, 10, 0) for a, b in edges])
+        event["sockets"]["unattributed"] = [["n1", "out"], ["n2", "in"], ["n3", "in"]]
+        return take(sampler, event).get("unattributed")
+
+    assert pairs(("n2", "n3")) == [["n1", "n2"], ["n1", "n3"]]
+    assert pairs(("n1", "n2")) == []
+    assert pairs() is None
+
+
 def test_reachability_data_is_timestamped_by_the_scan_or_the_heartbeats_that_produced_it(sampler):
     """Heartbeats are current at every sample, so they do not get an earlier scan's timestamp."""
     apart, whole = ({"blocks": [["n1"], ["n2", "n3"]], "cut": cut} for cut in ([[0, 1]], []))
