@@ -65,6 +65,7 @@ class Clock(RunClock):
 class Hosts:
     """A fake ``Fleet`` for all agents of a network. ``state`` is the applied kernel state."""
 
+    awaits_probe_kill = bool
     several, reachable, unlisted = False, True, frozenset()
     unreachable = awaited = unhealed = frozenset()
 
