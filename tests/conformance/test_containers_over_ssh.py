@@ -20,7 +20,8 @@ def ready(session, name):
     return not unready(session.driver, Ready(log="I am up"), [name], {})
 
 
-def test_container_restarted_by_its_policy_is_rediscovered_and_stays_partitioned(session, bench):
+def test_container_restarted_by_its_policy_is_rediscovered_and_stays_partitioned(sessions, bench):
+    session = sessions(lease_s=120.0)  # the lease is not renewed during Docker's commands
     one, *others = bench.names
     bench.docker("update", "--restart", "always", bench.container(one))
     cut = {(a, b) for a, b in bench.reach() if one not in (a, b) or a == b}
