@@ -214,7 +214,7 @@ def test_pause_and_kill_of_a_plain_process_are_verified(start, nodes, network):
 
 
 @pytest.mark.parametrize("nodes", [ExternalDevnet], indirect=True)
-@pytest.mark.parametrize("condition", [{"delay": "200ms", "loss": "20%"}, {"rate": "1Mbit"}])
+@pytest.mark.parametrize("condition", [{"delay": "200ms", "loss": "20%"}, {"rate": "1mbit"}])
 def test_a_link_fault_is_verified_with_one_node_per_host(start, nodes, condition):
     step = {"at": "4s", "for": "9s", "link": {"from": "n1", "to": "n2", **condition}, "name": "hit"}
     ended = start([step], {"after": "hit", "within": "30s", "hold": "1s", "that": "up"}).end()
