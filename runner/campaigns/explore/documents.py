@@ -20,6 +20,8 @@ from runner.scenario.validation import RESOLVED
 
 Timeline = Sequence[Mapping[str, Any]]
 
+MISSING = "10%"
+"""The gaps that a trial tolerates. Some faults silence a running node, as a stalled disk does."""
 SYNC_START_UP_FILES = (
     {"run": ["sleep", "5"], "after": "start"},
     {"run": ["sync", "-f", "$data"], "of": "nodes", "after": "start"},
@@ -81,7 +83,11 @@ def plan_timeline(scenario: Scenario, timeline: Timeline, seed: int) -> tuple[Pl
 
 def trial_text(scenario: Scenario, timeline: Timeline, seed: int) -> str:
     """Format the scenario of one trial."""
-    return _text(with_timeline(scenario, timeline), seed, heading=[])
+    document = with_timeline(scenario, timeline)
+    document["expect"] = [
+        {**e, "missing": e.get("missing", MISSING)} if "always" in e else e for e in document["expect"]
+    ]
+    return _text(document, seed, heading=[])
 
 
 def finding_text(scenario: Scenario, timeline: Timeline, seed: int, about: str, folder: Path) -> str:

@@ -7,7 +7,7 @@ import pytest
 
 from runner.api.searches import SearchResult
 from runner.campaigns.explore import outages
-from runner.campaigns.explore.documents import plan_timeline
+from runner.campaigns.explore.documents import plan_timeline, trial_text
 from runner.campaigns.explore.findings import Coverage
 from runner.campaigns.explore.hazards import labels_of, power_loss_defaults
 from runner.campaigns.explore.orderings import planned_orderings, possible_orderings, verified_orderings
@@ -16,11 +16,12 @@ from runner.campaigns.explore.search_space import GeneratedStep, SearchSpace
 from runner.judge.live import LiveJudge
 from runner.predicates.predicate import Answer
 from runner.records.verdict import FaultVerdict, Interval
+from runner.scenario import load
 from tests.builders.journals import ZERO, Journal, World, names, scenario, that
 from tests.runner.campaigns.test_explore import KILL, queued
 from tests.runner.campaigns.test_explore_evidence import PAUSE
 from tests.runner.campaigns.test_explore_findings import Buggy
-from tests.runner.campaigns.test_explore_strategy import space, store  # noqa: F401 - a fixture
+from tests.runner.campaigns.test_explore_strategy import AFTER, space, store  # noqa: F401 - a fixture
 from tests.runner.predicates.test_available import served
 
 # ruff: noqa: F811
@@ -84,6 +85,12 @@ def test_every_kind_of_fault_gets_a_turn_in_a_time_budget_of_sixteen_schedules(s
         queue.schedule_s = schedule_s
         ran |= labels_of(space, trial)
     assert ran == labels_of(space) - {"long outage"}
+
+
+def test_a_trial_tolerates_short_gaps_unless_the_scenario_sets_its_own_limit():
+    network = store(f"{AFTER}, {{always: no_crash}}, {{always: up, missing: 1%}}")
+    trial = load(trial_text(network, [{"at": "0s", "restart": "n1"}], 1)).scenario
+    assert [e.missing for e in trial.expect] == [0, 0.1, 0.01, 0.1]
 
 
 def test_a_continued_search_begins_with_a_fault_that_never_ran(space):
