@@ -112,6 +112,12 @@ def test_fixed_node_port_numbers_are_removed_from_service_manifests():
     assert service["spec"]["ports"] == [{"port": 80}]
 
 
+@pytest.mark.parametrize(("peer", "is_dialled"), [("10.0.0.1:30080", True), ("a:80 130080", False)])
+def test_a_fixed_node_port_counts_as_dialled_if_another_object_has_its_number(peer, is_dialled):
+    service = {**one("Service"), "spec": {"ports": [{"port": 80, "nodePort": 30080}]}}
+    assert objects.mentions_node_port([service, {**one("ConfigMap"), "data": {"peer": peer}}]) is is_dialled
+
+
 def test_rendering_a_manifest_replaces_only_known_variables_and_namespace_references():
     data = "data: {day: 2024-01-01, time: 12:30, run: 'echo ${HOME} ${TAG} db.prod.svc prod'}"
     (parsed,) = objects.parse(objects.substitute(yaml.safe_dump(one("ConfigMap")) + data, {"TAG": "1"}), "")

@@ -238,8 +238,8 @@ class NamespaceBackend(Backend):
     def _confined(self, rendered: Iterable[Json], *, delete_hooks: bool = False) -> list[Json]:
         """Return copies of the rendered objects, adapted so that they affect only the trial's namespace.
 
-        Each copy gets the trial's label, and a Service loses its fixed node ports, on which trials would
-        collide. Raises Missing for an object that is cluster-scoped or names another namespace.
+        Each copy gets the trial's label, and a Service loses its fixed node ports unless nodes may dial
+        them. Raises Missing for an object that is cluster-scoped or names another namespace.
 
         Objects that ``deploy.skip`` lists are left out. Of the rest, those that an installation creates are
         returned or, with ``delete_hooks``, only Helm's delete hooks.
@@ -256,8 +256,9 @@ class NamespaceBackend(Backend):
                 manifest = objects.with_namespace(manifest, hard_coded_namespace, self.name)
             checked_objects.append(merged(manifest, {"metadata": {"labels": {LABEL: self.name}}}))
         objects.require_confined(checked_objects, self.name)
-        for manifest in checked_objects:
-            objects.free_node_ports(manifest)
+        if not objects.mentions_node_port(checked_objects):
+            for manifest in checked_objects:
+                objects.free_node_ports(manifest)
         return checked_objects
 
     def _checked(

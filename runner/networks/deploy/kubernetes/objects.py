@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 import sys
 from collections.abc import Collection, Iterator, Mapping, Sequence
@@ -147,6 +148,13 @@ def free_node_ports(one: Json) -> None:
             for port in ports:
                 if isinstance(port, dict):
                     port.pop("nodePort", None)
+
+
+def mentions_node_port(objects: Sequence[Json]) -> bool:
+    """Return whether the number of a fixed node port also occurs elsewhere, so that nodes may dial it."""
+    text = json.dumps(objects, default=str, skipkeys=True)
+    field = r'"nodePort": (\d+)'
+    return not set(re.findall(field, text)).isdisjoint(re.findall(r"\b\d+\b", re.sub(field, "", text)))
 
 
 def require_confined(objects: Sequence[Json], namespace: str) -> None:
