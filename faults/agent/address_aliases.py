@@ -65,7 +65,7 @@ class AliasLearner:
         """It keeps a replaced pod's former address, to which old flows lead."""
         self._known: set[tuple[Endpoint, Endpoint]] = set()
         self.missed: set[Alias] = set()
-        """The aliases of the connections that both began and ended since the previous ``learn``."""
+        """The aliases of the new UDP flows and finished new connections since the previous ``learn``."""
 
     def learn(
         self, flows: Iterable[Translation], node_at: Mapping[str, str], remote: Iterable[Alias]
@@ -116,7 +116,9 @@ class AliasLearner:
             if len(servers.get(flow.dialled, ())) > 1:
                 own.append(Alias(*flow.dialled, name, server_port, server_port, client, client_port))
             of_flows.update(own)
-            if flow.is_finished and (flow.client, flow.dialled) not in self._known:
+            # A UDP flow has no end. Seatrial's own probes go to the nodes' own addresses.
+            has_passed = flow.is_finished or (flow.is_udp and flow.dialled[0] not in node_at)
+            if has_passed and (flow.client, flow.dialled) not in self._known:
                 self.missed.update(own)
         self._known = {(flow.client, flow.dialled) for flow in flows}
         proxied = {flow.dialled for flow in flows if not flow.client[0]}

@@ -29,6 +29,7 @@ class Translation(NamedTuple):
     masked: Endpoint
     is_finished: bool = False
     """Whether it is a TCP connection that was established, and has ended."""
+    is_udp: bool = False
 
 
 def is_in_use() -> bool:
@@ -60,7 +61,8 @@ def translations(client: netlink.Netlink, status: int) -> Iterator[list[Translat
                 tcp = netlink.attributes(netlink.attributes(fields.get(_PROTOCOL_INFO, b"")).get(1, b""))
                 is_finished = bool(flags & _ASSURED) and tcp.get(1) in _CLOSED
                 with contextlib.suppress(KeyError):  # a protocol without ports
-                    batch.append(Translation(*_ends(fields[_ORIGINAL]), *_ends(fields[_REPLY]), is_finished))
+                    ends = *_ends(fields[_ORIGINAL]), *_ends(fields[_REPLY])
+                    batch.append(Translation(*ends, is_finished, is_udp=_PROTOCOL_INFO not in fields))
         yield batch
 
 

@@ -45,7 +45,7 @@ def missed_traffic(
                 for node, viewer, *ports in event["flows"]:
                     pair = (node, viewer) if is_at_receiver else (viewer, node)
                     if is_faulted(event["since"], *pair, ports):
-                        yield f"{node} and {viewer} had connections through NAT too brief for the fault"
+                        yield f"{node} and {viewer} had new flows through NAT that escaped the fault"
         first_seen: dict[tuple[str, ...], float] = {}
         for (since, pairs), (until, _) in pairwise([*index.unattributed, (index.last_t, ())]):
             since, until = max(since, start), min(until, end)

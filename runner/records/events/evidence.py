@@ -112,7 +112,7 @@ class LinksCheckEvent(Stamped, Since):
 
 
 class ShortFlowsEvent(FromHost):
-    """Translated connections began and ended after ``since``, before a fault could recognize them."""
+    """Translated flows that began after ``since`` carried data before a fault could recognize them."""
 
     event: NotRequired[Literal["short_flows"]]
     since: float
