@@ -225,7 +225,8 @@ class JournalIndex(Timeline):
 
     def _probe_kill(self, event: node_events.ProbeKillEvent) -> None:
         """Decide whether a fault caused a restart by the platform, which is then like a commanded one."""
-        cause = probe_kills.attribute(event, self.model_timeline, self._faulted(event["node"]))
+        harsh = probe_kills.harshly_faulted(event["node"], self.occurrences.values(), self.states)
+        cause = probe_kills.attribute(event, self.model_timeline, self._faulted(event["node"]), harsh)
         exited_at = self.processes.explain(event, is_caused=cause.is_caused, was_paused=cause.was_paused)
         if exited_at is not None and cause.is_caused:
             self._caused_kills += (event,)

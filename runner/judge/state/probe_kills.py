@@ -16,6 +16,8 @@ from runner.predicates.spans import Spans
 from runner.predicates.visibility import STARTUP_GRACE_S
 from runner.records.events.nodes import LifeEvent, ProbeKillEvent
 
+_NETWORK = frozenset({"cut", "port_cut", "shaped"})
+
 
 class Attribution(NamedTuple):
     """Whether a fault caused a probe's kill (None: it may have), and whether the node was paused then."""
@@ -24,16 +26,21 @@ class Attribution(NamedTuple):
     was_paused: bool
 
 
-def attribute(event: ProbeKillEvent, line: ModelTimeline, faults: Spans) -> Attribution:
-    """Ascribe a kill to a fault that affected the node at both the first and the last failed check."""
+def attribute(event: ProbeKillEvent, line: ModelTimeline, faults: Spans, harsh: Spans) -> Attribution:
+    """Ascribe a kill to a fault that affected the node at both the first and the last failed check.
+
+    Only the ``harsh`` ones among the ``faults`` certainly explain it.
+    """
     node, t = event["node"], float(event["t"])
     first = t - event["failing_s"]
     was_paused = line.status(t, node) == "paused"
     if not event["certain"]:  # a paused process cannot exit by itself
         may_be_caused = event["failing_s"] and faults.overlapping(first, t)
         return Attribution(True if was_paused else None if may_be_caused else False, was_paused)
-    checks = ((at - event["timeout_s"] - DATING_S, at + DATING_S) for at in (first, t))
-    return Attribution(all(faults.overlapping(*check) for check in checks), was_paused)
+    checks = [(at - event["timeout_s"] - DATING_S, at + DATING_S) for at in (first, t)]
+    if all(harsh.overlapping(*check) for check in checks):
+        return Attribution(True, was_paused)
+    return Attribution(None if all(faults.overlapping(*check) for check in checks) else False, was_paused)
 
 
 def late_restart(kill: ProbeKillEvent, life: Iterable[LifeEvent], faults: Spans) -> Iterator[FailedCommand]:
@@ -58,3 +65,11 @@ def faulted(node: str, occurrences: Iterable[Occurrence], states: NodeStates) ->
         and node in (occurrence.involved_nodes if interval.units is None else interval.units)
     )
     return direct | states.spans(node, State.NO_QUORUM)
+
+
+def harshly_faulted(node: str, occurrences: Iterable[Occurrence], states: NodeStates) -> Spans:
+    """Like ``faulted``, but without the network faults that leave the node its quorum.
+
+    No probe crosses the links between nodes, so a failure under those may be the node's own.
+    """
+    return faulted(node, (one for one in occurrences if _NETWORK.isdisjoint(one.claims)), states)

@@ -65,6 +65,16 @@ def test_only_a_restart_that_a_fault_caused_is_no_crash(node, killed_at, fields,
     assert "liveness probe" in " ".join([expectation.reason, *expectation.caveats])
 
 
+@pytest.mark.parametrize(("node", "result"), [("n1", "held"), ("n2", "unknown")])
+def test_a_partition_explains_a_failed_probe_only_where_it_takes_the_quorum(node, result):
+    journal = Journal(World(list(names(4))), until=30.0).split(10.0, 20.0, [["n1"], ["n2", "n3", "n4"]])
+    journal.add("exited", 16.0, node=node, pid=5, code=None, expected=False)
+    journal.add("probe_kill", 16.0, node=node, probe="probe", failing_s=4.0, timeout_s=1.0, certain=True)
+    journal.add("started", 17.0, node=node, pid=6, why="supervisor")
+    (expectation,) = judge(loaded(), journal.events()).expectations
+    assert expectation.verdict == result
+
+
 @pytest.mark.parametrize(
     ("message", "code", "certain"),
     [
