@@ -354,7 +354,9 @@ class Search(Investigator):
         if not any(workload.find for workload in self.scenario.workload) or not trial.faults:
             return
         rounds = rounds_of(trial.executed_schedule)
-        if trial.result.ended == "violated" and rounds[:-1]:
+        # A new finding beyond the fault model is rerun anyway, without its hazards.
+        is_retried = any(case.trial is trial and self._is_beyond_model(case.finding) for case in self._cases)
+        if trial.result.ended == "violated" and rounds[:-1] and not is_retried:
             self.note("the trial ended before its writes were read back; rerunning its earlier schedules")
             self._reruns.append(in_rounds(rounds[:-1]))
         if trial.failed or not trial.result.run:

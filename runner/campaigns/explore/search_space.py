@@ -23,8 +23,8 @@ OUTAGE_PROBABILITY = 0.2
 """The fraction of the schedules that begin with a long outage."""
 LONGEST_DISK_WAIT_S = 30.0
 """The longest that scaling makes a step wait for a node to sync its files."""
-CANDIDATES = 6
-"""The random steps among which a guided schedule takes the least tried."""
+CANDIDATES, MAX_CANDIDATES = 6, 40
+"""The random steps among which a guided schedule takes the least tried; more while none is untried."""
 AGE_S = 40
 """By this time, Linux has written the files that a node created at its start."""
 CRASHES = ("kill", "restart", "power_loss")
@@ -105,7 +105,7 @@ class SearchSpace:
         """Generate a random schedule, sorted by start time.
 
         ``without`` has the templates to avoid, and ``first`` that of the first step (default: random).
-        ``novelty`` rates a later step together with its predecessor; the best of ``CANDIDATES`` is taken.
+        ``novelty`` rates a later step together with its predecessor; 1 or more means untried.
         """
         outages = sorted(self.outages.difference(without))
         usable = [n for n in range(len(self.templates)) if n not in without and n not in outages]
@@ -128,8 +128,10 @@ class SearchSpace:
             hits_recovery = (
                 at_s > self.end_s(previous) and bool(crashes) and rng.random() < RECOVERY_CRASH_PROBABILITY
             )
-            candidates = []
-            for _ in range(CANDIDATES if novelty else 1):
+            candidates: list[tuple[float, GeneratedStep]] = []
+            for _ in range(MAX_CANDIDATES if novelty else 1):
+                if len(candidates) >= CANDIDATES and max(rating for rating, _ in candidates) >= 1:
+                    break
                 step = self.new_step(rng.choice(crashes if hits_recovery else usable), rng, at_s, tag)
                 step = self._aim(step, steps, rng, prefers_same_victim=hits_recovery)
                 candidates.append((novelty((previous, step)) if novelty else 0, step))
