@@ -25,8 +25,10 @@ _STATUS_S, _DELIVERY_S = 10.0, 2.0
 
 def liveness_label(group: Group, pod: Pod) -> Mapping[str, str]:
     """Return the label that tells plans after how many seconds of failures the node's probe can kill it."""
-    probe = pod.probes.get((identify(group, pod) or "", "liveness"))
-    return {LIVENESS_LABEL: f"{probe.failing_s + probe.timeout_s:g}"} if probe else {}
+    main = identify(group, pod)
+    probes = (pod.probes.get((name, "liveness")) for name in ([main] if main else pod.declared_images))
+    limits = [probe.failing_s + probe.timeout_s for probe in probes if probe]
+    return {LIVENESS_LABEL: f"{min(limits):g}"} if limits else {}
 
 
 class ProbeKills:

@@ -65,6 +65,17 @@ def test_only_a_restart_that_a_fault_caused_is_no_crash(node, killed_at, fields,
     assert "liveness probe" in " ".join([expectation.reason, *expectation.caveats])
 
 
+def test_a_plan_knows_the_probe_of_a_pod_whose_node_container_is_ambiguous():
+    pod = pods.read(
+        {
+            "metadata": {"name": "n1", "uid": "u", "creationTimestamp": ""},
+            "spec": {"containers": [{"name": "exporter"}, CONTAINER]},
+        }
+    )
+    group = loaded().network.groups[0]
+    assert liveness_label(group, pod) == liveness_label(group, POD) != {}
+
+
 @pytest.mark.parametrize(("node", "result"), [("n1", "held"), ("n2", "unknown")])
 def test_a_partition_explains_a_failed_probe_only_where_it_takes_the_quorum(node, result):
     journal = Journal(World(list(names(4))), until=30.0).split(10.0, 20.0, [["n1"], ["n2", "n3", "n4"]])
