@@ -26,6 +26,7 @@ def appended(space: SearchSpace, steps: Schedule, schedule: Schedule) -> Schedul
     start_s = max(map(space.end_s, others), default=0.0) + PAUSE_S
     # A partition's smallest side may have the outage's nodes.
     partitions = {step.tag for step in schedule if space.kind(step) == "partition"}
+    # A stalled node may still lead, but cannot take a second fault of that kind.
     return steps + tuple(
         replace(
             step,
@@ -33,6 +34,7 @@ def appended(space: SearchSpace, steps: Schedule, schedule: Schedule) -> Schedul
             spares=outage.tag,
             same_as=0 if step.same_as in partitions else step.same_as,
             cue="" if index else "service",
+            role="" if space.kind(step) == space.kind(outage) == "fsync" else step.role,
         )
         for index, step in enumerate(schedule)
     )

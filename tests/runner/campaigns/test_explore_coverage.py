@@ -136,6 +136,12 @@ def test_no_power_loss_runs_beneath_an_untried_outage_or_after_it_has_caused_a_f
     assert not {step.template for steps in schedules for step in steps} & power_loss_defaults(space)
 
 
+def test_a_second_stall_beneath_a_stalled_disk_spares_its_node():
+    space = SearchSpace([{"for": "40s", "fsync": {"pick": 1, "stall": True}}], election_s=9)
+    outage, step = (GeneratedStep(0, (), 0, tag, "leader") for tag in (1, 2))
+    assert space.timeline(outages.appended(space, (outage,), (step,)))[1]["fsync"]["but"] == "fsync-1"
+
+
 def test_an_outage_that_leaves_no_quorum_runs_alone(space):
     lone = space.generate(random.Random(1), first=min(space.outages))
     assert queued(store(quorum="quorum: 90%, "), space, 1)._filled_outage(lone, set()) == lone
