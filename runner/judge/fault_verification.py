@@ -378,10 +378,12 @@ def _lapses(
     missing. The event counts against this fault if it concerns one of the fault's mechanisms and nodes, and
     overlaps one of its ``intervals``.
     """
-    evidence: dict[tuple[str, str, float], records.Evidence] = {}
+    evidence = []
     known_claims = [claims()[claim] for claim in occurrence.claims if claim in claims()]
     mechanisms = {mechanism for claim in known_claims for mechanism in claim.lapses}
-    for event in index.lapses:
+    # The report of a lapse's end replaces the report of its start.
+    latest = {(one.get("what"), one.get("node"), one.get("from") or one["t"]): one for one in index.lapses}
+    for event in latest.values():
         node = event.get("node")
         if event.get("what") not in mechanisms or (node and node not in occurrence.involved_nodes):
             continue
@@ -389,9 +391,8 @@ def _lapses(
         reported_end = event.get("to")
         end = index.closed if reported_end is None else float(reported_end)
         if any(_overlap_s(interval, start, end) > 0 for interval in intervals):
-            # The report of a lapse's end replaces the report of its start.
-            evidence[str(event.get("what")), str(node), start] = _lapse_evidence(index, event, start, end)
-    return tuple(evidence.values())
+            evidence.append(_lapse_evidence(index, event, start, end))
+    return tuple(evidence)
 
 
 def _overlap_s(interval: Interval, start: float, end: float) -> float:

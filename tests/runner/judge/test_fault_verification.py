@@ -147,6 +147,14 @@ def test_a_partition_need_not_prove_the_links_that_another_fault_cuts_for_longer
     assert found.effective is verified
 
 
+@pytest.mark.parametrize(("ended_at", "verified"), [(8.0, True), (12.0, False), (None, False)])
+def test_a_lapse_that_ended_before_a_fault_does_not_disprove_it(ended_at, verified):
+    journal = commanded(healthy_journal()).beats(PAIRS, (10.04, False), (20.06, True))
+    for end in dict.fromkeys([None, ended_at]):
+        journal.add("lapsed", end or 7.0, what="cuts", node="n1", detail="", **{"from": 6.0, "to": end})
+    assert fault(journal)[0].effective is verified
+
+
 def test_partition_is_unverified_if_one_direction_was_not_probed():
     found, verdict = fault(commanded(healthy_journal()).beats(PAIRS[:1], (10.04, False), (20.06, True)))
     assert found.effective is None
