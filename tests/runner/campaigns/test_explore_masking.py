@@ -49,6 +49,10 @@ def test_fault_is_masked_if_an_overlapping_fault_leaves_no_time_to_observe_the_e
     assert masked(step, harmless) == ""
 
 
+def test_a_pause_cannot_begin_on_a_node_that_is_down():
+    assert masked(PAUSE, "{at: 0s, for: 0.5s, kill: n1}") == "hidden"
+
+
 def test_a_step_whose_target_is_chosen_at_run_time_may_mask_a_fault_on_any_node():
     steps = (CRASH_POINT, "{at: 0s, for: 9s, kill: n2}")
     assert masked(*steps, may_share_target=lambda name, other: name != other) == "hidden"
