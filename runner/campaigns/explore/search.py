@@ -27,7 +27,7 @@ from runner.campaigns.explore.hazards import (
 )
 from runner.campaigns.explore.investigation import CONFIRMATION_RUNS, FOUND, Case, Investigator
 from runner.campaigns.explore.laggards import first_laggard
-from runner.campaigns.explore.orderings import possible_orderings, verified_orderings
+from runner.campaigns.explore.orderings import CLASSES, possible_orderings, verified_orderings
 from runner.campaigns.explore.pace import MAX_SCALE, Pace, measure
 from runner.campaigns.explore.progress_timer import repeating
 from runner.campaigns.explore.schedule_queue import (
@@ -290,7 +290,9 @@ class Search(Investigator):
         skip_reasons = dict(trial.unsupported)
         for index, template in enumerate(self.space.templates):
             kind, is_requested = kind_of(template), index not in self.space.defaults
-            reason = self._recent.why_useless(kind, is_requested=is_requested)
+            # Only the host or another fault can spoil a kind that has once stopped or cut off a node.
+            is_essential = is_requested or CLASSES.get(kind) in ("crash", "cut", "freeze")
+            reason = self._recent.why_useless(kind, is_requested=is_essential)
             if reason and (is_requested or self._is_long_enough(kind, trial)):
                 skip_reasons[index] = reason
         for index in sorted(skip_reasons.keys() - queue.excluded):

@@ -2,6 +2,7 @@
 
 import random
 from dataclasses import replace
+from types import SimpleNamespace
 
 import pytest
 
@@ -91,6 +92,14 @@ def test_a_trial_tolerates_short_gaps_unless_the_scenario_sets_its_own_limit():
     network = store(f"{AFTER}, {{always: no_crash}}, {{always: up, missing: 1%}}")
     trial = load(trial_text(network, [{"at": "0s", "restart": "n1"}], 1)).scenario
     assert [e.missing for e in trial.expect] == [0, 0.1, 0.01, 0.1]
+
+
+@pytest.mark.parametrize(("kind", "is_dropped"), [("pause", False), ("clock", True)])
+def test_a_pause_that_has_worked_is_not_dropped_after_two_misses(tmp_path, space, kind, is_dropped):
+    search, queue = Buggy(store(), space, tmp_path, 7), queued(store(), space, 1)
+    search._recent.add(1, [FaultVerdict("a", kind, (), effective=e, healed=True) for e in (True, None, None)])
+    search._skip_useless_faults(SimpleNamespace(unsupported={}), queue)
+    assert bool(queue.excluded) is is_dropped
 
 
 def test_a_continued_search_begins_with_a_fault_that_never_ran(space):
