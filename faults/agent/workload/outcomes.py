@@ -220,8 +220,8 @@ class ResponseClassifier:
 
     def _classify_failed_status(self, status: int) -> Outcome:
         """Classify an HTTP status other than 2xx as a definite refusal or an unknown outcome."""
-        # For a lookup, only a "not found" status is definite. For a write, any 4xx status except 408 is.
-        is_definite = status in (_MISSING if self._is_lookup else _REFUSALS)
+        # For a lookup, only a "not found" status is definite; in JSON-RPC, that is about the endpoint.
+        is_definite = status in _MISSING and not self._rpc if self._is_lookup else status in _REFUSALS
         reason = f"status {status}"
         kind = REFUSED if is_definite else UNKNOWN
         # Mark 500 to 503 as errors of the node, to distinguish them from time-outs such as 504.

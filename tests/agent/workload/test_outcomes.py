@@ -56,6 +56,11 @@ def test_a_lookup_distinguishes_a_missing_key_a_wrong_value_and_a_failed_request
     assert classify(described, body, finding=True) == outcome
 
 
+@pytest.mark.parametrize(("rpc", "outcome"), [(True, "unknown"), (False, "refused")])
+def test_a_missing_json_rpc_endpoint_does_not_deny_a_key_or_block(rpc, outcome):
+    assert ResponseClassifier({"rpc": rpc}, finding=True).judge(404, b"404 page not found")[0] == outcome
+
+
 def lookup_of(respond):
     """Return a lookup that ``respond(node, key)`` answers at once."""
 
