@@ -192,6 +192,7 @@ def test_reference_model_catches_a_judge_that_accepts_a_recovery_without_progres
     assert broken() == [FALSE_HELD]
 
 
+@pytest.mark.timeout(600)
 def test_a_planted_defect_that_an_expectation_forbids_never_yields_held():
     tally = plant_seeds(range(40))
     assert_clean(tally)
@@ -199,6 +200,7 @@ def test_a_planted_defect_that_an_expectation_forbids_never_yields_held():
     assert tally.planted_in_recorded
 
 
+@pytest.mark.timeout(600)
 def test_a_planted_defect_exposes_a_judge_that_ignores_relapses(monkeypatch, capsys):
     monkeypatch.setattr(*DISABLED_RULES["recovery lasts: relapse"][:3])
     assert main(["--planted", "1", "--first-seed", "16"]) == 1
