@@ -174,9 +174,9 @@ class Investigator(TrialRunner):
             list(self._trials(iter([finding.schedule])))
         has_changed = finding.run and inputs_differ(finding.run, self.folder / TRIALS / reruns[-1].result.run)
         if trial := next((one for one in reruns if self._shown(one, finding.symptom)), None):
-            while has_changed and len(reruns) < CONFIRMATION_RUNS:  # the old rate is that of another program
-                list(self._trials(iter([finding.schedule])))
-            if has_changed:
+            if has_changed:  # the old rate is that of another program
+                while len(reruns) < CONFIRMATION_RUNS:
+                    list(self._trials(iter([finding.schedule])))
                 reproductions = self._count(reruns, finding.symptom)
                 finding = replace(finding, reproductions=reproductions, confirmation_runs=len(reruns))
             shown = self._shown(trial, finding.symptom) or finding.symptom
