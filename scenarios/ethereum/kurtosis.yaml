@@ -1,4 +1,4 @@
-# An existing Kurtosis enclave of ethereum-package with 'preset: minimal'. See docs/kurtosis.md.
+# An existing Kurtosis enclave of ethereum-package with 'preset: minimal'. See docs/docker.md.
 # Names, labels and ports follow the sources of Kurtosis (acf07736e) and ethereum-package (0350d2e9). This file
 # has run only on containers that replay responses of Prysm 7.1.6 and geth 1.17.5.
 driver: docker

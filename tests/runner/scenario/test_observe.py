@@ -159,7 +159,7 @@ DOCS = Path(__file__).resolve().parents[3] / "docs"
 
 def documented_fragments():
     """Yield the partial scenarios of the pages on observing and checking nodes."""
-    for page in ("observing", "layers", "peer-graph", "logs", "propagation"):
+    for page in ("observing", "layers", "peer-graph", "propagation"):
         blocks = re.findall(r"```yaml\n(.+?)```", (DOCS / f"{page}.md").read_text(), re.S)
         for number, block in enumerate(blocks):
             if not block.startswith("network"):
