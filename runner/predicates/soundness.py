@@ -1,4 +1,4 @@
-"""The only place where evidence becomes held, violated or unknown. ``docs/soundness.md`` has the rules."""
+"""Turns a predicate's evidence into held, violated or unknown. ``docs/soundness.md`` has the rules."""
 
 from __future__ import annotations
 
