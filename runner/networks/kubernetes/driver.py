@@ -6,7 +6,7 @@ import contextlib
 import os
 import threading
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -172,22 +172,18 @@ class KubernetesDriver(FoundDriver):
         return self._watcher.pod_of(name) if self._watcher else self._pods[name]
 
     def close(self) -> list[str]:
-        """Heal, remove the agents, and release the namespace lock."""
+        """Heal, remove the agents, and release the namespace lock unless a deletion failed."""
         if self._watcher is not None:
             self._watcher.end()
             self._watcher = None
         leftovers = super().close()
-        cleanups = (  # each is None if ``open`` did not create that part
-            self._mesh.end if self._mesh else None,
-            self._agents.remove if self._agents else None,
-            self._namespace_lock.release if self._namespace_lock else None,
-        )
-        for cleanup in cleanups:
-            try:
-                if cleanup:
-                    cleanup()
-            except NetworkError as error:
-                leftovers.append(str(error))
+        undeleted: list[str] = []
+        if self._mesh:
+            undeleted += _errors_of(self._mesh.end)
+        if self._agents:
+            undeleted += _errors_of(self._agents.remove)
+        if lock := self._namespace_lock:  # ``heal`` finds a run's leftovers through its lock
+            leftovers += undeleted + _errors_of(lock.abandon if undeleted else lock.release)
         self._mesh = self._agents = self._namespace_lock = None
         return leftovers
 
@@ -389,6 +385,14 @@ class KubernetesDriver(FoundDriver):
         self.link.move(
             name, pod.host, self._described(next(node for node in self.nodes if node.name == name))
         )
+
+
+def _errors_of(cleanup: Callable[[], None]) -> list[str]:
+    try:
+        cleanup()
+    except NetworkError as error:
+        return [str(error)]
+    return []
 
 
 def _agents(cluster: Cluster, network: Network, *, run: str, stderr_file: Path) -> AgentPods:

@@ -38,10 +38,14 @@ class NamespaceLock:
         self._thread = threading.Thread(target=self._renew, name="hold", daemon=True)
         self._thread.start()
 
-    def release(self) -> None:
-        """Delete the Lease unless another run has acquired it. Raises NetworkError."""
+    def abandon(self) -> None:
+        """Stop renewing the Lease, and leave it to expire like that of a dead run."""
         self._done.set()
         self._thread.join()
+
+    def release(self) -> None:
+        """Delete the Lease unless another run has acquired it. Raises NetworkError."""
+        self.abandon()
         while self._held_lease is not None:
             version = self._held_lease["metadata"]["resourceVersion"]
             try:

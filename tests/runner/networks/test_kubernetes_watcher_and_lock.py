@@ -10,9 +10,11 @@ from types import SimpleNamespace
 import pytest
 
 from runner.networks.base import NetworkError
+from runner.networks.description import Network
 from runner.networks.kubernetes.agent_pods import AgentPods
 from runner.networks.kubernetes.api_client import ApiError, Cluster, Unreachable
 from runner.networks.kubernetes.chaos_mesh import ChaosMesh
+from runner.networks.kubernetes.driver import KubernetesDriver
 from runner.networks.kubernetes.namespace_lock import NamespaceLock
 from runner.networks.kubernetes.pods import nodes_of, read
 from runner.networks.kubernetes.watcher import PodWatcher
@@ -194,3 +196,22 @@ def test_lease_object_without_a_holder_is_acquired():
     assert cluster.there["spec"]["holderIdentity"] == "run one of me"
     hold.release()
     assert cluster.there is None
+
+
+@pytest.mark.parametrize("failing", ["mesh", "agents", None])
+def test_closing_run_keeps_its_lock_for_heal_if_a_deletion_failed(failing):
+    def deletion(what):
+        def delete():
+            if what == failing:
+                raise ApiError(what, 500)
+
+        return delete
+
+    cluster = Leases()
+    driver = KubernetesDriver(Network("kubernetes", (), place={"namespace": "net"}), folder=".")
+    driver._mesh = SimpleNamespace(end=deletion("mesh"))
+    driver._agents = SimpleNamespace(remove=deletion("agents"))
+    driver._namespace_lock = lock = NamespaceLock(cluster, "net", run="one", owner="me", lease_s=60)
+    assert driver.close() == ([failing] if failing else [])
+    assert (cluster.there is not None) == bool(failing)
+    assert not lock._thread.is_alive()
