@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 
 from runner.predicates.finding import Answer, Finding
 
@@ -58,11 +58,16 @@ def conjunction(parts: Sequence[Finding]) -> Finding:
         confirmed=min(progress_confirmed_times, default=None),
         measured_from=max(rate_period_starts, default=None),
         is_average=any(part.is_average for part in parts),
-        failing_period=min((part.failing_period for part in parts if part.failing_period), default=None),
+        failing_period=longest(part.failing_period for part in parts),
         error=next((part.error for part in parts if part.error), ""),
         # A poll time dates the result only if all the worst findings have one.
         polled=max(poll_times) if len(poll_times) == len(worst) else None,
     )
+
+
+def longest(periods: Iterable[tuple[float, float] | None]) -> tuple[float, float] | None:
+    """Return the longest of some periods, or None if there is none."""
+    return max(filter(None, periods), key=lambda period: period[1] - period[0], default=None)
 
 
 def _worst_by_node(parts: Sequence[Finding]) -> dict[str, tuple[Answer, str]]:

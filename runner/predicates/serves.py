@@ -22,6 +22,7 @@ from faults.fields import (
 )
 from runner.predicates.evidence import Coverage, Evidence, Gap, NodeEvidence, Observed
 from runner.predicates.latency_tail import TAIL_REQUESTS, Tail, fewest_requests
+from runner.predicates.logic import longest
 from runner.predicates.request_baseline import (
     MIN_NODE_REQUESTS,
     ExpectedService,
@@ -434,7 +435,7 @@ def _of_each(by_node: Mapping[str, Evidence]) -> Evidence:
             (own.measured_from for own in parts if own.measured_from is not None), default=None
         ),
         is_average=any(own.is_average for own in parts),
-        failing_period=min((own.failing_period for own in parts if own.failing_period), default=None),
+        failing_period=longest(own.failing_period for own in parts),
     )
 
 

@@ -3,6 +3,8 @@
 import pytest
 
 from runner.judge.judge import judge
+from runner.predicates.finding import Answer, Finding
+from runner.predicates.logic import conjunction
 from tests.builders.journals import Journal, World, expect, names, scenario
 from tests.builders.workload_events import Load
 
@@ -185,3 +187,9 @@ def test_cpu_pressure_excuses_timeouts_only_in_a_journal_without_host_stalls(hea
 def test_failure_is_known_only_up_to_the_last_failed_request(rate, outage_s):
     assert recovery(outage_until(outage_s), rate=rate, hold="3s").verdict != "violated"
     assert recovery(outage_until(outage_s + 1.3), rate=rate, hold="3s").verdict == "violated"
+
+
+def test_list_keeps_its_longest_failing_period_so_that_a_brief_earlier_one_hides_nothing():
+    periods = [(10.0, 10.0), None, (10.5, 14.0), (13.0, 14.0)]
+    parts = [Finding(Answer.HELD, "", failing_period=period) for period in periods]
+    assert conjunction(parts).failing_period == (10.5, 14.0)
