@@ -34,6 +34,8 @@ _SCAN_CPU_SHARE = 0.02
 _FIRST_LEASE_S = 5.0
 """The default lease, used if the client has not requested a lease."""
 _READY_AHEAD_S = 0.05
+_MAX_POSTPONED_S = 1.0
+"""How long closely spaced changes may postpone the check that the faults are still in effect."""
 _CUTS = "cuts"
 
 
@@ -455,8 +457,9 @@ class Timeline:
         self._loop.after_about(_TICK_S, self._tick)
         self._enforce_lease()
         next_change_at = self._schedule.next_at
-        if next_change_at is not None and next_change_at - instant < _READY_AHEAD_S:
-            return  # do not delay an imminent change
+        is_imminent = next_change_at is not None and next_change_at - instant < _READY_AHEAD_S
+        if is_imminent and instant < self._next_scan + _MAX_POSTPONED_S:
+            return  # do not delay the change
         self._check_partitions(instant)
         if next_change_at is None:
             self._remove_idle_tables()

@@ -282,6 +282,20 @@ def test_externally_resumed_process_is_reported_and_not_paused_again(agent: Agen
     assert agent.event("lapsed", what="paused", node="a")["to"] is not None
 
 
+def test_resumed_process_is_reported_between_closely_spaced_changes(agent: Agent) -> None:
+    pid = running(agent, node("a"))["a"]
+    paused = status(a="paused")
+    agent.change(1, paused)
+    agent.event("paused", node="a")
+    start = agent.ask("hello")["now"]
+    changes = [{"at": start + i * 0.02, "key": f"dense{i}", "state": paused} for i in range(1000)]
+    agent.ask("reconcile", generation=2, changes=changes)
+    agent.event("began", key="dense20")
+    os.kill(host_pid(agent, pid), signal.SIGCONT)
+    agent.event("lapsed", what="paused", node="a", within=30)
+    assert changes[-1]["key"] not in [e["key"] for e in agent.events if e["event"] == "began"]
+
+
 def test_process_that_appears_during_a_kill_fault_is_reported_and_left_running(agent: Agent) -> None:
     running(agent, node("a"))
     agent.change(1, status(a="down"))
