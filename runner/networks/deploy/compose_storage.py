@@ -15,8 +15,15 @@ from runner.networks.deploy.backend import LABEL, Replacement
 from runner.networks.deploy.compose_model import Model, host_path, writable_mounts
 from runner.networks.docker.engine import Container, DockerEngine, Mount
 
-SYSTEM_FOLDERS = ("/dev", "/proc", "/sys", "/run", "/var/run", "/var/lib/docker", "/etc", "/lib")
-"""Bind mounts from these folders give access to the host. They hold no node data and are not copied."""
+_HOST_SETTINGS = (
+    "localtime", "timezone", "hosts", "hostname", "resolv.conf", "machine-id", "os-release",
+    "passwd", "group", "ssl", "pki",
+)  # fmt: skip
+SYSTEM_FOLDERS = (
+    "/dev", "/proc", "/sys", "/run", "/var/run", "/var/lib/docker", "/lib",
+    *(f"/etc/{name}" for name in _HOST_SETTINGS),
+)  # fmt: skip
+"""Bind mounts from these paths, and of /etc itself, give access to the host. They are not copied."""
 SUFFIX = ".mounts"
 COPY_WITHIN_S = 3600.0
 _CALL = "import json, sys\nname, paths, options = json.loads(sys.argv[1])\nglobals()[name](*paths, **options)"
@@ -165,7 +172,7 @@ class ComposeStorage:
 def holds_data(source: Path) -> bool:
     """Return whether a bind mount's source is an ordinary file or folder, or does not exist yet."""
     special = os.path.exists(source) and not (os.path.isdir(source) or os.path.isfile(source))
-    return not special and not any(map(source.is_relative_to, SYSTEM_FOLDERS))
+    return not special and source != Path("/etc") and not any(map(source.is_relative_to, SYSTEM_FOLDERS))
 
 
 def _overlaps_any(path: Path, others: Iterable[Path]) -> bool:

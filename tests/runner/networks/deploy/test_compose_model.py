@@ -166,3 +166,20 @@ def test_replica_host_names_are_rewritten_to_the_isolated_project_name():
     service = isolate(written, "trial")["services"]["a"]
     assert service["environment"] == {**peers, "PEERS": "trial-a-1:80,http://trial-a-2"}
     assert service["command"] == ["ping", "trial-a-$$i"]
+
+
+@pytest.mark.parametrize(
+    ("source", "is_copied"),
+    [
+        ("/etc/seatrial-test-chain", True),
+        ("/etc/localtime", False),
+        ("/etc/ssl/certs", False),
+        ("/etc", False),
+    ],
+)
+def test_trials_get_their_own_copy_of_a_writable_mount_below_etc_unless_it_is_a_host_setting(
+    tmp_path, source, is_copied
+):
+    mount = {"type": "bind", "source": source}
+    ComposeStorage(DockerEngine(), tmp_path / "run").copy_bind_mounts(model(volumes=[mount]))
+    assert host_path(mount).is_relative_to(tmp_path) == is_copied
