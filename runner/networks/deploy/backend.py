@@ -65,19 +65,19 @@ class Backend(abc.ABC):
         return self.expand(group.images[version]) if version and version in group.images else None
 
     def tool(
-        self, argv: Sequence[str], *, stdin: str = "", log: Path | None = None, meanwhile: Meanwhile = nothing
+        self,
+        argv: Sequence[str],
+        *,
+        stdin: str = "",
+        log: Path | None = None,
+        meanwhile: Meanwhile = nothing,
+        mask: Callable[[str], str] = str,
     ) -> ToolResult:
         """Run a program with the deployment's folder, environment and timeout."""
-        within_s = self.deploy.within.seconds()
         return run_tool(
-            argv,
-            within_s=within_s,
-            folder=self.folder,
-            env=self.env,
-            stdin=stdin,
-            log=log,
-            meanwhile=meanwhile,
-        )
+            argv, within_s=self.deploy.within.seconds(), folder=self.folder, env=self.env,
+            stdin=stdin, log=log, meanwhile=meanwhile, mask=mask,
+        )  # fmt: skip
 
     @property
     def env(self) -> dict[str, str]:

@@ -19,6 +19,7 @@ from runner.networks.deploy.compose_driver import ComposeDriver
 from runner.networks.deploy.compose_model import Model
 from runner.networks.deploy.compose_project import OWNS, ComposeFailure, ComposeProject
 from runner.networks.deploy.compose_storage import SUFFIX, ComposeStorage, MountCopies
+from runner.networks.deploy.tool_errors import ToolErrors
 from runner.networks.deploy.tools import last_line, run_tool
 from runner.networks.description import Network
 from runner.networks.docker import discovery
@@ -55,6 +56,10 @@ class ComposeBackend(Backend):
         # A Docker context would take precedence over the host, so it is cleared.
         engine = {"DOCKER_HOST": host, "DOCKER_CONTEXT": ""} if host else {}
         return {**shell, **super().env, **engine}
+
+    def masked(self, text: str) -> str:
+        """Return a message without the values of the deployment's variables."""
+        return self._errors.masked(text)
 
     def survey(self) -> Mapping[str, tuple[NodeInfo, ...]]:
         """Predict the containers from the Compose files, without contacting the engine."""
@@ -330,15 +335,26 @@ class ComposeBackend(Backend):
             argument for file in self.deploy.compose or () for argument in ("--file", self.expand(file))
         ]
         argv = [*compose_command(), *file_options, "config", "--format", "json", *options]
-        result = run_tool(argv, within_s=COMMAND_TIMEOUT_S, folder=self.folder, env=self.env)
+        result = run_tool(
+            argv, within_s=COMMAND_TIMEOUT_S, folder=self.folder, env=self.env, mask=self.masked
+        )
         if result.code:
             raise Missing(f"Compose rejects the deployment: {last_line(result.err)}", key="deploy")
         return {"services": {}, **json.loads(result.out)}
 
     @cached_property
+    def _errors(self) -> ToolErrors:
+        errors = ToolErrors()
+        files = [os.path.abspath(self.folder / self.expand(file)) for file in self.deploy.compose or ()]
+        errors.hide(compose_inputs.private_values(files, os.environ))
+        return errors
+
+    @cached_property
     def _merged(self) -> Model:
         """The user's Compose files as one model, before isolation."""
-        return self._config()
+        model = self._config()
+        self._errors.hide([service.get("environment") for service in model["services"].values()])
+        return model
 
     @property
     def _is_created(self) -> bool:
@@ -347,7 +363,11 @@ class ComposeBackend(Backend):
 
     def _render(self) -> Model:
         """Return the Compose model, isolated as this deployment's own project."""
-        return compose_model.isolate(self._merged, self.name)
+        model = compose_model.isolate(self._merged, self.name)
+        for container in compose_model.containers(model):
+            node = discovery.node_name(container.name, self.name)
+            self._errors.show((container.name, container.image, container.labels[SERVICE], node))
+        return model
 
     def _groups(self, model: Model) -> discovery.Groups:
         """Assign the model's containers to the scenario's groups."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
@@ -31,6 +32,7 @@ _HOST_FOLDERS = (
 _NAME = r"[A-Za-z_][A-Za-z0-9_]*"
 _INTERPOLATION = re.compile(rf"\$(?:\$|\{{?({_NAME}))")
 _WITHOUT_VALUE = re.compile(rf"^[ \t]*(?:export[ \t]+)?({_NAME})[ \t\r]*$", re.MULTILINE)
+_ASSIGNMENT = re.compile(r"""[^=:]*[=:]\s*["']?(.*?)["']?(?:\s#.*|\s*)""")
 _INHERITING = (("environment",), ("build", "args"))
 """The sections in which an entry without a value takes it from the shell."""
 _IMPLICIT = frozenset({"COMPOSE_PROFILES", "COMPOSE_ENV_FILES", "COMPOSE_DISABLE_ENV_FILE"})
@@ -114,23 +116,46 @@ def variables_of(files: Sequence[str]) -> set[str]:
     These are the variables that a file interpolates, as in ``${TAG}``, or passes on without a value. Included
     Compose files and environment files are searched too. The top-level ``secrets`` section is skipped.
     """
-    project = os.path.dirname(files[0])
-    names, env_files = set(_IMPLICIT), set()
-    pending = [(file, project) for file in files]
+    scalars, env_files = _contents(files)
+    names = set(_IMPLICIT)
+    for keys, node in scalars:
+        if keys[1:2] != ("secrets",):
+            names.update(_INTERPOLATION.findall(node.value), _inherited(keys, node))
+    for text in env_files:
+        names.update(_INTERPOLATION.findall(text), _WITHOUT_VALUE.findall(text))
+    return names - {""}  # an escaped dollar sign ($$) matches with an empty name
+
+
+def private_values(files: Sequence[str], shell: Mapping[str, str]) -> list[str]:
+    """Return the texts that Compose may quote in an error about these files, and that may be secrets.
+
+    The files need not be valid, because Compose quotes the line that it cannot parse.
+    """
+    scalars, env_files = _contents(files)
+    written = [node.value for keys, node in scalars if {"environment", "content"} & {*keys}]
+    names = variables_of(files) - _IMPLICIT - {"PWD", "HOME"}
+    names.update(node.value for keys, node in scalars if keys[1:2] == ("secrets",))
+    lines = [line for text in (*env_files, *written) for line in text.splitlines()]
+    values = [match[1] for line in lines if (match := _ASSIGNMENT.fullmatch(line))]
+    texts = [*lines, *values, *(shell[name] for name in names if name in shell)]
+    return [*texts, *(json.dumps(text, ensure_ascii=False)[1:-1] for text in texts)]  # also when escaped
+
+
+def _contents(files: Sequence[str]) -> tuple[list[tuple[tuple[str, ...], yaml.ScalarNode]], list[str]]:
+    """Return the scalars of Compose files and of those that they include, and their environment files.
+
+    Each environment file is a text without comment lines. Unreadable ones are left out.
+    """
+    scalars, env_files, texts = [], set(), []
+    pending = [(file, os.path.dirname(files[0])) for file in files]
     visited = set(map(os.path.realpath, files))
     while pending:
         file, base = pending.pop()
         env_files.add(os.path.join(base, ".env"))
         for keys, node in _scalars(file):
-            # ``keys`` leads to the YAML scalar ``node``; its first item is an empty string for the root.
-            if keys[1:2] == ("secrets",):
-                continue
-            names.update(_INTERPOLATION.findall(node.value), _inherited(keys, node))
-            # If the value names an environment file or another Compose file, search that file too.
-            if keys[-1] not in _PATH_KEYS:
-                continue
+            scalars.append((keys, node))
             path = os.path.join(base, node.value)
-            if not os.path.isfile(path):
+            if keys[-1] not in _PATH_KEYS or keys[1:2] == ("secrets",) or not os.path.isfile(path):
                 continue
             if "env_file" in keys:
                 env_files.add(path)
@@ -138,18 +163,11 @@ def variables_of(files: Sequence[str]) -> set[str]:
                 visited.add(os.path.realpath(path))
                 pending.append((path, os.path.dirname(path)))
     for path in filter(os.path.isfile, env_files):
-        names.update(_env_file_variables(path))
-    return names - {""}  # an escaped dollar sign ($$) matches with an empty name
-
-
-def _env_file_variables(path: str) -> list[str]:
-    """Return the variables that a readable environment file interpolates or lists without a value."""
-    try:
-        text = input_files.read_text(Path(path), MAX_INVENTORY_BYTES)
-    except OSError:
-        return []
-    text = re.sub(r"(?m)^[ \t]*#.*", "", text)  # drop comment lines
-    return [*_INTERPOLATION.findall(text), *_WITHOUT_VALUE.findall(text)]
+        with suppress(OSError):
+            texts.append(
+                re.sub(r"(?m)^[ \t]*#.*", "", input_files.read_text(Path(path), MAX_INVENTORY_BYTES))
+            )
+    return scalars, texts
 
 
 def _inherited(keys: tuple[str, ...], node: yaml.ScalarNode) -> list[str]:

@@ -198,8 +198,8 @@ class ComposeProject:
     def _run(self, model: Model, arguments: Sequence[str], meanwhile: Meanwhile) -> ToolResult:
         """Run a Compose command. The model may hold secrets, so it is passed on stdin."""
         argv = [*self._compose, "--project-name", self._name, "--file", "-", *arguments]
-        log = self._logs / "deploy.log"
-        return self._backend.tool(argv, stdin=json.dumps(model), log=log, meanwhile=meanwhile)
+        backend, log = self._backend, self._logs / "deploy.log"
+        return backend.tool(argv, stdin=json.dumps(model), log=log, meanwhile=meanwhile, mask=backend.masked)
 
     def replace(self, name: str, *, image: str | None, wipe: bool) -> Replacement:
         """Replace a node's container by a new one, to change its image or to wipe its data. Do not start it.

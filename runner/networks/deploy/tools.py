@@ -7,7 +7,7 @@ import signal
 import subprocess
 import tempfile
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack, suppress
 from pathlib import Path
 from typing import IO, NamedTuple
@@ -51,10 +51,12 @@ def run_tool(
     stdin: str = "",
     log: Path | None = None,
     meanwhile: Meanwhile = nothing,
+    mask: Callable[[str], str] = str,
 ) -> ToolResult:
     """Run a program with ``env`` added to the environment, and append its output to ``log``.
 
-    ``folder`` is its working directory. ``meanwhile`` is called repeatedly while it runs.
+    ``folder`` is its working directory. ``meanwhile`` is called repeatedly while it runs. ``mask``
+    removes secrets from its stderr.
 
     Raises NetworkError if it cannot start or exceeds ``within_s``. Daemons that it starts keep running.
     """
@@ -76,7 +78,7 @@ def run_tool(
         try:
             code = _wait(process, watchdog.pid, within_s, meanwhile)
         finally:
-            output, errors = _text(stdout_file), _text(stderr_file)
+            output, errors = _text(stdout_file), mask(_text(stderr_file))
             if log is not None:
                 with suppress(OSError), log.open("a", encoding="utf-8") as file:
                     file.write(output + errors)

@@ -16,7 +16,7 @@ from runner.networks.base import Missing, nothing
 from runner.networks.deploy.backend import backend_of
 from runner.networks.deploy.kubernetes import helm, objects
 from runner.networks.deploy.kubernetes.namespace import Namespace
-from runner.networks.deploy.kubernetes.tool_errors import ToolErrors
+from runner.networks.deploy.tool_errors import ToolErrors
 from runner.networks.deploy.tools import ToolResult
 from runner.scenario import load
 from tests.builders import chart_repository

@@ -9,8 +9,8 @@ from runner.judge.containers import container_failures
 from runner.networks.deploy.config import Deploy
 from runner.networks.deploy.kubernetes.container_watch import ContainerWatch
 from runner.networks.deploy.kubernetes.delete_hooks import UNINSTALL, DeleteHooks
-from runner.networks.deploy.kubernetes.tool_errors import ToolErrors
 from runner.networks.deploy.ledger import ContainerLedger
+from runner.networks.deploy.tool_errors import ToolErrors
 from runner.networks.description import Group
 from runner.networks.kubernetes.api_client import JOBS, ApiError, Unreachable
 from runner.networks.kubernetes.container_failures import ContainerFailures

@@ -25,7 +25,7 @@ from runner.networks.deploy.kubernetes.container_watch import ContainerWatch
 from runner.networks.deploy.kubernetes.driver import DeployedPods, Installation
 from runner.networks.deploy.kubernetes.namespace import Namespace
 from runner.networks.deploy.kubernetes.rollout import Rollout
-from runner.networks.deploy.kubernetes.tool_errors import ToolErrors
+from runner.networks.deploy.tool_errors import ToolErrors
 from runner.networks.deploy.tools import run_tool
 from runner.networks.description import Network
 from runner.networks.existing_base import FoundDriver

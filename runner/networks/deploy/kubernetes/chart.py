@@ -17,7 +17,7 @@ from runner.networks.base import Meanwhile, NetworkError
 from runner.networks.deploy.backend import Backend
 from runner.networks.deploy.kubernetes import objects
 from runner.networks.deploy.kubernetes.helm import Helm, is_local
-from runner.networks.deploy.kubernetes.tool_errors import ToolErrors
+from runner.networks.deploy.tool_errors import ToolErrors
 from runner.networks.kubernetes.api_client import Json
 
 POST_RENDERS_HOOKS = 4

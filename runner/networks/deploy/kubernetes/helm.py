@@ -15,7 +15,7 @@ import yaml
 from runner.networks.base import Meanwhile, Missing, NetworkError, nothing
 from runner.networks.deploy.kubernetes import post_renderer
 from runner.networks.deploy.kubernetes.namespace import Namespace
-from runner.networks.deploy.kubernetes.tool_errors import ToolErrors
+from runner.networks.deploy.tool_errors import ToolErrors
 from runner.networks.deploy.tools import run_tool
 from runner.networks.kubernetes.api_client import SECRETS
 

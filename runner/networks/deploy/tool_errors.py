@@ -1,20 +1,20 @@
-"""Reports the errors of Helm, kubectl and the kubelet without the secrets that they may quote."""
+"""Reports the errors of Compose, Helm, kubectl and the kubelet without the secrets that they may quote."""
 
 from __future__ import annotations
 
 import base64
 import binascii
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
 from runner.networks.base import Missing
 from runner.networks.deploy.tools import ToolResult
-from runner.networks.kubernetes.api_client import Json
 from runner.redaction import MASK, redact
 
+Json = dict[str, Any]
 MIN_LENGTH = 8
 """Shorter values are mostly names and switches, which an error needs."""
 
@@ -32,10 +32,14 @@ class ToolErrors:
         lines = (line.strip() for text in _strings(value) for line in text.splitlines())
         self._hidden_values.update(line for line in lines if len(line) >= MIN_LENGTH)
 
+    def show(self, names: Iterable[str]) -> None:
+        """Exempt names from masking, even if they contain a hidden value."""
+        self._public_names.update(names)
+
     def hide_secrets(self, objects: Sequence[Json]) -> None:
         """Mask the contents of the Secrets among these objects, but no object's name or image."""
-        self._public_names |= {str((manifest.get("metadata") or {}).get("name")) for manifest in objects}
-        self._public_names |= {container["image"] for container in _containers(list(objects))}
+        self.show(str((manifest.get("metadata") or {}).get("name")) for manifest in objects)
+        self.show(container["image"] for container in _containers(list(objects)))
         for secret in (manifest for manifest in objects if manifest["kind"] == "Secret"):
             self.hide([secret.get("data"), secret.get("stringData")])
             for encoded in _strings(secret.get("data")):
