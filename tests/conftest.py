@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from hypothesis import settings
 
-from tests.ci import plugin, selection, shipped
+from tests.ci import plugin, shipped
 from tests.cluster.fixture import cluster, lone_cluster, running_cluster  # noqa: F401 - for all tests
 
 settings.register_profile("any machine", deadline=None)  # how long an example takes is no assertion
@@ -21,6 +21,7 @@ LONG_FOLDERS = frozenset(
 )
 """Folders whose tests start real processes, kernels and networks, and wait for them."""
 
+LONG_FILE = re.compile(r"^pytestmark = \[?\s*pytest.mark.long\b", re.MULTILINE)
 LIVE_FOLDERS = frozenset(["browser", "emulated", "uml"])
 
 HERE = Path(__file__).parent
@@ -58,9 +59,9 @@ def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool 
     """Save the quick tests from importing the files that have none of them."""
     if config.option.markexpr != "not long" or not collection_path.match("test_*.py"):
         return None
-    path = collection_path.relative_to(HERE)
-    is_long = path.parts[0] in LONG_FOLDERS and "mark.quick" not in collection_path.read_text()
-    return True if is_long or str(path) in selection.SLOW_FILES else None
+    text = collection_path.read_text()
+    in_long_folder = collection_path.relative_to(HERE).parts[0] in LONG_FOLDERS
+    return True if (in_long_folder and "mark.quick" not in text) or LONG_FILE.search(text) else None
 
 
 def pytest_collection_finish() -> None:
@@ -70,18 +71,14 @@ def pytest_collection_finish() -> None:
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Set the markers that follow from a test's folder or from the lists in ``tests/ci``."""
-    full_only = selection.matcher(selection.FULL_ONLY)
-    runs_shipped = selection.matcher(shipped.by_scenario().values())
+    """Set the markers that follow from a test's folder or from the scenario that it runs."""
+    runs_shipped = shipped.matcher(shipped.by_scenario().values())
     for item in items:
         path = item.path.relative_to(HERE)
-        is_long = path.parts[0] in LONG_FOLDERS and not item.get_closest_marker("quick")
-        if is_long or str(path) in selection.SLOW_FILES:
+        if path.parts[0] in LONG_FOLDERS and not item.get_closest_marker("quick"):
             item.add_marker("long")
         if path.parts[0] in LIVE_FOLDERS:
             item.add_marker("live")
-        if full_only.match(item.nodeid):
-            item.add_marker("full")
         if runs_shipped.match(item.nodeid):
             item.add_marker("shipped")
 

@@ -183,7 +183,13 @@ def stage(network_kind: str, case: Case, stage_pool: StagePool) -> Iterator[Stag
 
 
 ALL = [
-    pytest.param(network_kind, kind, case, id=f"{kind}-{number}-{network_kind}")
+    pytest.param(
+        network_kind,
+        kind,
+        case,
+        id=f"{kind}-{number}-{network_kind}",
+        marks=[pytest.mark.full] if number and network_kind == "found" else [],
+    )
     for kind, cases in CASES.items()
     for number, case in enumerate(cases)
     for network_kind in STAGES

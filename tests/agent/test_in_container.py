@@ -143,6 +143,7 @@ STATE: dict[str, Any] = {
 }
 
 
+@pytest.mark.full
 def test_faults_apply_to_neighbouring_containers_and_are_fully_removed(network: Network) -> None:
     before = network.snapshot()
     with network.agent() as agent:

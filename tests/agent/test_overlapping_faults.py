@@ -22,6 +22,7 @@ from tests.agent.network_fixtures import NAMES, NOTE, STAGES, FoundStage, Stage,
 from tests.agent.test_every_fault import CASES, pool
 from tests.agent.test_tcp_resets import Streams, is_broken
 from tests.builders.agent_lab import wait_for
+from tests.ci.marks import full_except
 from tests.external_network import differences
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(240)]
@@ -132,7 +133,7 @@ def stage(network_kind: str, stage_pool: StagePool) -> Iterator[Stage]:
     stage_pool.put_back(instance)
 
 
-@pytest.mark.parametrize("example", range(EXAMPLES))
+@pytest.mark.parametrize("example", full_except(range(EXAMPLES), 0, 1))
 @pytest.mark.parametrize("network_kind", list(STAGES))
 def test_kernel_state_matches_the_model_under_random_overlapping_faults(
     network_kind: str, example: int, stage: Stage

@@ -11,6 +11,8 @@ import pytest
 from runner.networks.program_lookup import path
 from tests.networks.conftest import needs
 
+pytestmark = pytest.mark.full
+
 HERE = Path(__file__).parent
 ROOT = HERE.parents[1]
 NAMES = sorted(file.stem.removeprefix("bench_") for file in HERE.glob("bench_*.py"))

@@ -1,5 +1,7 @@
 """The test that runs each shipped scenario against its documented verdict: ``pytest tests -m shipped``."""
 
+import re
+from collections.abc import Iterable
 from pathlib import Path
 
 SCENARIOS = Path(__file__).resolve().parents[2] / "scenarios"
@@ -43,6 +45,11 @@ _BY_FILE = {
     "ssh/split.yaml": "system/test_examples.py::test_the_ssh_scenario",
 }
 _DEFAULT = "networks/test_{folder}.py::test_shipped*[{name}]"
+
+
+def matcher(patterns: Iterable[str]) -> re.Pattern[str]:
+    """Compile prefixes of test IDs below ``tests/``. Only ``*`` is special."""
+    return re.compile("|".join("tests/" + re.escape(one).replace(r"\*", ".*") for one in patterns))
 
 
 def by_scenario(root: Path = SCENARIOS) -> dict[str, str]:

@@ -1,6 +1,6 @@
 """The skips that CI accepts. Any other skip means that a set-up failed, and fails CI."""
 
-from tests.ci.selection import matcher
+from tests.ci.shipped import matcher
 
 ALLOWED = (
     # The test does not apply to this driver or this host.

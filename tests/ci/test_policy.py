@@ -11,6 +11,8 @@ from tests.ci import skips
 from tests.ci.__main__ import review
 from tests.ci.plugin import VARIABLE
 
+pytestmark = pytest.mark.long
+
 ROOT = Path(__file__).resolve().parents[2]
 HEAD = """
 import os, pathlib, socket, pytest

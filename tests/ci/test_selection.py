@@ -1,12 +1,12 @@
 """The jobs cover what they promise, according to pytest's own collection."""
 
+import json
 import subprocess
 import sys
 
 import pytest
 
-from tests.ci.selection import FULL_ONLY, SLOW_FILES, matcher
-from tests.ci.shipped import SCENARIOS, by_scenario
+from tests.ci.shipped import SCENARIOS, by_scenario, matcher
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(600)]  # collecting all tests is slow on a busy machine
 
@@ -21,11 +21,23 @@ WHOLE_TRIALS = (
 """One for each driver, and the network that is replayed."""
 
 
+COLLECT = """import json, sys, pytest
+class Listing:
+    def pytest_collection_finish(self, session):
+        with open(sys.argv[1], "w") as file:
+            json.dump({item.nodeid: bool(item.get_closest_marker("full")) for item in session.items}, file)
+pytest.main(["tests", "--collect-only", "-n0"], [Listing()])
+"""
+
+
 @pytest.fixture(scope="module")
-def collected():
-    command = [sys.executable, "-m", "pytest", "tests", "--collect-only", "--verbosity=-1", "-n0"]
-    done = subprocess.run(command, cwd=SCENARIOS.parent, capture_output=True, text=True, check=False)
-    return [line for line in done.stdout.splitlines() if "::" in line]
+def collected(tmp_path_factory):
+    """Every test's ID, and whether only .ci/full runs it."""
+    listing = tmp_path_factory.mktemp("collected") / "tests.json"
+    subprocess.run(
+        [sys.executable, "-c", COLLECT, listing], cwd=SCENARIOS.parent, capture_output=True, check=True
+    )
+    return json.loads(listing.read_text())
 
 
 def unmatched(patterns, tests):
@@ -43,13 +55,8 @@ def test_a_new_scenario_without_a_test_is_reported_as_unmatched(collected, tmp_p
     assert len(unmatched(by_scenario(tmp_path).values(), collected)) == 1
 
 
-def test_every_pattern_in_the_ci_selection_matches_a_test(collected):
-    assert unmatched([*FULL_ONLY, *SLOW_FILES], collected) == []
-
-
 def test_default_ci_selection_includes_an_end_to_end_test_for_each_driver_and_network(collected):
-    full_only = matcher(FULL_ONLY)
-    selected = [test for test in collected if not full_only.match(test)]
+    selected = [test for test, is_full in collected.items() if not is_full]
     assert unmatched(WHOLE_TRIALS, selected) == []
     networks = {p.parent.name for p in SCENARIOS.glob("*/network.yaml") if "\nneeds:" in p.read_text()}
     covered = {file.split("/")[0] for file, test in by_scenario().items() if not unmatched([test], selected)}

@@ -35,7 +35,7 @@ if TYPE_CHECKING:
 
     from tests.cluster.client import Cluster
 
-pytestmark = [pytest.mark.cluster, pytest.mark.root, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.full, pytest.mark.cluster, pytest.mark.root, pytest.mark.timeout(600)]
 
 SCHEMALESS_DEFINITION = """
 apiVersion: apiextensions.k8s.io/v1

@@ -19,7 +19,7 @@ from tests.cluster import layout, lifecycle
 if TYPE_CHECKING:
     from tests.cluster.client import Cluster
 
-pytestmark = [pytest.mark.cluster, pytest.mark.root, pytest.mark.timeout(400)]
+pytestmark = [pytest.mark.full, pytest.mark.cluster, pytest.mark.root, pytest.mark.timeout(400)]
 ROOT = Path(__file__).resolve().parents[2]
 USE = "from tests.cluster import lifecycle as using\nwith using.used(): input()"
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import subprocess
 from collections.abc import Callable
+from itertools import product
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -13,6 +14,7 @@ import yaml
 from runner.networks import program_lookup
 from runner.networks.deploy.backend import LABEL
 from runner.networks.kubernetes import api_client as api
+from tests.ci.marks import full, full_except
 from tests.cluster.deployments import FAULTY, GOOD, NETWORK, Project, wait_until
 from tests.cluster.test_deploy import RUN, etcd_images, project, pytestmark  # noqa: F401
 
@@ -197,7 +199,7 @@ def wait_for_fault(gate: Gate, phase: str) -> None:
         gate.wait("replace" if phase == "upgrade" else "started", lambda event: event.get("done", True))
 
 
-@pytest.mark.parametrize("phase", ["upgrade", "restart"])
+@pytest.mark.parametrize("phase", ["upgrade", full("restart")])
 def test_gate_passes_if_containers_succeed_on_retry(project: Project, cluster: Cluster, phase: str) -> None:  # noqa: F811
     with Gate(project, cluster, manifests("none"), FAULTS[phase]) as gate:
         wait_for_fault(gate, phase)
@@ -208,8 +210,14 @@ def test_gate_passes_if_containers_succeed_on_retry(project: Project, cluster: C
     )
 
 
-@pytest.mark.parametrize("name", CONTAINERS)
-@pytest.mark.parametrize("phase", ["deployment", "fault", "upgrade"])
+@pytest.mark.parametrize(
+    ("phase", "name"),
+    full_except(
+        product(["deployment", "fault", "upgrade"], CONTAINERS),
+        ("deployment", "seed"),
+        ("upgrade", "validator"),
+    ),
+)
 def test_any_failed_container_prevents_the_launch(
     project: Project,  # noqa: F811
     cluster: Cluster,
@@ -228,6 +236,7 @@ def test_any_failed_container_prevents_the_launch(
     assert unexcused(verdict) == ({(name, kind, 3)} if kind else set())
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("signal", "cause"), [("USR1", "failed"), ("", "unfinished")], ids=["fails", "hangs"]
 )
@@ -246,6 +255,7 @@ def test_a_job_that_outlasts_the_run_blocks_the_launch_if_it_then_fails_or_hangs
     ]
 
 
+@pytest.mark.full
 def test_an_allowed_sidecar_failure_does_not_count_as_a_node_crash(
     project: Project,  # noqa: F811
     cluster: Cluster,
@@ -258,6 +268,7 @@ def test_an_allowed_sidecar_failure_does_not_count_as_a_node_crash(
     assert code == 0, verdict["reasons"]
 
 
+@pytest.mark.full
 def test_an_ambiguous_node_container_makes_the_run_inconclusive_and_suggests_find_container(
     project: Project,  # noqa: F811
 ) -> None:
@@ -276,6 +287,7 @@ def test_an_ambiguous_node_container_makes_the_run_inconclusive_and_suggests_fin
     assert [event for event in project.events("container") if event["kind"] != "init"] == []
 
 
+@pytest.mark.full
 def test_a_pod_that_never_starts_makes_the_run_inconclusive(project: Project) -> None:  # noqa: F811
     settings, validator, indexer, seed, _ = manifests("none")
     indexer["spec"]["template"]["spec"]["volumes"] = [{"name": "state", "secret": {"secretName": "absent"}}]

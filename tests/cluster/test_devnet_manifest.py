@@ -13,7 +13,7 @@ import pytest
 if TYPE_CHECKING:
     from tests.cluster.client import Cluster
 
-pytestmark = [pytest.mark.cluster, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.full, pytest.mark.cluster, pytest.mark.timeout(300)]
 MANIFEST = Path(__file__).resolve().parents[2] / "scenarios" / "kubernetes" / "devnet.yaml"
 
 

@@ -115,6 +115,7 @@ def test_printed_rbac_rules_are_required_and_sufficient_for_a_run(bench, tmp_pat
     until(lambda: not seatrial_objects(bench), "nothing of ours is in the cluster")
 
 
+@pytest.mark.full
 def test_agent_pod_starts_on_a_host_without_spare_cpu(bench, tmp_path, monkeypatch):
     monkeypatch.setattr(agent_pods, "CPU_REQUEST", "1000")  # cores
     session = Session(bench, tmp_path, lease_s=30)
@@ -122,6 +123,7 @@ def test_agent_pod_starts_on_a_host_without_spare_cpu(bench, tmp_path, monkeypat
     assert (session.close(), hosts) == ([], {n.host for n in session.driver.nodes})
 
 
+@pytest.mark.full
 def test_cluster_is_restored_after_the_runner_is_killed(bench, tmp_path):
     before = bench.footprint()
     pods = bench.pods

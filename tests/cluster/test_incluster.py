@@ -71,6 +71,7 @@ def nothing_is_left(cluster: Cluster, agents: str) -> None:
         time.sleep(0.2)
 
 
+@pytest.mark.full
 @pytest.mark.usefixtures("runner_image")
 def test_in_cluster_trial_continues_after_its_client_exits(
     cluster: Cluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
@@ -110,6 +111,7 @@ def test_in_cluster_trial_continues_after_its_client_exits(
         nothing_is_left(cluster, agents)
 
 
+@pytest.mark.full
 @pytest.mark.usefixtures("runner_image")
 def test_gate_runs_in_several_pods_and_resumes_after_an_interruption(
     cluster: Cluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import importlib
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from pathlib import Path
 
 import pytest
@@ -29,14 +29,22 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--bench", metavar="MODULE:CLASS", help="hold this driver to the contract, and no other")
 
 
+def on(*names: str, in_ci: Collection[str] = ("local", "attach", "fake")) -> pytest.MarkDecorator:
+    """Run a test on these benches. Only ``.ci/full`` runs it on those that are not ``in_ci``."""
+    benches = [
+        pytest.param(where, id=name, marks=marks if name in in_ci else [*marks, pytest.mark.full])
+        for name, (where, marks) in BUILT_IN.items()
+        if name in names
+    ]
+    return pytest.mark.parametrize("bench", benches, indirect=True)
+
+
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
     chosen = [m.args[0] for m in metafunc.definition.iter_markers("parametrize")]
     if "bench" not in metafunc.fixturenames or "bench" in chosen:
         return
     named = metafunc.config.getoption("--bench", None)
-    benches = {named: (named, [])} if named else BUILT_IN
-    params = [pytest.param(where, id=name, marks=marks) for name, (where, marks) in benches.items()]
-    metafunc.parametrize("bench", params, indirect=True)
+    metafunc.parametrize(*(("bench", [named]) if named else on(*BUILT_IN).args), indirect=True)
 
 
 @pytest.fixture

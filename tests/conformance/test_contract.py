@@ -9,7 +9,7 @@ import pytest
 from faults.conditions.ports import PortCut
 from faults.model import ClockCondition, NodeStatus, Status
 from runner.networks.base import Held
-from tests.conformance.conftest import BUILT_IN
+from tests.conformance.conftest import on
 
 SLACK_S = 1.0
 """How late a busy machine may be; being early is never forgiven."""
@@ -141,14 +141,7 @@ def test_udp_traffic_is_reported_only_for_links_that_are_not_cut(bench, sessions
 # --- processes and clocks
 
 
-@pytest.mark.parametrize(
-    "bench",
-    [
-        pytest.param(BUILT_IN[name][0], id=name, marks=BUILT_IN[name][1])
-        for name in ("attach", "docker", "two-hosts")
-    ],
-    indirect=True,
-)
+@on("attach", "docker", "two-hosts")
 def test_the_resources_of_every_node_are_sampled(bench, sessions):
     session = sessions(lease_s=30)
     session.driver.link.request("observe", eye=True, every=0.5, processes=True)

@@ -5,13 +5,13 @@ from __future__ import annotations
 import pytest
 
 from runner.networks import drivers
+from tests.ci.marks import full_except
 
 KINDS = ("SshBench", "Greeted", "Strict", "Csh", "Behind")
+BENCHES = [f"tests.conformance.ssh_bench:{kind}" for kind in KINDS]
 pytestmark = [
     pytest.mark.root,
-    pytest.mark.parametrize(
-        "bench", [f"tests.conformance.ssh_bench:{k}" for k in KINDS], indirect=True, ids=KINDS
-    ),
+    pytest.mark.parametrize("bench", full_except(BENCHES, BENCHES[0]), indirect=True, ids=KINDS),
 ]
 
 

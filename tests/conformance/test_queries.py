@@ -14,14 +14,9 @@ from runner.networks.tls import TlsFields, resolve_tls
 from tests.builders import grpc_node
 from tests.builders.certificates import make_certificates
 from tests.builders.grpc_node import HTTPS, NO_REFLECTION, PLAIN, SECURE
-from tests.conformance.conftest import BUILT_IN
+from tests.conformance.conftest import BUILT_IN, on
 
 MUTUAL = {"ca": "ca.pem", "cert": "client.pem", "key": "client.key"}
-
-
-def on(*names):
-    benches = [pytest.param(BUILT_IN[name][0], id=name, marks=BUILT_IN[name][1]) for name in names]
-    return pytest.mark.parametrize("bench", benches, indirect=True)
 
 
 class Node:
@@ -62,7 +57,7 @@ def node(sessions, tmp_path):
     return Node(sessions(lease_s=120), make_certificates(tmp_path))
 
 
-@on(*(name for name in BUILT_IN if name != "fake"))
+@on(*(name for name in BUILT_IN if name != "fake"), in_ci=("local", "ssh"))
 def test_https_and_grpc_queries_succeed_with_client_certificates(node):
     with node.serving():
         assert node.echo("x" * 900_000, MUTUAL) == "x" * 900_000

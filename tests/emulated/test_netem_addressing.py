@@ -8,6 +8,8 @@ import pytest
 
 from tests.emulated import shared_root_vm, ssh_host_vm
 
+pytestmark = pytest.mark.full
+
 WITHIN_S = 1800
 PYTEST = (
     "env", "PYTEST_DISABLE_PLUGIN_AUTOLOAD=1", "SEATRIAL_TEST_SHAPING=netem", sys.executable, "-m", "pytest",

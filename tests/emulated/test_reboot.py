@@ -12,7 +12,7 @@ from tests.emulated import ssh_host_vm as emulated
 from tests.emulated.ssh_host_vm import EmulatedHost
 from tests.system.conftest import Trial, seatrial, trial  # noqa: F401 - a fixture
 
-pytestmark = [pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.full, pytest.mark.timeout(900)]
 
 NETWORK = """
 driver: ssh

@@ -12,6 +12,8 @@ from faults.fault import Hit, catalogue
 from faults.model import LinkCondition, NetworkModel, Status
 from tests.faults.pools import fault, pool
 
+pytestmark = pytest.mark.long
+
 SIZE = 8
 NAMES = tuple(f"n{i + 1}" for i in range(SIZE))
 WRITTEN = [

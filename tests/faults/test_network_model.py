@@ -10,6 +10,8 @@ from hypothesis import strategies as st
 
 from faults.model import ClockCondition, NetworkModel, NodeStatus, Status
 
+pytestmark = pytest.mark.long
+
 NAMES = tuple(f"n{i}" for i in range(7))
 some = st.frozensets(st.sampled_from(NAMES), max_size=7)
 rules = st.lists(st.tuples(some, some), max_size=6)

@@ -30,6 +30,7 @@ def test_fuzzed_node_responses_violate_no_invariant(rng):
     tried("reading", documents.body(rng))
 
 
+@pytest.mark.full
 @pytest.mark.long
 @pytest.mark.parametrize("target", sorted(MAKERS))
 def test_seeded_fuzzing_of_each_target_finds_no_failure(target):
@@ -50,6 +51,7 @@ def test_an_agent_keeps_responding_to_fuzzed_requests():
     assert found["done"] > 10
 
 
+@pytest.mark.full
 @pytest.mark.long
 @pytest.mark.parametrize("target", ["scenario", "reading"])
 def test_coverage_guided_fuzzing_finds_no_failure(target):

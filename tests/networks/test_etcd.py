@@ -4,6 +4,7 @@ import shutil
 
 import pytest
 
+from tests.ci.marks import full_except
 from tests.networks.conftest import needs, verdicts
 from tests.networks.preset_facts import promised, reported_facts
 from tests.system.conftest import ROOT
@@ -27,12 +28,13 @@ def test_leader_scenario_holds_and_changes_every_preset_fact(trial):
     assert "None" in facts["leader_id"]  # for a while the old one knew of none
 
 
-@pytest.mark.parametrize("name", ["halves", "f", "f-plus-one", "clock", "load"])
+@pytest.mark.parametrize("name", full_except(["halves", "f", "f-plus-one", "clock", "load"], "load"))
 def test_shipped_scenario_holds(trial, name):
     ended = trial(SCENARIOS / f"{name}.yaml", "--json").end(180)
     assert ended.code == 0, str(ended)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("name", ["election"])
 def test_shipped_study_times_each_election(trial, name):
     ended = trial(SCENARIOS / f"{name}.yaml", "--json", "--param", "crashes=2").end(180)
@@ -41,6 +43,7 @@ def test_shipped_study_times_each_election(trial, name):
     assert [one["recovery_s"] > 0 for one in failovers] == [True, True]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("name", ["membership"])
 def test_shipped_operations_scenarios_hold_unless_the_removed_etcd_member_panics(trial, name):
     live = trial(SCENARIOS / f"{name}.yaml", "--json", "--allow-exec")
@@ -50,6 +53,7 @@ def test_shipped_operations_scenarios_hold_unless_the_removed_etcd_member_panics
     assert [event["stake"] for event in live.events("membership") if event["done"]] == [0, 1]
 
 
+@pytest.mark.full
 @pytest.mark.root
 @pytest.mark.parametrize(("flag", "code"), [("", 0), ("--unsafe-no-fsync", 1)], ids=["default", "no-fsync"])
 def test_power_loss_scenario_holds_unless_fsync_is_disabled(trial, tmp_path, flag, code):

@@ -10,6 +10,7 @@ from functools import partial
 import pytest
 
 from tests import cloud
+from tests.ci.marks import full
 from tests.external_network import ExternalNetwork, inside
 from tests.networks.conftest import needs
 from tests.sshd import Hosts
@@ -41,7 +42,7 @@ def start_member(stack, name, space, urls, folder):
     (folder / f"{name}.pid").write_text(str(process.pid))
 
 
-@pytest.fixture(params=["process", "container", "remapped"])
+@pytest.fixture(params=[full("process"), "container", full("remapped")])
 def cluster(request):
     """The scenario's network, and a function that tries to write through a member.
 

@@ -10,7 +10,13 @@ from runner.records import exit_codes
 from tests.networks.conftest import verdicts
 from tests.system.conftest import ROOT
 
-pytestmark = [pytest.mark.system, pytest.mark.lab, pytest.mark.thirdparty, pytest.mark.timeout(900)]
+pytestmark = [
+    pytest.mark.full,
+    pytest.mark.system,
+    pytest.mark.lab,
+    pytest.mark.thirdparty,
+    pytest.mark.timeout(900),
+]
 ATTEMPTS = 4
 """Some of these failures depend on timing."""
 SYMPTOMS = {

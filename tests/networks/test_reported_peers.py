@@ -8,7 +8,13 @@ import yaml
 from tests.networks.conftest import needs
 from tests.system.conftest import ROOT
 
-pytestmark = [pytest.mark.system, pytest.mark.lab, pytest.mark.thirdparty, pytest.mark.timeout(300)]
+pytestmark = [
+    pytest.mark.full,
+    pytest.mark.system,
+    pytest.mark.lab,
+    pytest.mark.thirdparty,
+    pytest.mark.timeout(300),
+]
 SCENARIO = """seatrial: 1
 network: network.yaml
 limits: {lose_quorum: true, hit: 100%}

@@ -9,7 +9,13 @@ from runner.networks.program_lookup import path
 from runner.records import exit_codes
 from tests.system.conftest import ROOT, seatrial
 
-pytestmark = [pytest.mark.system, pytest.mark.lab, pytest.mark.thirdparty, pytest.mark.timeout(900)]
+pytestmark = [
+    pytest.mark.full,
+    pytest.mark.system,
+    pytest.mark.lab,
+    pytest.mark.thirdparty,
+    pytest.mark.timeout(900),
+]
 PROGRAMS = {
     "cosmos": ("chaind-0.50", "chaind-0.53", "chaind-0.53-broken"),
     "etcd": ("etcd-3.5.30", "etcd-3.6.18"),

@@ -20,6 +20,8 @@ from tests.runner.campaigns.reference_model import KillTrials
 from tests.runner.campaigns.scripted_project import Project
 from tests.runner.campaigns.test_explore import KILL
 
+pytestmark = pytest.mark.long
+
 SIGNED, INTERRUPTED = (f"{name}/20261225-023957-release" for name in ("gate", "interrupted"))
 KINDS = ("gate", "interrupted", "sweep", "explore")
 CAMPAIGNS = [

@@ -14,6 +14,8 @@ from runner.scenario.json_schema import schema
 from tests.released.corrections import CORRECTIONS, Correction
 from tests.released.widening import Widening
 
+pytestmark = pytest.mark.long
+
 HERE = Path(__file__).parent
 RELEASES = ["87fb3c1", "655a1e8", "7b6cc70a", "30c1310d"]
 """Oldest first: other tests use the runs of the first release."""

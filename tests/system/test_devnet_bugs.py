@@ -5,6 +5,7 @@ import shutil
 import pytest
 
 from runner.devnet import bugs
+from tests.ci.marks import full
 from tests.system.conftest import ROOT
 
 pytestmark = [pytest.mark.system, pytest.mark.lab]
@@ -15,7 +16,21 @@ def test_devnet_has_at_least_ten_known_bugs():
     assert len(KNOWN) >= 10
 
 
-@pytest.mark.parametrize("name", sorted(KNOWN))
+ALSO_SIMULATED = {
+    "accepts-before-storing",
+    "backs-off-too-far",
+    "bans-for-ever",
+    "corrupts-its-state",
+    "keeps-skewed-clock",
+    "loses-its-disk",
+    "never-syncs",
+    "refuses-newer",
+    "stalls-when-paused",
+    "trusts-the-boot-node",
+}
+
+
+@pytest.mark.parametrize("name", [full(name) if name in ALSO_SIMULATED else name for name in sorted(KNOWN)])
 def test_known_bug_is_caught_by_its_scenario_with_the_documented_reason(run, name):
     bug = KNOWN[name]
     may_show_late = name in ("loses-its-disk", "forks-for-ever")
@@ -30,6 +45,7 @@ def test_known_bug_is_caught_by_its_scenario_with_the_documented_reason(run, nam
     assert any(bug["reason_has"] in reason for reason in reasons), reasons
 
 
+@pytest.mark.full
 def test_custom_bug_loaded_from_bugs_path_is_caught(run, tmp_path):
     name = "hangs" if "hangs" in KNOWN else sorted(KNOWN)[0]
     module = next(p for p in (ROOT / "runner/devnet/bugs").glob("*.py") if f'"{name}"' in p.read_text())

@@ -113,6 +113,7 @@ def test_cpu_quota_on_an_idle_node_is_unverified(trial, scenario):
     assert "was never throttled" in found["reason"]
 
 
+@pytest.mark.full
 def test_link_dns_and_reset_faults_apply_to_an_attached_network(run, tmp_path: Path, monkeypatch):
     monkeypatch.setenv("SEATRIAL_STATE", str(tmp_path / "state"))
     with ExternalDevnet(4) as network:

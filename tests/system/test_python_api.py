@@ -15,6 +15,7 @@ from runner.judge.blind_spots.analysis import with_blind_spots
 from runner.judge.judge import judge
 from runner.records.journal import Reader
 from runner.scenario import load
+from tests.ci.marks import full
 from tests.system.conftest import ROOT, descendants, started_at, wait_for
 
 pytestmark = [pytest.mark.system, pytest.mark.lab, pytest.mark.timeout(400)]
@@ -30,6 +31,7 @@ def project(tmp_path, monkeypatch):
     Path("halves.yaml").write_text(re.search(r"```yaml\n(.+?)```", PAGE, re.S)[1])
 
 
+@pytest.mark.full
 @pytest.mark.filterwarnings("ignore:.*'brief' ended")
 def test_the_documented_examples_run_in_an_event_loop_outside_the_main_thread():
     names = {}
@@ -68,9 +70,9 @@ def test_failures_raise_typed_errors_and_a_caught_violation_stays_in_the_verdict
 @pytest.mark.parametrize(
     ("code", "number"),
     [
-        ("seatrial.run('halves.yaml', params={'lasting': '1h'})", signal.SIGINT),
+        full("seatrial.run('halves.yaml', params={'lasting': '1h'})", signal.SIGINT),
         ("with seatrial.network('halves.yaml') as n, n.inject(partition='halves'): input()", signal.SIGINT),
-        ("seatrial.network('halves.yaml').inject(partition='halves'); input()", signal.SIGKILL),
+        full("seatrial.network('halves.yaml').inject(partition='halves'); input()", signal.SIGKILL),
     ],
     ids=["run", "network", "killed"],
 )

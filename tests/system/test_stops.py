@@ -73,6 +73,7 @@ def test_stops_on_docker_use_the_grace_period_of_compose(docker, trial, tmp_path
     check(trial(path, "--json").end(WITHIN_S).verdict)
 
 
+@pytest.mark.full
 @pytest.mark.root
 def test_an_interrupted_run_does_not_leave_an_existing_node_stopping(trial, tmp_path, monkeypatch):
     monkeypatch.setenv("SEATRIAL_STATE", str(tmp_path / "state"))

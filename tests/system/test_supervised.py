@@ -12,6 +12,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.ci.marks import full
 from tests.external_network import ExternalNetwork
 
 pytestmark = [pytest.mark.system, pytest.mark.root]
@@ -67,8 +68,15 @@ STARTS = {
 }
 
 
-@pytest.mark.parametrize(("start", "verdicts"), STARTS.values(), ids=STARTS)
-@pytest.mark.parametrize("fault", ["for: 2s, kill: n1", "restart: n1"], ids=["kill", "restart"])
+@pytest.mark.parametrize(
+    ("fault", "start", "verdicts"),
+    [
+        pytest.param("for: 2s, kill: n1", *STARTS["crashes once"], id="kill-crashes once"),
+        full("for: 2s, kill: n1", *STARTS["starts"], id="kill-starts"),
+        full("restart: n1", *STARTS["crashes once"], id="restart-crashes once"),
+        pytest.param("restart: n1", *STARTS["starts"], id="restart-starts"),
+    ],
+)
 def test_a_start_that_fails_between_two_polls_prevents_a_held_verdict(
     start, verdicts, fault, run, tmp_path, monkeypatch
 ):

@@ -4,6 +4,8 @@ import pytest
 
 from tests.truth.claims.trials import trials
 
+pytestmark = pytest.mark.long
+
 
 @pytest.mark.parametrize("seed", [0, 1])
 def test_claimed_defects_are_violated(seed):

@@ -23,6 +23,8 @@ from tests.truth.timeline import Episode
 from tests.truth.visibility import Queries, Visibility
 from tests.truth.world import Script, World
 
+pytestmark = pytest.mark.long
+
 NODES = ("n1", "n2", "n3")
 ON_SLOTS = {"missed_slots", "proposed", "layers_agree"}
 """This world has no slots or layers. ``tests/runner/judge/test_proposals.py`` generates runs for these."""

@@ -10,7 +10,7 @@ import pytest
 
 from tests.uml import machine
 
-pytestmark = pytest.mark.timeout(200)
+pytestmark = [pytest.mark.full, pytest.mark.timeout(200)]
 
 
 @pytest.fixture(scope="module")

@@ -18,7 +18,7 @@ from tests.agent.host_agent_client import FoundAgent
 from tests.builders.agent_lab import wait_for
 from tests.external_network import ExternalNetwork, differences
 
-pytestmark = [pytest.mark.root, pytest.mark.timeout(400)]
+pytestmark = [pytest.mark.full, pytest.mark.root, pytest.mark.timeout(400)]
 
 COUNT = 4
 NAMES = tuple(f"n{i}" for i in range(1, COUNT + 1))

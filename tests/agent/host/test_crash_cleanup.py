@@ -405,6 +405,7 @@ def one_kill(host: Host, victims: Victims, rng: random.Random) -> str:
     return kind
 
 
+@pytest.mark.full
 @pytest.mark.timeout(400)
 def test_killing_agent_processes_at_random_times_leaves_no_fault_behind(host: Host, victims: Victims) -> None:
     rng = random.Random(SEED)

@@ -1,6 +1,10 @@
 """A seeded subset of the histories of crashes, full disks, edits and resumes."""
 
+import pytest
+
 from tests.runner.campaigns.reference_model import SearchHistory, SweepHistory, histories, sampled
+
+pytestmark = pytest.mark.long
 
 
 def test_randomly_crashed_and_resumed_gate_passes_only_if_the_reference_model_also_passes(tmp_path):

@@ -48,6 +48,8 @@ from runner.records.verdict import ExpectationVerdict, FaultVerdict, Interval, V
 from runner.scenario import load
 from tests.builders import journals
 
+pytestmark = pytest.mark.long
+
 FILE = "scenarios/devnet/explore.yaml"
 TEMPLATES = yaml.safe_load((Path(explore.__file__).parent / "faults.yaml").read_text())
 

@@ -15,6 +15,8 @@ from runner.campaigns.model import Reset, Series
 from runner.campaigns.scheduler import CampaignScheduler
 from tests.runner.campaigns.builders import gate
 
+pytestmark = pytest.mark.long
+
 STAND_IN = """
 import json, os, sys, time
 from pathlib import Path

@@ -12,6 +12,8 @@ from runner.records.run_directory import RunDirectory
 from runner.scenario import load
 from tests.runner.campaigns.builders import gate, put, results
 
+pytestmark = pytest.mark.long
+
 FILES = {
     "s.yaml": """seatrial: 1
 about: first

@@ -12,6 +12,8 @@ import pytest
 
 from tests.runner.chaostoolkit.conftest import EXTENSIONS, all_exit, runs, sample_activity
 
+pytestmark = pytest.mark.long
+
 
 def program_at(path: str) -> dict[str, Any]:
     """An activity that runs a program."""

@@ -18,6 +18,8 @@ from runner.judge.expressions import probes
 from runner.scenario import load
 from runner.scenario.windows import within_and_hold
 
+pytestmark = pytest.mark.long
+
 EXPERIMENTS = sorted((Path(__file__).parent / "experiments").iterdir())
 MISTAKEN = "not-all-of-it"
 """The toolkit does not take this one, either."""

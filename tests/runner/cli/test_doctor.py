@@ -16,6 +16,8 @@ from runner.networks.drivers import DRIVERS, DriverEntry
 from runner.networks.kubernetes.config import Pods
 from tests import world_readable_checkout
 
+pytestmark = pytest.mark.long
+
 NO_SERVERS = {"DOCKER_HOST": "unix:///nonexistent/docker.sock", "KUBECONFIG": os.devnull}
 
 

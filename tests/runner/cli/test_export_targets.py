@@ -4,6 +4,8 @@ import json
 
 import pytest
 
+pytestmark = pytest.mark.long
+
 
 def test_textfile_export_contains_the_verdict(call, engine, folder):
     engine.runs = [("violated", 1)]

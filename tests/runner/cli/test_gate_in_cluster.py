@@ -20,6 +20,8 @@ from runner.campaigns.scheduler import CampaignScheduler
 from runner.networks.base import NetworkError
 from tests.runner.campaigns.builders import gate
 
+pytestmark = pytest.mark.long
+
 SCENARIO = {
     "seatrial": 1,
     "network": {"driver": "local", "nodes": {"count": 2, "use": "devnet"}},

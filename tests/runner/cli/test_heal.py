@@ -13,6 +13,8 @@ from faults.agent.host.state_folder import owner_label
 from runner.networks import orphans
 from runner.networks.agents import state_directories
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture
 def agent(folder, monkeypatch):

@@ -8,6 +8,8 @@ import pytest
 
 from runner.scenario import bundled_examples
 
+pytestmark = pytest.mark.long
+
 
 @pytest.mark.parametrize("name", bundled_examples.names())
 def test_every_copied_example_passes_the_check_command(call, folder, name):

@@ -14,6 +14,8 @@ from runner.cli.shared import control_client
 from runner.engine.control.server import ControlServer
 from tests.runner.cli.valid_scenario import ROOT
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture
 def live(folder):

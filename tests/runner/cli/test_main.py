@@ -15,6 +15,8 @@ from runner.cli.shared import console
 from runner.records import exit_codes
 from tests.runner.cli.valid_scenario import ROOT
 
+pytestmark = pytest.mark.long
+
 HEAVY = {"networkx", "pydantic", "yaml", "rich", "numpy", "kubernetes"}
 COMMANDS = (
     *(

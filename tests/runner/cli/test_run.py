@@ -8,6 +8,8 @@ import pytest
 
 from runner.records.run_directory import DirectoryError
 
+pytestmark = pytest.mark.long
+
 
 @pytest.mark.parametrize(
     ("verdict_name", "code"),

@@ -15,6 +15,8 @@ from runner.devnet.config import BadConfig, Config
 from runner.devnet.core import Core
 from runner.devnet.simulation import Simulation
 
+pytestmark = pytest.mark.long
+
 # An example of a user-defined bug.
 MINE = """
 from runner.devnet.bugs import bug

@@ -22,6 +22,8 @@ from runner.devnet.frames import (
     portion,
 )
 
+pytestmark = pytest.mark.long
+
 CALM = settings(deadline=None, suppress_health_check=[HealthCheck.too_slow], max_examples=60)
 texts = st.text("abcdef0123456789", min_size=1, max_size=20)
 whole = st.integers(0, 2**53 - 1)

@@ -8,6 +8,8 @@ import pytest
 
 from runner.devnet.simulation import Simulation
 
+pytestmark = pytest.mark.long
+
 
 def run(simulation: Simulation, seconds: float, *, every: float = 0.1, to: list[str] | None = None) -> None:
     """Lets time pass, and sends a transaction now and then."""

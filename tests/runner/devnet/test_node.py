@@ -15,6 +15,8 @@ import pytest
 from runner.devnet.frames import Frame, Hello, encode
 from tests.runner.devnet.processes import PORT, Nodes, address, wait_for
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture
 def four(tmp_path):

@@ -12,6 +12,8 @@ from hypothesis import strategies as st
 
 from runner.devnet.simulation import Simulation
 
+pytestmark = pytest.mark.long
+
 FEW = settings(max_examples=20, deadline=None, suppress_health_check=list(HealthCheck), derandomize=True)
 
 
@@ -272,6 +274,7 @@ FAULTS = st.sampled_from(
 OFFSETS = st.sampled_from([0.1, -0.3, 0.6, -2.0, 30.0, -30.0])
 
 
+@pytest.mark.full
 @pytest.mark.long
 @FEW
 @given(st.data())

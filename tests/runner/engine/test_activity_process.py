@@ -16,6 +16,8 @@ from runner.engine import activity_process
 from runner.engine.activity_process import ActivityProcess
 from runner.engine.clock import RunClock
 
+pytestmark = pytest.mark.long
+
 
 class WorkerHarness:
     """The worker with an event queue and a minimal event loop."""

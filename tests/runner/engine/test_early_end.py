@@ -12,6 +12,8 @@ from runner.judge.live import LiveJudge
 from runner.scenario import load
 from tests.released.test_released import HERE, RUNS
 
+pytestmark = pytest.mark.long
+
 
 def journal(archive, name, every):
     """Downsample a stored run, merging dropped samples into the next one."""

@@ -11,6 +11,7 @@ from tests.networks import program_installer
 from tests.runner.exporters.event_builders import VERDICT, event, model, run, step
 
 pytestmark = [
+    pytest.mark.full,
     pytest.mark.long,
     pytest.mark.thirdparty,
     pytest.mark.timeout(400),

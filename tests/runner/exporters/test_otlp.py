@@ -261,6 +261,7 @@ service:
 """
 
 
+@pytest.mark.full
 @pytest.mark.long
 @pytest.mark.thirdparty
 @pytest.mark.skipif(

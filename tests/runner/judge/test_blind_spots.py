@@ -19,6 +19,8 @@ from runner.scenario import load
 from tests.builders.journals import ZERO, Journal, World, chain, names
 from tests.builders.workload_events import Load
 
+pytestmark = pytest.mark.long
+
 NODES = names(4)
 SCENARIO = """\
 seatrial: 1

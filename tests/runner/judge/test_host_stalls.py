@@ -10,6 +10,8 @@ from runner.judge.host_stalls import REMEDY
 from runner.judge.judge import judge
 from tests.builders.journals import Journal, World, chain, expect, names, scenario
 
+pytestmark = pytest.mark.long
+
 PROGRESS = {"progress": {"fact": "height", "interval": "1s"}}
 STALLED = {"stalled": {"fact": "height", "interval": "1s"}}
 SIDES = [["n1", "n2"], ["n3"]]

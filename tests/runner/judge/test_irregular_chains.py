@@ -12,6 +12,8 @@ from runner.judge.judge import judge
 from runner.scenario.observe import preset
 from tests.builders.journals import Journal, World, chain, expect, names, scenario
 
+pytestmark = pytest.mark.long
+
 N = names(3)
 
 

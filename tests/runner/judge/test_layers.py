@@ -13,6 +13,8 @@ from runner.predicates.evidence import Coverage
 from runner.scenario import load
 from tests.builders.ethereum import CL, EL, END, FIRST_SLOT, GROUPS, START, Devnet, slot_at
 
+pytestmark = pytest.mark.long
+
 AFTER = {"after": "fault", "within": "30s"}
 HEALTHY = [
     {"agree": "head"},

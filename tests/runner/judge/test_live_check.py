@@ -6,6 +6,8 @@ from runner.judge.judge import judge
 from runner.judge.live_check import check_status
 from tests.builders.journals import ZERO, Journal, World, chain, expect, names, scenario
 
+pytestmark = pytest.mark.long
+
 
 def journal(synced, called, *, until=60, watched=True, origin="call"):
     """A partition from 20 s to 35 s. ``synced(t)`` is every node's fact."""

@@ -6,6 +6,8 @@ import pytest
 
 from tests.builders.ethereum import CL, EL, END, GROUPS, START, Devnet, owner, slot_at
 
+pytestmark = pytest.mark.long
+
 AFTER = {"after": "fault", "within": "30s"}
 SEEDS = 10
 

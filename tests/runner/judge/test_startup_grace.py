@@ -10,6 +10,8 @@ from runner.judge.live import LiveJudge
 from runner.predicates.node_states import Duty
 from tests.builders.journals import Journal, World, chain, expect, names, scenario
 
+pytestmark = pytest.mark.long
+
 N = names(4)
 STARTED = 12.1
 NEVER = 1e9

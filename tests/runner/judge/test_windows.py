@@ -13,6 +13,8 @@ from runner.records.journal import JournalError
 from runner.reports.junit import junit
 from tests.builders.journals import Journal, World, chain, expect, names, scenario
 
+pytestmark = pytest.mark.long
+
 N = names(4)
 SIDES = [["n1", "n2"], ["n3", "n4"]]
 

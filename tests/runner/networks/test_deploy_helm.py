@@ -22,7 +22,7 @@ from runner.scenario import load
 from tests.builders import chart_repository
 from tests.networks.conftest import needs
 
-pytestmark = needs("helm")
+pytestmark = [pytest.mark.long, needs("helm")]
 NODES = """
 apiVersion: apps/v1
 kind: StatefulSet

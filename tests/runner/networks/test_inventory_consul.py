@@ -19,6 +19,8 @@ from runner.networks.inventory import consul
 from runner.networks.inventory.config import ConsulService
 from runner.networks.inventory.host import InventoryError
 
+pytestmark = pytest.mark.long
+
 
 def instance(node, *, status="passing", tags=("validator",), meta=None, service_address="172.17.0.2", **more):
     about = {"Node": node, "Datacenter": "dc1", "Address": "10.0.0.1", "Meta": {"rack": "r1"}, **more}

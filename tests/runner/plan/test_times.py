@@ -11,6 +11,8 @@ from runner.plan.model import PlanError
 from runner.plan.times import resolve_protocol_time
 from tests.builders.plans import FREE, plan, step, times
 
+pytestmark = pytest.mark.long
+
 
 def test_step_times_can_be_relative_to_the_start_or_end_of_other_steps():
     one = plan(

@@ -9,6 +9,8 @@ from runner.predicates.predicate import Answer
 from tests.builders.journals import that
 from tests.builders.polled_chains import PolledChains, main_chain
 
+pytestmark = pytest.mark.long
+
 HELD, VIOLATED, UNKNOWN = Answer.HELD, Answer.VIOLATED, Answer.UNKNOWN
 
 

@@ -13,6 +13,8 @@ from runner.judge.state.history import History
 from runner.predicates.predicate import Answer
 from tests.builders.journals import names, that
 
+pytestmark = pytest.mark.long
+
 HELD, VIOLATED, UNKNOWN = Answer.HELD, Answer.VIOLATED, Answer.UNKNOWN
 
 

@@ -12,6 +12,8 @@ from runner.reports.html.register_anomalies import unordered_operations
 from tests.builders.journals import Journal, World, expect, names, scenario
 from tests.builders.workload_events import PREFIX, Load
 
+pytestmark = pytest.mark.long
+
 N = names(4)
 TOOK_S = 0.004
 ONE_HOST = dict.fromkeys(N, ("a", 0.0, 0.0))

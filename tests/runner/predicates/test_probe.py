@@ -8,6 +8,8 @@ from runner.predicates.probe import Probe
 from runner.records.cause import Cause
 from tests.builders.journals import API, Journal, World, expect, found, names, scenario
 
+pytestmark = pytest.mark.long
+
 HELD, VIOLATED, UNKNOWN = Answer.HELD, Answer.VIOLATED, Answer.UNKNOWN
 PROBE = {"probe": API}
 

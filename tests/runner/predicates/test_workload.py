@@ -8,6 +8,8 @@ from tests.builders.journals import Journal, World, expect, names, scenario
 from tests.builders.journals import chain as facts_of_chain
 from tests.builders.workload_events import Load
 
+pytestmark = pytest.mark.long
+
 N = names(4)
 SIDES = [["n1", "n2"], ["n3", "n4"]]
 

@@ -11,6 +11,8 @@ from hypothesis import strategies as st
 
 from runner.records.journal import JournalError, Reader, Writer, encode
 
+pytestmark = pytest.mark.long
+
 HEAD = {"t": 0.0, "event": "run", "schema": 0, "nodes": []}
 
 

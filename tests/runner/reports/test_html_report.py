@@ -20,6 +20,8 @@ from tests.builders.journals import Journal, World, chain, expect, names, scenar
 from tests.builders.workload_events import Load
 from tests.released.test_released import HERE, RUNS
 
+pytestmark = pytest.mark.long
+
 HOSTILE = "</script><script>alert(1)</script><img src=x onerror=alert(1)>\u202e"
 
 

@@ -12,6 +12,8 @@ from runner.scenario.json_schema import schema
 from runner.scenario.yaml_parser import read
 from tests.runner.scenario.scenario_texts import scenario
 
+pytestmark = pytest.mark.long
+
 SAMPLES = sorted((Path(__file__).parent / "samples").glob("*.yaml"))
 
 

@@ -14,6 +14,8 @@ from runner.scenario import Loaded, load
 from runner.scenario.yaml_parser import MAX_DEPTH, read
 from tests.runner.scenario.scenario_texts import scenario
 
+pytestmark = pytest.mark.long
+
 SAMPLES = [p.read_text() for p in sorted((Path(__file__).parent / "samples").glob("*.yaml"))]
 
 

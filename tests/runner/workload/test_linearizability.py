@@ -8,7 +8,10 @@ import pytest
 from runner.workload.linearizability import anomalies, needless_rejection
 from runner.workload.operations import Operation
 from tests.builders.register_histories import correct_history, porcupine, random_history, with_definite_writes
+from tests.ci.marks import full
 from tests.networks.conftest import needs
+
+pytestmark = pytest.mark.long
 
 
 def history(text):
@@ -72,7 +75,7 @@ def on_their_own(operations):
 
 
 @needs("porcupine")
-@pytest.mark.parametrize("seeds", [range(1000), range(1000, 11_000)], ids=["sample", "many"])
+@pytest.mark.parametrize("seeds", [range(1000), full(range(1000, 11_000))], ids=["sample", "many"])
 def test_linearizability_checker_agrees_with_porcupine_on_random_histories(seeds):
     histories = list(map(random_history, seeds))
     found = list(map(anomalies, histories))

@@ -9,6 +9,8 @@ from runner.campaigns.attestation import manifest
 from runner.records.compression import compress
 from tests.runner.campaigns.builders import BAD, GOOD, put
 
+pytestmark = pytest.mark.long
+
 
 def test_unmodified_folder_verifies(folder, verify):
     code, output = verify(folder)

@@ -15,6 +15,8 @@ from runner.scenario import load
 from tests.runner.campaigns.builders import put
 from tests.runner.campaigns.scripted_project import Project, ScriptedTrials
 
+pytestmark = pytest.mark.long
+
 
 class User:
     """Calls commands in the project's folder; ``output`` is that of the last one."""

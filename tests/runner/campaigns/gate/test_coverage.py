@@ -21,6 +21,8 @@ from runner.reports.html.campaign import render_gate_report
 from tests.runner.campaigns.builders import BAD, GOOD, gate, results
 from tests.system.conftest import SCENARIOS
 
+pytestmark = pytest.mark.long
+
 HALT = BlindSpot("halt", "after crash", "add 'progress'")
 ANALYSED = {"blind_spots": (HALT,), "covered": ("crash",)}
 

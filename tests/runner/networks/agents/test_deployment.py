@@ -17,6 +17,8 @@ import pytest
 
 from runner.networks.agents import deployment
 
+pytestmark = pytest.mark.long
+
 OLD = [
     path
     for version in ("3.8", "3.7")

@@ -1,0 +1,18 @@
+"""Marks for the variants of a test that only ``.ci/full`` runs.
+
+Never give ``full`` to a regression test for a wrong verdict, or to the last whole trial of a driver or a
+shipped network.
+"""
+
+import pytest
+
+
+def full(*values, id=None):
+    return pytest.param(*values, id=id, marks=pytest.mark.full)
+
+
+def full_except(variants, *kept):
+    """Mark all variants ``full``, except the ``kept`` ones."""
+    variants = list(variants)
+    assert all(one in variants for one in kept)
+    return [one if one in kept else full(*(one if isinstance(one, tuple) else [one])) for one in variants]
