@@ -13,7 +13,6 @@ FEATURE_MODULES = {
     "runner/engine/planned_halts.py": {"Upgrade"},
     "runner/judge/blind_spots/periods.py": {"Progress"},
     "runner/judge/propagation.py": {"Propagates"},
-    "runner/predicates/earlier_predicates.py": {"NodeCheck", "NetworkCheck"},
     "runner/scenario/twin_steps.py": {"Twins"},
     "runner/scenario/versions.py": {"Upgrade"},
 }

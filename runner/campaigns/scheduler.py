@@ -19,7 +19,7 @@ from runner.campaigns.trial_results import read_result
 from runner.engine.clock import RunClock
 from runner.engine.early_end import EarlyEndMode
 from runner.engine.run import RunOptions
-from runner.engine.trial_request import TrialRequest, flags_of
+from runner.engine.trial_request import TrialRequest
 from runner.records.exit_codes import BAD_INPUT
 from runner.records.run_directory import folder_name
 
@@ -66,11 +66,6 @@ def early_end(gate: Gate, series: Series, trial: GateTrial) -> EarlyEndMode:
     if gate_tolerates_violation and (checks_never_rule or gate.rules.slower is not None):
         return ""
     return "violated"
-
-
-def early_end_options(gate: Gate, series: Series, trial: GateTrial) -> list[str]:
-    """Return ``early_end`` as flags."""
-    return flags_of(RunOptions(early=early_end(gate, series, trial)))
 
 
 class CampaignScheduler:

@@ -10,9 +10,6 @@ from runner.records.verdict import FaultVerdict, Verdict
 from runner.scenario.model import Scenario
 from runner.scenario.predicates import relative_bounds
 
-SPARE_S = 1.5
-"""Extra hold time in earlier releases, kept for programs that import it."""
-
 
 def held_early(scenario: Scenario, events: Iterable[Event]) -> Verdict | None:
     """Return the verdict if the scenario's only expectation has already held, although its window is open.

@@ -10,7 +10,7 @@ from typing import Any, TypeGuard, cast
 
 from faults.bounds import absolute
 from faults.fields import Relative, Targets, has_selector
-from runner.predicates import after_fault, earlier_predicates, layer_split, soundness
+from runner.predicates import after_fault, custom, layer_split, soundness
 from runner.predicates.bounds import examine_bound, needs_of
 from runner.predicates.builtin_facts import RESOURCE_FACTS
 from runner.predicates.evidence import Evidence, Needs, NodeEvidence, Observed
@@ -82,8 +82,9 @@ def _decide(leaf: Is | Named, view: View) -> Finding:
         needs = needs_of(leaf.bound, leaf.graph)
         merged_evidence, needs = layer_split.examine(_parts(view, leaf, needs), leaf, _examine_bound)
         return soundness.decide(merged_evidence, view, needs)
-    # A predicate that was written for the earlier ``judge`` interface derives its own result.
-    if earlier_predicates.uses_judge(type(check := leaf.predicate)):
+    if custom.uses_judge(type(check := leaf.predicate)):
+        from runner.legacy import earlier_predicates
+
         return earlier_predicates.decide(check, view)
     if _is_per_layer(check):
         merged_evidence, needs = layer_split.examine(_parts(view, check, check.needs()), check, _examine)
@@ -409,7 +410,7 @@ def is_clean(that: That, view: View) -> bool:
     False only means that the full evaluation is needed. That is always so for a bound, for a compound
     expression, and for a legacy predicate that implements ``judge``.
     """
-    if not isinstance(that, Named) or earlier_predicates.uses_judge(type(that.predicate)):
+    if not isinstance(that, Named) or custom.uses_judge(type(that.predicate)):
         return False
     check = that.predicate
     # One check is enough unless the network has layers of clients, such as consensus and execution, and the

@@ -1,4 +1,5 @@
 """Superseded definitions that an earlier release let programs import.
 
-Only ``faults/aliases.txt`` refers to this package. No product code imports it, which ``lint-imports`` checks.
+``faults/aliases.txt`` refers to this package. Product code imports only ``earlier_predicates``, to run a
+plug-in of the first releases; ``lint-imports`` checks that.
 """

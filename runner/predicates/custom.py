@@ -10,6 +10,7 @@ import sys
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import redirect_stdout
 from copy import deepcopy
+from functools import cache
 from typing import TYPE_CHECKING, Any, ClassVar, Self
 
 from pydantic import PydanticUndefinedAnnotation, PydanticUserError, model_validator
@@ -218,3 +219,11 @@ def _call(check: Callable[[Any], object], facts: Mapping[str, Any]) -> tuple[boo
     if type(met).__name__ not in ("bool", "bool_") or not isinstance(text, str):  # by name, to accept NumPy's
         raise PluginError(f"returned {result!r:.60} instead of True or False")
     return bool(met), text[:_MAX_TEXT]
+
+
+@cache
+def uses_judge(cls: type[Predicate]) -> bool:
+    """Return whether a class overrides ``judge``, as in the first releases, instead of ``examine``."""
+    # The most derived class that defines either method decides.
+    defining_class = next(base for base in cls.__mro__ if "judge" in vars(base) or "examine" in vars(base))
+    return "examine" not in vars(defining_class) and not issubclass(cls, NodeCheck | NetworkCheck)

@@ -9,7 +9,7 @@ from contextlib import closing, contextmanager
 
 import pytest
 
-from runner.networks.agents.grpc_client.dispatcher import GrpcDispatcher
+from runner.legacy.grpc_relay.dispatcher import GrpcDispatcher
 from runner.networks.tls import TlsFields, resolve_tls
 from tests.builders import grpc_node
 from tests.builders.certificates import make_certificates

@@ -39,7 +39,6 @@ Samples record the scan's result only when it changed.
 """
 SETTLED_S = 1.0
 """The time after a node's start from which its responses come from the new process."""
-LIFECYCLE_EVENTS = kinds(node_events.LifeEvent)
 
 
 @dataclass

@@ -17,9 +17,9 @@ from typing import Any
 from weakref import WeakValueDictionary
 
 from faults.agent.monitor.queries.runner_calls import GRACE_S, INVALID_CALL, RELAY_LATE
-from runner.networks.agents.grpc_client.caller import Caller, Outcome
+from runner.legacy.grpc_relay.caller import Caller, Outcome
+from runner.legacy.grpc_relay.tunnel import Tunnel
 from runner.networks.agents.grpc_client.schema import InvalidQuery, Schema
-from runner.networks.agents.grpc_client.tunnel import Tunnel
 from runner.networks.agents.link import LinkError
 
 _SCHEDULING = ("key", "node", "post", "every", "timeout")

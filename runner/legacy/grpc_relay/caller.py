@@ -14,8 +14,8 @@ from grpc_reflection.v1alpha.reflection_pb2 import ServerReflectionRequest, Serv
 
 from faults.agent.monitor.queries.http_parser import MAX_BODY
 from faults.agent.monitor.queries.runner_calls import RELAY_LATE
+from runner.legacy.grpc_relay.tunnel import Tunnel
 from runner.networks.agents.grpc_client.schema import InvalidQuery, Method, Schema
-from runner.networks.agents.grpc_client.tunnel import Tunnel
 from runner.redaction import redact
 
 Outcome = dict[str, Any]

@@ -17,14 +17,12 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from functools import cache
 from itertools import product
 from typing import Any, cast
 
 from faults.fields import Targets
 from runner.predicates import observations, soundness
 from runner.predicates.block_interval import INTERVALS
-from runner.predicates.custom import NetworkCheck, NodeCheck
 from runner.predicates.evidence import Evidence, Gap, NodeEvidence, Observed
 from runner.predicates.predicate import Answer, Finding, Predicate
 from runner.predicates.share import grouped, parse_share
@@ -36,17 +34,6 @@ REMEDY = "check that 'observe' gets the facts that the predicate reads"
 EARLY_HOLDS = 2
 """The number of default holds after a window opens for which a predicate may say that it is too early."""
 _OUTCOMES = {Answer.HELD: Observed.MATCH, Answer.VIOLATED: Observed.MISMATCH, Answer.UNKNOWN: Observed.GAP}
-
-
-@cache
-def uses_judge(cls: type[Predicate]) -> bool:
-    """Return whether a class overrides ``judge`` instead of ``examine``.
-
-    Subclasses of ``NodeCheck`` and ``NetworkCheck`` never count, because they are newer than that interface.
-    """
-    # The most derived class that defines either method decides.
-    defining_class = next(base for base in cls.__mro__ if "judge" in vars(base) or "examine" in vars(base))
-    return "examine" not in vars(defining_class) and not issubclass(cls, NodeCheck | NetworkCheck)
 
 
 def decide(predicate: Predicate, view: View) -> Finding:
