@@ -154,18 +154,19 @@ class Available(Predicate, name="available", short="within"):
         if any(fault.length_s > self.within.seconds(view.units) for fault in faults.values()):
             return None
         for work in works:
-            outages, survived = {}, set()
+            outages, survived = [], set()
             for name, (kind, period, end) in faults.items():
                 last = work.last(period, period.start, end)
                 if end - (last or period.start) > max(RESOLUTION_S, work.usual_s):
-                    outages[kind] = f"from {view.at(last or period.start)} to the end of {name}"
+                    outages.append((kind, name, period.is_slowed, (last or period.start, end)))
                 elif last:
                     survived.add(kind)
-            if kinds := sorted(outages.keys() - survived):
-                text = (
-                    f"{work.symptom} {outages[kinds[0]]}, and no fault left a quorum for over {self.within}"
-                )
-                return Gap(text, _TOO_SHORT)
+            # An outage of a slowed quorum is a gap however long its fault lasts, so 'missing' may excuse it.
+            is_allowed = view.allows_gaps(span for *_, is_slowed, span in outages if is_slowed)
+            for kind, name, is_slowed, (start, _) in sorted(outages):
+                if kind not in survived and not (is_slowed and is_allowed):
+                    text = f"{work.symptom} from {view.at(start)} to the end of {name}"
+                    return Gap(f"{text}, and no fault left a quorum for over {self.within}", _TOO_SHORT)
         return None
 
     def _passed(self, work: Work, view: View) -> Evidence:

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from enum import Enum
 from typing import Literal, NamedTuple
 
-from runner.predicates.spans import NEVER, Spans
+from runner.predicates.spans import NEVER, Span, Spans
 from runner.records.cause import Cause
 
 
@@ -46,6 +46,8 @@ class Gap:
 
     text: str
     remedy: str
+    period: Span | None = None
+    """When the observations are missing, if ``missing`` may excuse that."""
 
 
 @dataclass(frozen=True)

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
 from faults.fields import Bound
 from runner.predicates.fact_history import FactHistory
 from runner.predicates.node_states import State
 from runner.predicates.snapshot import Snapshot
+from runner.predicates.spans import Span, Spans
 from runner.predicates.targets import Roster
 
 
@@ -77,6 +78,10 @@ class Instant:
             absent = self.memory.states.spans(node, State.ABSENT) if self.phase == "after" else ()
             return self.has_deadline and self.since + self.sample_s not in absent
         return node_view.status == "running"
+
+    def allows_gaps(self, periods: Iterable[Span]) -> bool:
+        """Return whether the periods together fit into the ``missing`` share of the window so far."""
+        return Spans(periods).total <= self.missing * (self.now.t - self.since)
 
     def at(self, t: float) -> str:
         """Format a time on the timeline."""

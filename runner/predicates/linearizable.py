@@ -257,6 +257,7 @@ def _silences(
                         f"{node} served no read from {view.at(since)} to {view.at(until)}, "
                         "while writes succeeded",
                         f"find out why 'register.read' fails at {node}; if by design, omit it from 'to'",
+                        (since, until),
                     )
 
 

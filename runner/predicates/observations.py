@@ -145,10 +145,7 @@ def is_never_observed(view: Instant, node: str, fact: str) -> bool:
 
 
 def incomplete_history(view: Instant, node: str, fact: str) -> NodeEvidence | None:
-    """Describe a gap in a node's observations during the window; return None if there is none.
-
-    ``view.missing`` is the fraction of the window for which the expectation excuses gaps.
-    """
+    """Describe a gap in a node's observations during the window; return None if there is none."""
     if view.is_running(node) and is_never_observed(view, node, fact):
         return Observed.GAP, f"did not report {fact} at any time in the window"
     # Dropped log lines in the window are a gap too, unless the expectation excuses any gaps.
@@ -157,8 +154,7 @@ def incomplete_history(view: Instant, node: str, fact: str) -> NodeEvidence | No
         text = f"logged {fact} too often for every value to be kept, last at {view.at(skipped_at)}"
         return Observed.GAP, text
     gaps = history_gaps(view, node, fact)
-    # The gaps are excused if together they fit into that fraction of the window so far.
-    if not gaps or sum(end - start for start, end in gaps) <= view.missing * (view.now.t - view.since):
+    if not gaps or view.allows_gaps(gaps):
         return None
     start, end = max(gaps, key=lambda gap: gap[1] - gap[0])  # the longest gap
     if end >= view.now.t:

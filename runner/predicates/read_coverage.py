@@ -47,18 +47,16 @@ def read_coverage(load: WorkloadHistory, view: View) -> Evidence:
     pair_coverage = Coverage("writer-reader pairs", len(pairs_with_reads), required=possible_pairs, minimum=0)
     # Look for unread pairs only after the run, because until then the latest reads are still in flight.
     recovering: dict[str, list[Span]] = {}  # reader → the periods in which it need not serve reads
-    gap = None
+    gaps: tuple[Gap, ...] = ()
     if load.run_has_finished:
         recovering = {reader: _recoveries(load, view, reader) for reader in reads.readers}
-        gap = next(_unread_pairs(load, view, recovering), None)
+        gaps = tuple(_unread_pairs(load, view, recovering))
     caveats = recovery_caveats(recovering)
-    if len(pairs_with_reads) < possible_pairs and not gap:
+    if len(pairs_with_reads) < possible_pairs and not gaps:
         caveats.append("pairs with a stopped node, without a quorum or with too few writes were not read")
     if reads.rotation_s:  # the runner relayed keys to readers on other hosts, which takes time
         caveats.append("reads on another host than the writer's were sent up to 2 s after the write")
-    return Evidence(
-        coverage=(total, pair_coverage, *by_fault), gaps=(gap,) if gap else (), caveats=tuple(caveats)
-    )
+    return Evidence(coverage=(total, pair_coverage, *by_fault), gaps=gaps, caveats=tuple(caveats))
 
 
 def stale_reads(load: WorkloadHistory, view: View) -> list[StaleRead]:
@@ -147,6 +145,7 @@ def _unread_gap(load: WorkloadHistory, view: View, writer: str, reader: str, per
     return Gap(
         f"{reader} served no read of the writes to {writer} from {view.at(start)} to {view.at(end)}{detail}",
         f"find out why 'read' fails at {reader}; if by design, omit it from 'read.at'",
+        period,
     )
 
 

@@ -38,6 +38,7 @@ def decide(evidence: Evidence, view: View, needs: Needs) -> Finding:
     A counterexample is enough for a violation. To hold, the predicate also needs enough observations, which
     ``needs`` describes.
     """
+    evidence = _excusing_gaps(evidence, view)
     finding = Finding(Answer.HELD, evidence.summary)
     if evidence.nodes is not None:
         finding = _over_nodes(evidence, admissible(evidence.nodes, view, needs), view, needs)
@@ -70,6 +71,19 @@ def decide(evidence: Evidence, view: View, needs: Needs) -> Finding:
         outages=evidence.outages,
         allowed_s=evidence.allowed_s,
         explained_by=evidence.explained_by,
+    )
+
+
+def _excusing_gaps(evidence: Evidence, view: View) -> Evidence:
+    """Turn the gaps that have a period into a caveat, if ``missing`` allows them all."""
+    dated = {gap: gap.period for gap in evidence.gaps if gap.period}
+    if not dated or not view.allows_gaps(dated.values()):
+        return evidence
+    longest = max(dated, key=lambda gap: dated[gap][1] - dated[gap][0])
+    return replace(
+        evidence,
+        gaps=tuple(gap for gap in evidence.gaps if gap not in dated),
+        caveats=(*evidence.caveats, f"the longest gap that 'missing' excused: {longest.text}"),
     )
 
 

@@ -355,7 +355,7 @@ def _labelled(evidence: Evidence, name: str, several: bool) -> Evidence:
     """Prefix the evidence's messages with the workload's name, and its coverage units too if ``several``."""
 
     def label(gap: Gap) -> Gap:
-        return Gap(f"{name}: {gap.text}", gap.remedy)
+        return replace(gap, text=f"{name}: {gap.text}")
 
     def is_count_by_fault(item: Coverage) -> bool:
         return item.required is None and item.minimum == 0  # it only informs, and sets no threshold

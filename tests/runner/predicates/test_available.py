@@ -244,3 +244,12 @@ def test_requests_to_a_helper_count_while_it_reaches_the_quorum(outage_ends, cut
     events = journal.events()
     events[0]["nodes"][4] |= {"helper": True, "stake": 0.0}
     assert judge(scenario(expect("always", {"available": "10s"})), events).expectations[0].verdict == verdict
+
+
+@pytest.mark.parametrize(("missing", "verdict"), [(0.2, "held"), (0.05, "unknown")])
+def test_missing_excuses_an_outage_under_a_short_link_fault_on_every_quorum(missing, verdict):
+    world = World(list(N), facts=lambda t, node: {"height": int(2 * (t - min(max(t - 15, 0), 4)))})
+    journal = Journal(world, until=40.0).step("slow", "link", 15, 19, targets=N, claims=())
+    journal.model(15, slow(1000)).model(19, {})
+    expectation = expect("always", {"available": {"within": "10s", "fact": "height"}}, missing=missing)
+    assert judge(scenario(expectation), journal.events()).expectations[0].verdict == verdict

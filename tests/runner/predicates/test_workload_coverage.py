@@ -205,3 +205,18 @@ def test_a_node_is_excused_from_serving_reads_while_its_crash_point_is_armed(act
     journal = recorded(reads=lambda writer, reader, due: not (reader == "n2" and 36 < due < 40))
     journal.model(35, {"syscalls": {"n2": [{"do": action}]}}).model(38, {})
     assert always(journal, "no_stale_read").verdict == verdict
+
+
+@pytest.mark.parametrize(
+    ("silences", "verdict"),
+    [({"n2": (15, 20)}, "held"), ({"n2": (15, 25)}, "unknown"), ({"n1": (8, 13), "n2": (15, 20)}, "unknown")],
+)
+def test_missing_excuses_periods_without_reads_that_together_fit_into_it(silences, verdict):
+    def reads(writer, reader, due):
+        start, end = silences.get(reader, (0, 0))
+        return not start < due < end
+
+    expectation = expect("always", "no_stale_read", missing=0.2)
+    [found] = judge(scenario(expectation), recorded(reads=reads).events()).expectations
+    assert found.verdict == verdict
+    assert any("n2" in caveat for caveat in found.caveats) == (verdict == "held")
