@@ -14,7 +14,7 @@ KINDS = [(g, i) for i, injury in sorted(INJURIES.items()) for g in sorted(GROUND
 
 @pytest.mark.parametrize(
     ("ground", "injury"),
-    full_except(KINDS, ("attach", "everything"), ("local", "everything"), ("attach", "interrupt")),
+    full_except(KINDS, ("local", "everything"), ("attach", "interrupt")),
 )
 def test_disrupting_seatrial_during_a_run_leaves_nothing_behind(ground, injury):
     count = TRIES.get(injury, 3)

@@ -150,6 +150,7 @@ def test_gate_runs_in_several_pods_and_resumes_after_an_interruption(
         nothing_is_left(cluster, agents)
 
 
+@pytest.mark.full
 @pytest.mark.usefixtures("runner_image")
 def test_trial_of_a_lost_pod_is_repeated_and_a_violation_fails_the_gate(
     cluster: Cluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

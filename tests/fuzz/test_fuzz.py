@@ -37,6 +37,7 @@ def test_seeded_fuzzing_of_each_target_finds_no_failure(target):
     assert sum(run(target, 7, 300).values()) == 300
 
 
+@pytest.mark.full
 @pytest.mark.long
 def test_fuzzer_generates_both_valid_and_invalid_scenarios():
     found = run("scenario", 11, 400)

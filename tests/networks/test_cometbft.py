@@ -129,6 +129,7 @@ def test_unexpected_exit_of_a_validator_violates_the_agree_up_and_no_crash_predi
     assert "v4 exited unexpectedly" in found["stays"][1]
 
 
+@pytest.mark.full
 def test_killing_f_plus_one_validators_violates_progress_until_healed(judged):
     found = judged(
         (SCENARIOS / "network.yaml").read_text(),

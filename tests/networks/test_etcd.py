@@ -19,6 +19,7 @@ pytestmark = [
 SCENARIOS = ROOT / "scenarios" / "etcd"
 
 
+@pytest.mark.full
 def test_leader_scenario_holds_and_changes_every_preset_fact(trial):
     live = trial(SCENARIOS / "leader.yaml", "--json")
     ended = live.end(180)

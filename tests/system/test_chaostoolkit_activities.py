@@ -89,6 +89,7 @@ def test_third_party_extensions_work_as_steps_and_probes(trial, scenario, promet
     assert started >= over, "the split did not wait for the end of the activity"
 
 
+@pytest.mark.full
 def test_hanging_activity_is_inconclusive_and_other_steps_stay_on_schedule(trial, scenario, tmp_path):
     mark = tmp_path / "undone"
     live = trial(

@@ -22,6 +22,7 @@ PRINT_MOUNTS = "while read mount; do echo $name $$mount >&2; done < /proc/self/m
 LONG_PAUSE = [{"at": "0s", "for": "10m", "pause": {"pick": 1}}]
 
 
+@pytest.mark.full
 def test_compose_deployment_supports_setup_steps_disk_wipes_upgrades_and_late_node_starts(
     docker, trial, tmp_path
 ):

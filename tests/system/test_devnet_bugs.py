@@ -17,6 +17,10 @@ def test_devnet_has_at_least_ten_known_bugs():
 
 
 ALSO_SIMULATED = {
+    "applies-twice",
+    "forgets-peers",
+    "forks-for-ever",
+    "hangs-after-heal",
     "accepts-before-storing",
     "backs-off-too-far",
     "bans-for-ever",

@@ -49,6 +49,7 @@ def test_every_link_impairment_is_verified_and_healed(trial, scenario):
     assert set(pieces(ended.verdict, "narrow")) == {"rate"}
 
 
+@pytest.mark.full
 def test_partition_is_verified_on_a_slow_and_lossy_network(trial, scenario):
     """Neither heartbeats nor reachability scans confuse packet loss with a partition."""
     ended = trial(

@@ -94,6 +94,7 @@ def test_the_network_is_healed_when_the_caller_is_interrupted(code, number):
     assert "interrupted" in seatrial.open_run(journal.parent).reasons[0]
 
 
+@pytest.mark.full
 def test_the_pytest_plug_in_fails_violated_and_inconclusive_runs():
     Path("unchecked.yaml").write_text(f"seatrial: 1\nnetwork: {NETWORK}\n")
     broken = {"seatrial": 1, "network": NETWORK, "expect": [{"always": "height > 100000"}]}

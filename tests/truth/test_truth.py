@@ -164,6 +164,7 @@ def test_every_check_holds_in_one_simulated_run_and_is_violated_in_another(name)
     pytest.fail(f"'{name}' did not reach both verdicts in {tally.runs} runs")
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("rule", DISABLED_RULES)
 def test_disabling_any_soundness_rule_is_detected_by_the_simulation(rule, monkeypatch):
     module, function, replacement, required = DISABLED_RULES[rule]
@@ -202,6 +203,7 @@ def test_a_planted_defect_that_an_expectation_forbids_never_yields_held():
     assert tally.planted_in_recorded
 
 
+@pytest.mark.full
 @pytest.mark.timeout(600)
 def test_a_planted_defect_exposes_a_judge_that_ignores_relapses(monkeypatch, capsys):
     monkeypatch.setattr(*DISABLED_RULES["recovery lasts: relapse"][:3])

@@ -137,6 +137,7 @@ def test_isolated_node_falls_behind_and_recovers_after_heal():
     assert_recovered(simulation)
 
 
+@pytest.mark.full
 def test_node_far_behind_syncs_the_chain_in_batches():
     simulation = start(4, layer_s=0.1)
     simulation.kill("v1")

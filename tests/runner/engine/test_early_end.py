@@ -50,6 +50,7 @@ def final_log_read(remaining):
             return
 
 
+@pytest.mark.full
 @pytest.mark.timeout(600)  # it judges every stored run many times
 @pytest.mark.parametrize("every", [1, 3])
 @pytest.mark.parametrize("release", ["655a1e8", "7b6cc70a", "87fb3c1"])  # later runs are too long for this
