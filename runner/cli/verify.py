@@ -56,7 +56,7 @@ def verify(
 
     Verdicts and the gate's decision are recomputed from the journals, and must match the stored results.
 
-    A manifest of schema 0 does not cover HTML reports and logs. If a verdict of an older version differs from
+    A manifest of schema 0 does not cover HTML reports and logs. If a verdict of another version differs from
     today's, that is only a note, unless the old verdict missed a violation.
     """
     from runner.campaigns.attestation import manifest, signatures, verification

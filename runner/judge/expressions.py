@@ -325,6 +325,13 @@ def counts_events(expression: That) -> bool:
     )
 
 
+def is_safety(expression: That) -> bool:
+    """Return whether an expression forbids something for which no grace period allows."""
+    if isinstance(expression, Named):
+        return expression.predicate.is_safety
+    return isinstance(expression, Is) and counts_events(expression)
+
+
 def required_nodes(expression: That, view: View) -> set[str]:
     """Return the nodes that must each comply with a sampled condition, whether or not they are running."""
     required: set[str] = set()

@@ -14,6 +14,7 @@ from runner.judge.containers import container_failures, excused_incidents, unexc
 from runner.judge.expressions import (
     conjuncts,
     facts_needing_interval,
+    is_safety,
     progress_fact,
     random_facts,
     required_facts,
@@ -61,10 +62,12 @@ class Case:
     ramps: Window | None = None
     """The conditions of a list that cover the whole of a staggered fault, although others do not."""
     graces: list[Grace] = field(default_factory=list)
+    safety: Window | None = None
+    """The safety conditions without the grace period of ``within``. Only their violation counts."""
 
     def windows(self) -> list[Window]:
         """Return all windows that need samples."""
-        return [self.window, *self.stages.values(), *self.graces, *filter(None, [self.ramps])]
+        return [self.window, *self.stages.values(), *self.graces, *filter(None, [self.ramps, self.safety])]
 
 
 @dataclass(frozen=True)
@@ -329,8 +332,28 @@ def _cases(
         ramps = ramps and Window(ramps.expectation, excuses.added_to(ramps.frame, expectation.phase))
         # The window of a call to ``expect()`` does not begin with its fault.
         periods = [*graces(window)] if expectation.phase == "during" and not frame.origin else []
-        cases.append(Case(window, name, stages, ramps, periods))
+        safety = None
+        if expectation.phase == "during" and expectation.within and not frame.origin:
+            safety = _safety_window(expectation, frame, index, proofs, units, rolling, excuses)
+        cases.append(Case(window, name, stages, ramps, periods, safety))
     return cases
+
+
+def _safety_window(
+    expectation: Expectation,
+    frame: Frame,
+    index: JournalIndex,
+    proofs: Mapping[str, Proof],
+    units: Mapping[str, float],
+    rolling: Collection[str],
+    excuses: RunExcuses,
+) -> Window | None:
+    conditions = tuple(filter(is_safety, conjuncts(expectation.that)))
+    immediate = replace(expectation, that=All(conditions), within=None)
+    for own in frames_of(immediate, index, proofs, units, rolling) if conditions else ():
+        if own.occurrence == frame.occurrence:
+            return Window(immediate, excuses.added_to(own, "during"))
+    return None
 
 
 def _ramp_window(
@@ -506,7 +529,7 @@ def _verdict(
     proofs: Mapping[str, Proof],
     units: Mapping[str, float],
 ) -> ExpectationVerdict:
-    expectation, frame = window.expectation, window.frame
+    expectation, frame = case.window.expectation, window.frame
     nodes = recovery.node_verdicts(window, result)
     if result.answer is not Answer.HELD:
         hints = wall_clock_hint(window, index, nodes) + fatal_line_hint(window, index, nodes, result.reason)
@@ -541,7 +564,8 @@ def _verdict(
             late_recovery_s = time.seconds if time and time.seconds > (within_s or 0.0) else None
             time, recovery_range_s = None, (within_s or 0.0, None)
     is_timed = window.phase == "after" or case.graces
-    if is_timed and result.answer is Answer.VIOLATED and not missed_deadline(expectation, result.causes):
+    is_late = window is not case.safety and missed_deadline(expectation, result.causes)
+    if is_timed and result.answer is Answer.VIOLATED and not is_late:
         recovery_range_s = UNMEASURED
 
     # A deadline normally counts from the end of the fault. If it counts from something else (``origin``), the
@@ -575,5 +599,7 @@ def _verdict(
 
 def _resolve_case(case: Case) -> tuple[Window, Resolution]:
     """Return the window that decides a case, and its result. The fault's ramps may have a worse one."""
-    results = ((window, resolve(window)) for window in (case.window, case.ramps) if window)
+    results = [(window, resolve(window)) for window in (case.window, case.ramps) if window]
+    if case.safety and (safety := resolve(case.safety)).answer is Answer.VIOLATED:
+        results.append((case.safety, safety))
     return min(results, key=lambda pair: SEVERITY[pair[1].answer])

@@ -35,6 +35,7 @@ class NoCrash(NodePredicate, name="no_crash"):
     """
 
     cumulative: ClassVar[bool] = True
+    is_safety = True
     stop_within: DurationField | None = None
     """Maximum duration of each graceful stop. Default: a slow or forced stop is no violation."""
 
@@ -62,19 +63,26 @@ class NoCrash(NodePredicate, name="no_crash"):
                 text = f"was not seen to finish the stop that began at {view.at(stop.began)}"
                 gaps[stop.node] = Gap(text, "set 'stop.timeout' in its group to 'stop_within' or more")
         nodes |= {node: (Observed.GAP, gap.text) for node, gap in gaps.items()}
-        # A failure overrides a gap. Go in reverse, so that a node's earliest is the one that remains.
-        for stop in reversed(slow):
+        failures = [
+            (crash.t, crash.node, f"exited unexpectedly at {view.at(crash.t)} ({crash.how}){crash.quote}")
+            for crash in crashes
+        ]
+        for stop in slow:
             took = "had not stopped after" if stop.forced else "stopped only after"
             text = f"was signalled at {view.at(stop.began)} and {took} {stop.end - stop.began:.1f} s"
-            nodes[stop.node] = Observed.MISMATCH, f"{text} ({self.stop_within} wanted)"
-        for crash in reversed(crashes):
-            text = f"exited unexpectedly at {view.at(crash.t)} ({crash.how}){crash.quote}"
-            nodes[crash.node] = Observed.MISMATCH, text
+            failures.append((stop.end + 1e-6, stop.node, f"{text} ({self.stop_within} wanted)"))
+        # A node's earliest failure overrides later ones and gaps. A stop that crashed is named as a crash.
+        nodes |= {node: (Observed.MISMATCH, text) for _, node, text in sorted(failures, reverse=True)}
         gaps = {node: gap for node, gap in gaps.items() if nodes[node][0] is Observed.GAP}
         # An old journal watched only main processes, which matters only if no crash was found.
         caveats = [] if index.records_coverage or crashes else [_OLD_JOURNAL]
         caveats += [_NO_STOP] if self.stop_within and not stops else []
         caveats += [_NO_CODE for stop in _stops(view) if stop.node in nodes and stop.code is None][:1]
+        caveats += [
+            f"{stop.node} logged a panic in a stop that then ended normally: {stop.text}"
+            for stop in _stops(view)
+            if stop.node in nodes and stop.text and stop.outcome == "clean"
+        ][:1]
         caveats += dict.fromkeys(
             f"a fault made the {restart.probe} of {restart.node} fail, which restarted it: that is no crash"
             for restart in index.probe_restarts

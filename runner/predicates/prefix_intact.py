@@ -51,6 +51,7 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
     the old one. A node does not count as pruning if it has returned a deeper and older block.
     """
 
+    is_safety = True
     per_layer: ClassVar[bool] = True
     on_blocks: ClassVar[bool] = True
     fact: FactField = "finalized"

@@ -67,6 +67,8 @@ class Stop:
             is_fatal = status in (_KILLED, _RUST_PANIC) or (status or 0) - 128 in _FATAL
             if self.text or (is_fatal and status not in (self.clean_codes or ())):
                 return program, code
+        if "panicked at" in (self.text or ""):  # in Rust, only a panic of the main thread sets the exit code
+            return "", self.code
         is_listed = self.clean_codes is None or _shell_code(self.code) in (None, *self.clean_codes)
         return None if is_listed or self.forced else ("", self.code)
 

@@ -229,6 +229,7 @@ class NoStaleRead(WorkloadPredicate, name="no_stale_read", short="load"):
     """
 
     cumulative: ClassVar[bool] = True
+    is_safety = True
     lookup: ClassVar[str] = "read"
     registers: ClassVar[bool | None] = False
 

@@ -45,7 +45,8 @@ class ExpectationFields(Values):
     """Condition to check. Required with ``before``, ``during`` and ``after``."""
     within: DurationField | None = None
     """With ``after``, the recovery deadline (required). With ``before``, the timeout for reaching the steady
-    state (60s if unset). With ``during``, a grace period after the fault takes effect.
+    state (60s if unset). With ``during``, a grace period after the fault takes effect, which excuses no
+    safety failure, such as a crash, a rollback or a stale read.
     """
     hold: DurationField | None = None
     """How long the condition must stay true, with ``before`` and ``after``. If unset, it is extended on

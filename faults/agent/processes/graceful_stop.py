@@ -103,12 +103,12 @@ class GracefulStop:
         self._report(fields, may_wait=self._node.location.is_discovered)
 
     def _report(self, fields: dict[str, Any], *, may_wait: bool) -> None:
-        """Emit ``stopped``, with the panic that the log has since the signal, if an exit was abnormal."""
+        """Emit ``stopped``, with the panic that the log has since the signal."""
         usual = (0, -self._task.first_signal, 128 + self._task.first_signal)
         is_abnormal = any(code not in usual for code in (fields["code"], *self._codes.values()))
-        if is_abnormal and self._log and any(map(os.path.isfile, container_logs.files(self._log))):
+        if self._log and any(map(os.path.isfile, container_logs.files(self._log))):
             fields["text"] = crash_line(self._log, self._log_size, PANIC)
-            if may_wait and not fields["text"] and not fields["forced"]:
+            if may_wait and is_abnormal and not fields["text"] and not fields["forced"]:
                 self._loop.after(_LOG_DELAY_S, partial(self._report, fields, may_wait=False))
                 return
         self._emit("stopped", node=self._node.name, **fields)

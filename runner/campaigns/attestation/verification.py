@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Literal
 
+from runner import __version__
 from runner.campaigns.attestation.manifest import (
     FILE,
     RUN_FILES,
@@ -97,7 +98,7 @@ def verify_results(
 ) -> Iterator[Finding]:
     """Yield the stored results that contradict their journals, skipping runs with ``changed`` inputs.
 
-    An earlier version of Seatrial judged by other rules. For its runs, a difference is only appended to
+    Another version of Seatrial judged by other rules. For its runs, a difference is only appended to
     ``notes``, unless it is serious: the run is now violated, or cannot be judged.
     """
     for run in found.runs:
@@ -112,14 +113,19 @@ def verify_results(
         difference, is_serious = _verdict_difference(found.path / run, allow_exec=allow_exec)
         if not difference:
             continue
-        is_from_earlier_version = f"{prefix}inputs.json" not in found.files
-        if is_serious or not is_from_earlier_version:
+        if is_serious or (
+            f"{prefix}inputs.json" in found.files and _made_by(found.path / run) == __version__
+        ):
             yield Finding(verdict_path, "untrue", difference)
         else:
-            notes.append(f"{verdict_path} is from an earlier version of Seatrial; {difference}")
+            notes.append(f"{verdict_path} is from another version of Seatrial; {difference}")
     # A gate's decision is checked only if every file could be hashed.
     if found.files.get(gates.FILE) and all(found.files.values()):
         yield from _verify_gate(found, allow_exec=allow_exec)
+
+
+def _made_by(run: Path) -> object:
+    return next(iter(Reader(run / "journal.jsonl"))).get("seatrial")
 
 
 def _collapse_to_runs(names: Collection[str], others: Mapping[str, str]) -> list[str]:

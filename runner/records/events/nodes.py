@@ -56,7 +56,7 @@ class StoppedEvent(FromHost):
     others: NotRequired[Sequence[Sequence[Any]]]
     """The node's other processes, each as ``[program, code]``."""
     text: NotRequired[str]
-    """The panic in the log since the signal, or "". The log is read only after an abnormal exit."""
+    """The panic in the log since the signal, or ""."""
 
 
 class StopCodeEvent(FromHost):

@@ -259,3 +259,24 @@ def test_a_silence_goes_on_across_the_pauses_of_its_node(condition, silent_until
     for flap in range(11):
         journal.model(10 + 2.5 * flap, {"status": {"n5": {"is": "paused"}}}).model(11 + 2.5 * flap, {})
     assert verdict(journal, condition, phase="always", of="") == expected
+
+
+def rolled_back(t, node):
+    return chain(t - 8 * (node == "n3" and 10.4 < t < 11.6))
+
+
+@pytest.mark.parametrize(
+    ("journal", "condition", "expected"),
+    [
+        (crash(split(), 10.4), "no_crash", "violated"),
+        (split(rolled_back), {"never_back": "finalized"}, "violated"),
+        (split(rolled_back), "prefix_intact", "violated"),
+        (split(), "no_crash", "held"),
+        (split().add("log", 10.4, node="n2", pattern="lost", text="lost"), {"not": {"log": "lost"}}, "held"),
+        (split(lambda t, node: chain(min(t, 12))), {"unchanged": "height"}, "held"),
+    ],
+    ids=["crash", "rollback", "prefix", "healthy", "log", "unchanged"],
+)
+def test_the_grace_period_of_a_during_expectation_excuses_no_safety_failure(journal, condition, expected):
+    assert verdict(journal, condition, within="3s") == expected
+    assert verdict(journal, condition, {"up": {"of": "n1"}}, within="3s") == expected

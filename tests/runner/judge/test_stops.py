@@ -49,6 +49,7 @@ ENDINGS = [
     ({"code": 2, "text": PANIC, "stopping": {"clean_codes": [2]}}, "crashed"),
     ({"code": None, "text": PANIC}, "crashed"),
     ({"code": 0, "text": PANIC, "others": [["sh", -15]]}, "clean"),
+    ({"code": 0, "text": "thread 'worker' panicked at src/session.rs:88:14: closed"}, "crashed"),
     ({"code": 0, "others": [["worker", -11]]}, "crashed"),
     ({"code": 0, "others": [["exporter", -9], ["sh", 1]], **ONLY_0}, "clean"),
     ({"code": 2}, "unknown"),
@@ -194,3 +195,14 @@ HALT = {"node": "n2", "step": "up", "version": "v2", "expressions": ["NEEDED"]}
 def test_a_planned_halt_does_not_excuse_a_new_failure_in_the_stop(ending, outcome):
     verdict = judged(restarted(**ending).add("halted", 9.0, **HALT))
     assert (verdict.stops[0].outcome, verdict.verdict) == (outcome, VERDICTS[outcome])
+
+
+def test_a_recovered_panic_in_a_clean_stop_is_quoted():
+    [found] = judged(restarted(code=0, text=PANIC)).expectations
+    assert (found.verdict, any(PANIC in caveat for caveat in found.caveats)) == ("held", True)
+
+
+def test_the_reason_names_a_slow_stop_that_precedes_a_crash():
+    journal = restarted(3.0, code=0).add("exited", 30.0, node="n2", pid=3, code=2, expected=False)
+    [found] = judged(journal, expect("always", {"no_crash": {"stop_within": "1s"}})).expectations
+    assert (found.verdict, "1s wanted" in found.reason) == ("violated", True)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from dataclasses import replace
 from itertools import combinations
 
 from tests.truth.expectations import Check, is_cumulative
@@ -36,13 +37,24 @@ SEMANTICS = {
 PER_NODE = {"synced", "root", "term", "lag", "height", "progress", "up", "degree", "degree_recovers"}
 """Checks that clearly claim the recovery of each target."""
 LIVENESS = {"progress", "fresh_final", "finality_age", "up"}
+SAFETY = {"no_crash", "no_conflict", "never_back", "prefix_intact", "no_stale_read", "reorg_depth"}
+"""Checks for which the ``within`` of ``during`` gives no grace."""
 
 
 def truth_of(scope: Scope) -> Truth:
-    """Return whether the scope's expectation is true in the hidden world.
+    """Return whether the scope's expectation is true in the hidden world."""
+    truth, expectation = _in_window(scope), scope.expectation
+    checks = tuple(check for check in expectation.checks if check.name in SAFETY and not check.negated)
+    if truth == FALSE or scope.phase != "during" or not (scope.within and checks) or expectation.negated:
+        return truth
+    options = {key: value for key, value in expectation.options.items() if key != "within"}
+    immediate = replace(expectation, checks=checks, options=options)
+    safety = _in_window(Scope(scope.world, scope.store, scope.visibility, immediate, scope.occurrence))
+    return truth if safety in (TRUE, None) else safety if scope.first <= scope.last else BORDERLINE
 
-    The network is not to blame for a host stall, so liveness is true if it would be true without the stall.
-    """
+
+def _in_window(scope: Scope) -> Truth:
+    """The network is not to blame for a host stall: liveness is true if it would be without the stall."""
     if scope.first > scope.last:  # 'within' leaves only the edge of the fault
         return BORDERLINE
     is_list = len(scope.expectation.checks) > 1 and not scope.expectation.negated

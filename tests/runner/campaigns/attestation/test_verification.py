@@ -5,7 +5,7 @@ import os
 
 import pytest
 
-from runner.campaigns.attestation import manifest
+from runner.campaigns.attestation import manifest, verification
 from runner.records.compression import compress
 from tests.runner.campaigns.builders import BAD, GOOD, put
 
@@ -180,3 +180,15 @@ def test_oversized_verdict_file_is_reported(folder, verify):
     output = verify(folder)[1]
     assert f"{GOOD}/verdict.json: changed" in output
     assert f"{GOOD}/verdict.json: the run cannot be judged again: " in "\n".join(output)
+
+
+@pytest.mark.parametrize(("version", "count"), [(None, 1), ("9.0.0", 0)])
+def test_another_version_may_judge_a_result_differently(folder, monkeypatch, version, count):
+    run = folder / GOOD
+    verdict = json.loads((run / "verdict.json").read_text())
+    verdict["expectations"][0]["recovery_s"] = 77.0
+    (run / "verdict.json").write_text(json.dumps(verdict))
+    (run / "inputs.json").touch()
+    monkeypatch.setattr(verification, "__version__", version or verdict["seatrial"])
+    findings = verification.verify_results(manifest.scan_folder(run), (), [])
+    assert len(list(findings)) == count
