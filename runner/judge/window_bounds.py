@@ -409,13 +409,9 @@ def _during(
     occurrence = proof.occurrence
     if not proof.intervals:
         return _no_window(occurrence.name, f"the run was over before '{occurrence.name}' began")
-    active_periods = _active_periods(index, proof)
-    first_start, last_end = min(start for start, _ in active_periods), max(end for _, end in active_periods)
-    caveats: tuple[str, ...] = ()
-    # A staggered fault, which reaches its targets one after another, also has several periods. Merge those.
-    if not occurrence.flaps and len(active_periods) > 1:
-        period, caveats = _staggered_period(expectation, index, occurrence, active_periods, rolls=rolls)
-        active_periods = [period]
+    parts = _active_periods(index, proof)
+    first_start, last_end = min(start for start, _ in parts), max(end for _, end in parts)
+    active_periods, caveats = _covered_periods(expectation, index, occurrence, parts, rolls=rolls)
     spans, onsets = _sampled_spans(expectation, units, active_periods)
     if not spans:
         return _ended_too_soon(occurrence.name)
@@ -444,29 +440,37 @@ def _during(
     )
 
 
-def _staggered_period(
+def _covered_periods(
     expectation: Expectation,
     index: JournalIndex,
     occurrence: Occurrence,
     parts: Sequence[Span],
     *,
     rolls: bool,
-) -> tuple[Span, tuple[str, ...]]:
-    """Return the period of a staggered fault that a ``during`` window covers, and caveats about the rest.
+) -> tuple[Sequence[Span], tuple[str, ...]]:
+    """Return the periods of a fault that a ``during`` window covers, and caveats about the rest.
 
-    A staggered fault starts and ends on its targets one after another; these transitions are its ramps. The
-    period is either the whole fault, or skips the ramps and is only the time in which all ``parts`` are
-    active. ``rolls`` is whether the step has ``roll``.
+    In a fault's ramps, only some of its ``parts`` are active, or its targets are still stopping. A window
+    either includes the ramps, or is only the time in which the whole fault is active.
     """
-    starts, ends = [start for start, _ in parts], [end for _, end in parts]
-    whole_fault = min(starts), max(ends)
-    last_start, first_end = max(starts), min(ends)
-    all_parts_overlap = last_start < first_end
+    with_ramps = [(_signalled(index, occurrence, start), end) for start, end in parts]
+    if not occurrence.flaps and len(parts) > 1:
+        with_ramps = [(min(start for start, _ in with_ramps), max(end for _, end in with_ramps))]
+        parts = [(max(start for start, _ in parts), min(end for _, end in parts))]
+        if parts[0][0] >= parts[0][1]:  # the parts are never all active
+            return with_ramps, ()
     bystanders = {node.name for node in index.nodes} - set(occurrence.targets)
-    if not all_parts_overlap or covers_ramps(expectation.that, occurrence, bystanders, rolls=rolls):
-        return whole_fault, ()
-    all_parts_active = last_start, first_end
-    return all_parts_active, ramp_caveats(occurrence, whole_fault, all_parts_active)
+    if covers_ramps(expectation.that, occurrence, bystanders, rolls=rolls):
+        return with_ramps, ()
+    return parts, ramp_caveats(occurrence, with_ramps[0], parts[0])
+
+
+def _signalled(index: JournalIndex, occurrence: Occurrence, effective: float) -> float:
+    """Return when the graceful stops began after which a fault took effect; ``effective`` without any."""
+    planned = [one.start for one in occurrence.intervals if one.start <= effective] or [effective]
+    earliest = (max(planned) if occurrence.flaps else min(planned)) - TOLERANCE_S
+    signals = (stop.began for stop in index.processes.graceful_stops if stop.node in occurrence.targets)
+    return min((t for t in signals if earliest <= t <= effective), default=effective)
 
 
 def _sampled_spans(

@@ -437,8 +437,10 @@ def _resolution(verdict: Verdict) -> str:
         key=lambda expectation: float(expectation["since_planned_s"]),
         default=None,
     )
-    ranges = (row.get("recovery_range_s") for row in verdict["expectations"] if row.get("phase") == "after")
-    widest_s = max((high - low for low, high in filter(None, ranges) if high is not None), default=0.0)
+    timed = [row for row in verdict["expectations"] if row.get("phase") == "after"]
+    ranges = [one for row in timed if (one := row.get("recovery_range_s")) and one[1] is not None]
+    # The slowest recovery lies between the greatest lower bound and the greatest upper bound.
+    widest_s = max(high for _, high in ranges) - max(low for low, _ in ranges) if ranges else 0.0
     text = f" (±{format_duration(max(sampled_s, widest_s))})"
     if slowest is not None and slowest["since_planned_s"] - slowest["recovery_s"] > sampled_s:
         text += f"; {format_duration(slowest['since_planned_s'])} after the planned end"

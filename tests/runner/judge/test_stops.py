@@ -206,3 +206,42 @@ def test_the_reason_names_a_slow_stop_that_precedes_a_crash():
     journal = restarted(3.0, code=0).add("exited", 30.0, node="n2", pid=3, code=2, expected=False)
     [found] = judged(journal, expect("always", {"no_crash": {"stop_within": "1s"}})).expectations
     assert (found.verdict, "1s wanted" in found.reason) == ("violated", True)
+
+
+def drained(facts):
+    """Return a journal in which a kill signals n1 at 10 s, n1 exits at 16 s, and it restarts at 30 s."""
+    journal = Journal(
+        World(names(4), lambda t, n: "refused" if n == "n1" and 16 < t < 30.2 else facts(t)), 40
+    )
+    journal.step("drain", "kill", SIGNALLED, 30, targets=["n1"], claims=("down",))
+    journal.model(SIGNALLED, {"status": {"n1": {"is": "down", "signal": "term", "wipe": False}}}).model(
+        30, {}
+    )
+    journal.add("stopping", SIGNALLED + 0.001, node="n1", signal="term", timeout_s=10.0)
+    journal.add("stopped", 16.0, node="n1", took_s=6.0, code=0, forced=False)
+    journal.add("exited", 16.0, node="n1", pid=7, code=0, expected=True)
+    journal.add("down", 16.03, node="n1", gone=[7], leaked_s=6.03)
+    return journal.add("started", 30.1, node="n1", pid=8, why="heal")
+
+
+@pytest.mark.parametrize(
+    ("facts", "condition", "verdict"),
+    [
+        (lambda t: chain(t - min(max(t - SIGNALLED, 0), 6)), {"progress": "height"}, "violated"),
+        (chain, {"progress": "height"}, "held"),
+        (lambda t: chain(min(t, 16)), {"stalled": "height"}, "held"),
+    ],
+    ids=["halts while it stops", "healthy", "stalls once it has gone"],
+)
+def test_during_a_graceful_kill_includes_the_stop(facts, condition, verdict):
+    assert result(drained(facts), expect("during", condition, of="drain", within="1s")) == verdict
+
+
+def test_the_summary_gives_the_uncertainty_of_the_slowest_recovery():
+    journal = Journal(World(names(4)), until=40.0).kill(10, 20, ["n1"])
+    verdict = judged(
+        journal, *(expect("after", "up", of="crash", name=n, within="9s") for n in "ab")
+    ).to_json()
+    for row, bounds in zip(verdict["expectations"], ([3.4, 4.2], [0.0, 3.0]), strict=True):
+        row["recovery_range_s"] = bounds
+    assert "(±0.8 s)" in summary(verdict, directory="run")
