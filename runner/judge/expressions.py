@@ -162,6 +162,11 @@ def _targets_with_where(leaf: Is | Named) -> list[Targets]:
     ]
 
 
+def selecting_facts(leaf: Is | Named) -> set[str]:
+    """Return the facts by which ``where`` selects a condition's nodes."""
+    return {targets.where.fact for targets in _targets_with_where(leaf) if targets.where}
+
+
 def conjuncts(that: That) -> Iterator[That]:
     """Yield the subexpressions of a conjunction, all of which must hold."""
     if isinstance(that, All):

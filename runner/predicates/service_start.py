@@ -81,6 +81,7 @@ def _node_service_start(stream: Stream, start: float, end: float, limit_ms: floa
 
     ``stream`` has the node's requests. A request is served if it is acknowledged within ``limit_ms``. For
     example, if requests are sent every second and the last failure was sent at 12 s, the result is 13 s.
+    One slow response in steady service is no failure, as the limit applies to the median.
 
     Return ``start`` if no request failed. Also return ``start`` if none was served, as on a read-only
     replica; the checks of success rate and latency judge that case.
@@ -91,7 +92,9 @@ def _node_service_start(stream: Stream, start: float, end: float, limit_ms: floa
         return start
     # Include the request before the period: if it failed, service was first seen at the next one.
     for number in reversed(range(max(first - 1, 0), numbers.stop)):
-        if not _is_served(stream.outcomes[number], limit_ms):
+        before = stream.outcomes[max(first, number - STEADY_REQUESTS) : number]
+        is_outlier = sum(_is_served(outcome, limit_ms) for outcome in before) == STEADY_REQUESTS
+        if not _is_served(stream.outcomes[number], inf if is_outlier else limit_ms):
             return stream.due(number + 1)
     return start
 

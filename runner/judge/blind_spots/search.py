@@ -15,7 +15,14 @@ from math import inf
 from runner.judge.blind_spots.guards import Guard, joined
 from runner.judge.blind_spots.periods import MOMENTARY, OF_CHAIN, Period, Run, Site, length_s
 from runner.judge.excuses import times_of
-from runner.judge.expressions import awaits_witness, conjuncts, is_cumulative, is_irreversible, leaves
+from runner.judge.expressions import (
+    awaits_witness,
+    conjuncts,
+    is_cumulative,
+    is_irreversible,
+    leaves,
+    selecting_facts,
+)
 from runner.judge.judge import Part, judge
 from runner.judge.planting.defects import Events, Planted
 from runner.judge.planting.plant import plant_symptom
@@ -29,6 +36,7 @@ from runner.scenario.model import All, Is, Named, That
 
 EDGE_S = 0.5
 """A gap between windows that is no blind spot for a momentary defect."""
+_ROLE_FACTS = {"leader", "version"}
 _DUTIES = {"silence": Duty.RESPOND, "lost_connections": Duty.CONNECT, "refused_writes": Duty.SERVE}
 
 
@@ -113,6 +121,9 @@ class Search:
 
     def _may_notice(self, leaf: Is | Named, phase: str, site: Site) -> bool:
         """Rule out the conditions that are not worth a replay, or that notice only the defect's end."""
+        # A real defect may change a fact such as ``synced``, and so remove its node from the check.
+        if not self._is_momentary and not selecting_facts(leaf) <= _ROLE_FACTS:
+            return False
         defect, changed = self.defect, site.facts | ({"block_age"} if self.defect in OF_CHAIN else set())
         if isinstance(leaf, Is):
             fact = leaf.bound.fact

@@ -137,14 +137,19 @@ def test_released_name_is_covered_by_its_second_defect_if_the_run_cannot_show_th
 
 
 def test_a_check_of_one_role_does_not_cover_the_others():
-    events = replace(
-        LONG_KILL, world=World(NODES, lambda t, node: {**chain(t), "synced": node == "n1"})
-    ).events()
-    verdict = analysed(events, "{always: {progress: {fact: height, where: synced}}}")
+    world = World(NODES, lambda t, node: {**chain(t), "version": "v1" if node == "n1" else "v2"})
+    events = replace(LONG_KILL, world=world).events()
+    verdict = analysed(events, "{always: {progress: {fact: height, where: version == v1}}}")
     assert spots(verdict, "stuck_node") == {
         ("during crash", ("n2", "n3")),
         ("after crash", ("n2", "n3", "n4")),
     }
+
+
+def test_a_check_of_the_synced_nodes_does_not_cover_a_stuck_node_which_would_not_be_synced():
+    events = replace(LONG_KILL, world=World(NODES, lambda t, node: {**chain(t), "synced": True})).events()
+    verdict = analysed(events, "{always: {progress: {fact: height, where: synced}}}")
+    assert claims(verdict, "stuck_node") == {}
 
 
 def test_agreement_on_finality_does_not_catch_a_stuck_node_that_the_quorum_needs():

@@ -193,3 +193,10 @@ def test_list_keeps_its_longest_failing_period_so_that_a_brief_earlier_one_hides
     periods = [(10.0, 10.0), None, (10.5, 14.0), (13.0, 14.0)]
     parts = [Finding(Answer.HELD, "", failing_period=period) for period in periods]
     assert conjunction(parts).failing_period == (10.5, 14.0)
+
+
+def test_one_slow_response_in_steady_service_does_not_move_the_recovery():
+    result = recovery(
+        lambda node, t: FAILURES["slow"] if 2.4 < t < 2.9 else OK, rate=6.0, that={"serves": {"each": True}}
+    )
+    assert (result.verdict, result.recovery_s <= SAMPLE_S) == ("held", True)
