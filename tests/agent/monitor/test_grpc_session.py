@@ -64,6 +64,10 @@ def test_huffman_strings_and_the_dynamic_table_follow_the_examples_of_rfc_7541()
     assert decoder.decode(bytes.fromhex("c0be")) == {":status": "302", "custom-key": "custom-value"}
 
 
+def test_header_length_counts_bytes_rather_than_characters():
+    assert hpack.encode([("k", "é")]) == b"\0\1k\2\xc3\xa9"
+
+
 @given(st.integers(0, 20_000))
 def test_a_header_of_any_length_round_trips_through_hpack(length):
     assert hpack.HeaderDecoder().decode(hpack.encode([("k", "v" * length)])) == {"k": "v" * length}

@@ -59,7 +59,7 @@ def _decode_huffman(data: bytes) -> str:
 
 
 def encode(headers: Iterable[Header]) -> bytes:
-    """Encode ASCII headers as literals, which leave the server's table unchanged."""
+    """Encode headers as literals, which leave the server's table unchanged."""
     # A zero byte introduces a literal name and value that are not indexed.
     return b"".join(b"\0" + _encode_string(name) + _encode_string(value) for name, value in headers)
 
@@ -67,14 +67,15 @@ def encode(headers: Iterable[Header]) -> bytes:
 def _encode_string(text: str) -> bytes:
     """Encode a string without Huffman coding, after its length as an integer with a 7-bit prefix."""
     # From 127 on, the remainder follows in groups of 7 bits. A set top bit means that another group follows.
-    length_bytes = [min(len(text), 127)]
-    remainder = len(text) - 127
+    data = text.encode()
+    length_bytes = [min(len(data), 127)]
+    remainder = len(data) - 127
     while remainder >= 128:
         length_bytes.append(remainder & 127 | 128)
         remainder >>= 7
     if remainder >= 0:
         length_bytes.append(remainder)
-    return bytes(length_bytes) + text.encode()
+    return bytes(length_bytes) + data
 
 
 class HeaderDecoder:
