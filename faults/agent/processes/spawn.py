@@ -76,7 +76,13 @@ def spawn(
     # The child writes any failure to the status pipe. A successful exec closes the pipe without a message.
     status_read_fd, status_write_fd = os.pipe2(os.O_CLOEXEC)
     gate_read_fd, gate_write_fd = os.pipe2(os.O_CLOEXEC) if held else (None, None)
-    pid = os.fork()
+    try:
+        pid = os.fork()
+    except OSError:
+        for fd in (status_read_fd, status_write_fd, gate_read_fd, gate_write_fd):
+            if fd is not None:
+                os.close(fd)
+        raise
     if pid == 0:
         os.close(status_read_fd)
         if gate_write_fd is not None:
