@@ -160,6 +160,9 @@ def _in_numeric_order(labels: Collection[str]) -> list[str] | None:
 def _assign_nodes(graph: GraphFile, names: Sequence[str]) -> dict[str, str]:
     """Return the node that each vertex becomes."""
     labels = _vertex_labels(graph, names)
+    by_folded_name = {name.casefold(): name for name in names}
+    if sorted(label.casefold() for label in labels.values()) == sorted(by_folded_name):  # N2 is n2
+        labels = {vertex: by_folded_name[label.casefold()] for vertex, label in labels.items()}
     if _has_node_names(labels.values(), names):
         _check_names(labels.values(), names)
         return dict(labels)

@@ -193,3 +193,7 @@ def test_equivalent_numeric_or_unicode_spellings_refer_to_the_same_vertex(conten
 def test_a_damaged_file_is_refused_with_its_cause(content, cause, tmp_path):
     (problem,) = load_file(content, tmp_path).problems
     assert cause in str(problem)
+
+
+def test_vertices_that_are_node_names_in_another_case_become_those_nodes(tmp_path):
+    assert edges_of(load_file("N4 N3\nN3 N2\nN2 N1\nN1 N3\n", tmp_path)) == KITE
