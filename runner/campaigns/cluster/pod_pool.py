@@ -24,6 +24,7 @@ from runner.campaigns.cluster.trial_job import (
     ENTRYPOINT,
     PAUSE_S,
     RETRY_WITHIN_S,
+    default_image,
     namespace_deployment,
     serialize_trial,
     unpack,
@@ -37,7 +38,7 @@ from runner.networks.base import NetworkError
 from runner.networks.deploy.config import Deploy
 from runner.networks.deploy.kubernetes import removal
 from runner.networks.deploy.records import DeploymentRecord
-from runner.networks.kubernetes.agent_pods import agent_namespace, image_of
+from runner.networks.kubernetes.agent_pods import agent_namespace
 from runner.networks.kubernetes.api_client import Cluster
 from runner.networks.kubernetes.job import DEFAULT_OPTIONS, PodOptions, RunnerJob
 from runner.networks.kubernetes.kubeconfig import SERVICE_ACCOUNT_ONLY
@@ -106,6 +107,7 @@ def pod_settings(
             )
         uploads.select(scenario)  # raises SetupError if the files are too large
     pod_context, namespace = _pod_location(driver_settings, context=context, image=image)
+    image = image or default_image(driver_settings[0], options)
     max_parallel = _max_parallel_trials(gate)
     cluster = Cluster(pod_context)
     # The first deployment that creates a namespace for each trial, if any.
@@ -116,7 +118,7 @@ def pod_settings(
     return PodSettings(
         cluster,
         namespace,
-        image=image or image_of(driver_settings[0]),
+        image=image,
         count=min(parallel, max_parallel),
         privileged=privileged,
         options=options,

@@ -9,7 +9,7 @@ import itertools
 import json
 import tarfile
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -29,6 +29,15 @@ RETRY_WITHIN_S = 60.0
 PAUSE_S = 1.0
 
 
+def default_image(place: Mapping[str, Any], options: PodOptions) -> str:
+    """Return the agents' image for a runner's pod. Raises SetupError if that pod cannot have Seatrial."""
+    from runner.networks.kubernetes.agent_pods import IMAGE, image_of
+
+    if image_of(place) == IMAGE and not options.template:  # a template may mount or install it
+        raise SetupError(f"--in-cluster: the agents' image {IMAGE} lacks Seatrial: pass --image")
+    return image_of(place)
+
+
 def submit(
     scenario: Scenario, words: Sequence[str], *, image: str, options: PodOptions
 ) -> tuple[RunnerJob, str]:
@@ -36,7 +45,7 @@ def submit(
 
     ``words`` are further flags for ``seatrial run``.
     """
-    from runner.networks.kubernetes.agent_pods import agent_namespace, image_of
+    from runner.networks.kubernetes.agent_pods import agent_namespace
     from runner.networks.kubernetes.api_client import Cluster
     from runner.networks.kubernetes.job import RunnerJob
     from runner.networks.kubernetes.kubeconfig import SERVICE_ACCOUNT_ONLY
@@ -45,6 +54,7 @@ def submit(
     network = scenario.network
     if network.driver != "kubernetes":
         raise SetupError(f"--in-cluster is for networks with 'driver: kubernetes', not '{network.driver}'")
+    image = image or default_image(network.place, options)
     files = uploads.pack(scenario)
     trial = serialize_trial(scenario, words, files)
     is_inline = not files and len(trial) <= MAX_TRIAL_BYTES  # files may hold keys: keep them out of the spec
@@ -52,7 +62,7 @@ def submit(
     job = RunnerJob.send(
         cluster,
         agent_namespace(network.place),
-        image=image or image_of(network.place),
+        image=image,
         service_account=ACCOUNT,
         argv=ENTRYPOINT,
         environment={**SERVICE_ACCOUNT_ONLY, **({pod_entrypoint.TRIAL: trial} if is_inline else {})},

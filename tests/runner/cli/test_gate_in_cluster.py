@@ -15,9 +15,12 @@ import pytest
 import yaml
 
 from runner.campaigns.cluster import pod_entrypoint, pod_pool, trial_job
+from runner.campaigns.errors import SetupError
 from runner.campaigns.gate.folder import GateFolder
 from runner.campaigns.scheduler import CampaignScheduler
 from runner.networks.base import NetworkError
+from runner.networks.kubernetes.job import PodOptions
+from runner.scenario import load
 from tests.runner.campaigns.builders import gate
 
 pytestmark = pytest.mark.long
@@ -230,3 +233,18 @@ def test_in_cluster_gate_requires_a_context_and_an_image(call, tmp_path):
     assert done.exit_code == 2
     assert "pass --context and --image" in done.stderr
     assert not (tmp_path / "runs").exists()
+
+
+def test_in_cluster_trial_is_refused_at_once_if_its_image_would_lack_seatrial():
+    network = {
+        "driver": "kubernetes",
+        "context": "none",
+        "namespace": "net",
+        "nodes": {"find": {"pod": "n*"}},
+    }
+    scenario = load({**SCENARIO, "network": network}, file="one.yaml").scenario
+    with pytest.raises(SetupError, match="pass --image"):
+        trial_job.submit(scenario, [], image="", options=PodOptions())
+    with pytest.raises(SetupError, match="pass --image"):
+        pod_pool.pod_settings(None, {"one": scenario}, context="", image="", parallel=1)
+    assert trial_job.default_image({"agent": {"image": "mine"}}, PodOptions()) == "mine"
