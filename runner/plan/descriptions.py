@@ -160,7 +160,12 @@ def _describe_sides(chosen: Chosen, plan: Plan) -> list[str]:
     lines = [f"{side} ({count(names)}): {format_names(names)}" for side, names in chosen.sides.items()]
     # List the targets if the fault has no sides, or if it only separates them from the rest.
     if not lines or "rest" in chosen.sides:
-        lines.insert(0, f"targets {count(chosen.targets)} of {total}: {format_names(chosen.targets)}")
+        helpers = {node.name for node in plan.nodes if node.helper and plan.participants.declared}
+        members = [name for name in chosen.targets if name not in helpers]
+        share = f"{count(members)} of {total}"
+        if extra := len(chosen.targets) - len(members):
+            share = f"{share} and " * bool(members) + f"{extra} helper{'s' * (extra > 1)}"
+        lines.insert(0, f"targets {share}: {format_names(chosen.targets)}")
     return lines
 
 

@@ -2,12 +2,17 @@
 
 from random import Random
 
+import pytest
+
 from faults.fault import Pool
 from faults.fields import Targets
 from faults.partition import Partition
 from faults.select import select
 from runner.networks.base import describe_nodes
+from runner.plan.planner import make
+from runner.plan.render import formats
 from runner.predicates.targets import Roster
+from runner.scenario import load
 from runner.scenario.model import Group, Network
 from runner.scenario.observe import DEVNET, queries_of
 
@@ -33,3 +38,17 @@ def test_helper_stays_connected_to_all_sides_unless_it_is_assigned_to_one():
     assert (halves.targets, halves.sides["bridge"]) == (MEMBERS, ("db1",))
     named = Partition.model_validate({"sides": [["n1", "db"], "rest"]}).choose(pool)
     assert named.sides == {"a": ("n1", "db1"), "b": MEMBERS[1:]}
+
+
+@pytest.mark.parametrize(
+    ("targets", "line"),
+    [("db", "targets 1 helper: db1"), (["db", "n1"], "targets 1 of 2 participants and 1 helper")],
+)
+def test_plan_does_not_count_a_helper_as_a_participant(targets, line):
+    groups = [{"group": name, "names": name, "count": 2, "run": ["node"]} for name in ("n", "signer")]
+    groups.append({"group": "db", "names": "db", "count": 1, "run": ["db"], "helper": True})
+    network = {"driver": "local", "nodes": groups, "participants": {"of": ["n", "signer"]}}
+    timeline = [{"at": "1s", "for": "1s", "pause": {"of": targets}}]
+    loaded = load({"seatrial": 1, "network": network, "timeline": timeline}, file="test")
+    assert loaded.problems == []
+    assert line in formats.text(make(loaded.scenario, describe_nodes(loaded.scenario.network), 1))
