@@ -113,7 +113,7 @@ def lease_expired_message(lease_s: float) -> str:
     cpu_count = len(os.sched_getaffinity(0))
     return (
         f"the runner did not renew its lease for {lease_s:g} s, so the agents healed all faults (load"
-        f" average {load:.0f} on {cpu_count} CPUs; use '--lease {4 * lease_s:.0f}s' to tolerate longer"
+        f" average {load:.0f} on {cpu_count} CPUs; 'run --lease {4 * lease_s:.0f}s' tolerates longer"
         " stalls)"
     )
 

@@ -75,7 +75,7 @@ class ExpectationStatus:
         """
         self._judge.feed(event)
         now = event["t"]
-        self._is_over |= event["event"] == "heal"
+        self._is_over |= event["event"] in ("heal", "lease")  # an expired lease heals the faults too
         if event.get("may_be_planned"):  # wait for the ``halted`` event, which shows that it is no crash
             self._evaluated_at = now + REPORT_LAG_S
         if self._is_over or event["event"] != "sample" or now - self._evaluated_at < self._every_s:

@@ -66,3 +66,10 @@ def test_a_long_wait_for_several_expectations_prints_one_line_every_15_s():
     events = filter(None, map(status.feed, journal.events()))
     times = [event["t"] for event in events for _ in event["notices"]]
     assert [round(later - earlier) for earlier, later in pairwise(times)] == [15, 15, 15]
+
+
+def test_no_violation_is_announced_once_an_expired_lease_has_healed_the_fault():
+    world = World(names(4), lambda t, node: chain(t) | {"synced": t < 14})
+    journal = Journal(world, until=30).split(10, 20, [["n1", "n2"], ["n3", "n4"]]).add("lease", 13.9, left=[])
+    status = ExpectationStatus(scenario(expect("during", "synced", of="split")))
+    assert not any(event["notices"] for event in filter(None, map(status.feed, journal.events())))
