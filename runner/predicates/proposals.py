@@ -33,6 +33,9 @@ POLL_REMEDY = (
     f"poll {HEAD} and {PARENT} in one query, at least twice per slot ('every' in 'observe'), "
     "and declare 'units: {head: slot}' if heights are slots"
 )
+ASSUMED_RANGES = (
+    "without 'validators', the validators are assumed to be divided by stake, in the participants' order"
+)
 LAST_SLOTS = "heights do not count slots, so a miss in the last two slots of the window may not show"
 
 
@@ -287,6 +290,7 @@ class Proposed(SlotPredicate, name="proposed"):
             nodes={node: _proposal(view, ranges[node], periods, start) for node in targets},
             share=self.share,
             remedy=POLL_REMEDY,
+            caveats=() if self.validators else (ASSUMED_RANGES,),
             measured_from=start,
         )
 

@@ -4,6 +4,7 @@ from random import Random
 
 import pytest
 
+from runner.predicates.proposals import ASSUMED_RANGES
 from tests.builders.ethereum import CL, EL, END, GROUPS, START, Devnet, owner, slot_at
 
 pytestmark = pytest.mark.long
@@ -95,6 +96,11 @@ def test_validators_are_assigned_to_participants_in_proportion_to_stake():
     groups = {**GROUPS, "cl": {**GROUPS["cl"], "stake": [4, 2, 1, 1]}}
     assert Devnet(groups=groups, filled=without(2)).result(**AFTER, that="proposed") == "held"
     assert Devnet(groups=groups, filled=without(3)).result(**AFTER, that="proposed") == "violated"
+
+
+def test_proposed_predicate_has_a_caveat_if_it_assumes_who_owns_the_validators():
+    (found,) = Devnet().judged({**AFTER, "that": "proposed"}).expectations
+    assert (found.verdict, ASSUMED_RANGES in found.caveats) == ("held", True)
 
 
 @pytest.mark.parametrize("nodes", [["el2"], EL, ["cl2"]])
