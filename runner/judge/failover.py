@@ -40,7 +40,7 @@ class Grace(Window):
         """Return this period's results, followed by those of the expectation's ``window``."""
         own = self.joint_track.sample_results
         later = [one for one in window.joint_track.sample_results if self.frame.covers(one.t)]
-        if is_held and later and self.wants(self.end):  # only ``during`` excuses starting nodes
+        if is_held and later and self.wants(self.end):  # ``during`` allows longer pauses
             own = [one for one in own if one.t < later[0].t]
         return own + [one for one in later if not own or one.t > own[-1].t]
 

@@ -171,8 +171,8 @@ def _undecided(window: Window, track: Track, evaluation: Evaluation) -> Resoluti
         return window.incomplete()._replace(reason=window.incomplete().reason + last_seen)
     if recovery.start is not None:
         return unknown("the window closed before the recovery had lasted", "lengthen 'within' or 'hold'")
-    if gaps:
-        gap = rules.gap_in(samples, (gaps.overlapping(frame.opens, frame.deadline) or gaps)[-1])
+    if gaps:  # a node that was unknown only at first is not the cause
+        gap = rules.gap_in(samples[::-1], (gaps.overlapping(frame.opens, frame.deadline) or gaps)[-1])
         return unknown(gap.reason, gap.remedy)
     undecided = [one for one in samples if one.is_gap] or [one for one in samples if one.finding.neutral]
     if samples and not undecided:

@@ -76,14 +76,16 @@ def runs(
 
 
 def gap_in(marks: Sequence[SampleResult], gap: Span) -> Finding:
-    """Return the unknown result that explains a gap: a sample's own, an old poll, or no sample at all."""
+    """Explain a gap by the first sample of its commoner cause: an unknown result, or an old poll."""
     start, end = gap
-    for _, finding in (sample for sample in marks if start <= sample.t <= end):
-        if finding.answer is Answer.UNKNOWN:
-            return finding
-        if finding.polled is not None:
-            reason = f"{finding.reason} (not polled again for {end - start:.1f} s)"
-            return Finding(Answer.UNKNOWN, reason, remedy=POLL_MORE)
+    inside = [finding for t, finding in marks if start <= t <= end]
+    undecided = [one for one in inside if one.answer is Answer.UNKNOWN]
+    old = [one for one in inside if one.answer is not Answer.UNKNOWN and one.polled is not None]
+    if len(old) > len(undecided):
+        reason = f"{old[0].reason} (not polled again for {end - start:.1f} s)"
+        return Finding(Answer.UNKNOWN, reason, remedy=POLL_MORE)
+    if undecided:
+        return undecided[0]
     return Finding(Answer.UNKNOWN, f"no sample was taken for {end - start:.1f} s", remedy=NOT_SAMPLED)
 
 

@@ -84,6 +84,8 @@ class Evidence:
     """The outcome for each target, if targets are examined separately. Empty: faults stopped all targets."""
     share: str = "all"
     """How many of ``nodes`` must match."""
+    exempt: frozenset[str] = frozenset()
+    """Running targets that are left out of ``nodes``, because they have not had the time to match."""
     mismatch: str = ""
     """The reason to report if too few nodes match. Default: the nodes' own descriptions."""
     remedy: str = ""

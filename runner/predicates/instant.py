@@ -60,8 +60,11 @@ class Instant:
 
     @property
     def has_deadline(self) -> bool:
-        """Whether the window has its own time limit, which replaces the start-up grace."""
-        return self.phase in ("after", "before")
+        """Whether the window's own time limit replaces the start-up grace.
+
+        A failover is timed like ``after``, but from an onset, and with the exemptions of its ``during``.
+        """
+        return self.phase in ("after", "before") and self.onset is None
 
     def is_running(self, node: str) -> bool:
         """Return whether a node counts as running, so that checks apply to it.

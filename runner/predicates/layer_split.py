@@ -178,7 +178,9 @@ def _restrict(evidence: Evidence, part: Part, needs: Needs) -> Evidence:
     # ``mismatch`` is the text that explains a failure. It may name dropped nodes, so keep it only if
     # no node was dropped.
     mismatch = evidence.mismatch if len(nodes) == len(evidence.nodes) else ""
-    return replace(evidence, nodes=soundness.admissible(nodes, part.view, needs), mismatch=mismatch)
+    exempt = evidence.exempt if part.only is None else evidence.exempt.intersection(part.only)
+    admissible = soundness.admissible(nodes, part.view, needs)
+    return replace(evidence, nodes=admissible, exempt=exempt, mismatch=mismatch)
 
 
 def _named_facts(check: Targets) -> tuple[str, ...]:
@@ -210,6 +212,7 @@ def _merge(by_layer: Sequence[tuple[str, Evidence]]) -> Evidence:
         gaps=tuple(gap for part in parts for gap in part.gaps),
         nodes=nodes if has_node_outcomes else None,
         share=share,
+        exempt=frozenset(node for part in parts for node in part.exempt),
         mismatch=_merged_mismatch(by_layer),
         remedy=remedy,
         pending=next((part.pending for part in parts if part.pending), None),

@@ -156,7 +156,8 @@ def incomplete_history(view: Instant, node: str, fact: str) -> NodeEvidence | No
     gaps = history_gaps(view, node, fact)
     if not gaps or view.allows_gaps(gaps):
         return None
-    start, end = max(gaps, key=lambda gap: gap[1] - gap[0])  # the longest gap
+    start, end = max(gaps, key=lambda gap: gap[1] - gap[0])
+    start = view.memory.visibility.last_report(node, fact, start)
     if end >= view.now.t:
         return Observed.GAP, f"has not reported {fact} since {view.at(start)}"
     return Observed.GAP, f"did not report {fact} from {view.at(start)} to {view.at(end)}"

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Annotated, ClassVar, NamedTuple, Self
 from pydantic import Field, model_validator
 
 from faults.fields import DurationField, problem
-from runner.predicates import slot_timing
+from runner.predicates import observations, slot_timing
 from runner.predicates.block_interval import INTERVALS, KEPT, SPREADS
 from runner.predicates.counters import COUNTER_SUFFIX, counters, is_position, new_values
 from runner.predicates.evidence import Evidence, Needs, NodeEvidence, Observed, observed
@@ -236,7 +236,16 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
     def examine(self, view: View) -> Evidence:
         """Measure how much the fact increased at each target node, and classify each node."""
         demand = self._demand(view)
-        rises = self._rises(view, demand)
+        rises, exempt = self._rises(view, demand)
+        unobserved = observations.unobserved(view, (self.fact,)) if exempt else {}
+        for node in exempt.copy():
+            # An exemption only excuses a failure. A single rise may be a catch-up, and is no pass.
+            r = rises[node]
+            is_seen = r and (r.repeated or self.gain) and node not in unobserved
+            if r and is_seen and self._outcome(view, r, demand)[0] is Observed.MATCH:
+                exempt.remove(node)
+            else:
+                del rises[node]
         # Many nodes have equal rises, so classify each distinct rise once.
         outcomes = {r: self._outcome(view, r, demand) for r in set(rises.values()) if r}
         nodes = {node: outcomes[r] if r else self.lacks(view, node) for node, r in rises.items()}
@@ -261,6 +270,7 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
             summary=f"{self.fact} rises",
             nodes=nodes,
             share=self.share,
+            exempt=frozenset(() if self.gain else exempt),
             remedy=_remedy(demand.timing) if outcomes else "",
             caveats=(f"{self.fact} was taken for a counter that restarts at 0, not a height",) * is_guessed,
             distance=max(shortfalls, default=0.0),
@@ -304,23 +314,29 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
 
     def _demand(self, view: View) -> _Demand:
         timing = self.timing(view)
-        allowed_s = timing.stall_s
-        if view.phase == "during":  # proposers miss their turns
-            allowed_s += timing.stall_s + view.memory.visibility.poll_interval_s(self.fact)
+        allowed_s = self._allowed_s(view, timing, view.phase == "during")
         return _Demand(timing, self.rate * self._usual_speed(view, timing) if self.rate else 0.0, allowed_s)
 
-    def _rises(self, view: View, demand: _Demand) -> dict[str, Rise | None]:
-        """Measure the new progress of each target that owes some; None if it does not report the fact."""
+    def _allowed_s(self, view: View, timing: Timing, is_under_fault: bool) -> float:
+        """Return the longest pause, which is doubled under a fault because proposers miss their turns."""
+        poll_s = view.memory.visibility.poll_interval_s(self.fact)
+        return 2 * timing.stall_s + poll_s if is_under_fault else timing.stall_s
+
+    def _rises(self, view: View, demand: _Demand) -> tuple[dict[str, Rise | None], set[str]]:
+        """Measure each target's new progress (None without the fact), and name those that owe none."""
         now, series, highs = view.now.t, view.memory.series(self.fact), new_values(view, self.fact)
         earliest, lookback_s = self._measured_period(view, demand)
         cache: dict[tuple[int, float], Rise | None] = {}  # many nodes share one series
-        recent = earliest if self.gain and view.has_deadline else max(earliest, now - demand.max_pause_s)
+        grace_s = max(demand.max_pause_s, self._allowed_s(view, demand.timing, view.onset is not None))
+        recent = earliest if self.gain and view.has_deadline else max(earliest, now - grace_s)
         stops = _stops(view, recent) if self.gain or not view.has_deadline else {}
 
         def measure(node: str, values: Series[float] | None) -> Rise | None:
             start = earliest
             # A value that is left over from an earlier poll would make an old rise look new.
-            if view.phase == "during" or view.onset is not None or (self.gain and node not in stops):
+            if node in stops and self.gain is None:
+                start = view.memory.visibility.first_current(node, self.fact, stops[node][-1][1])
+            elif view.phase == "during" or view.onset is not None or (self.gain and node not in stops):
                 start = view.memory.visibility.first_current(node, self.fact, start)
             elif (
                 demand.speed and view.phase == "after" and values
@@ -331,29 +347,45 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
             return cache[key]
 
         rises: dict[str, Rise | None] = {}
+        exempt: set[str] = set()
         network = ""
         for node in self.judged(view):
             high = highs.get(node)
             if node in stops and not view.has_deadline:
-                if self.gain is None and (stall := self._stall_across_stops(view, node, demand.max_pause_s)):
+                if self.gain is None and (stall := self._stall_across_stops(view, node, grace_s)):
                     rises[node] = stall
-                continue
+                    continue
+                exempt.add(node)
             rises[node] = new = measure(node, high)
             if self.gain is not None:
                 continue
             # A node that replays is not stuck, so where no recovery is due, the network's progress decides.
             advance = measure(node, series.get(node)) if high is not series.get(node) else None
-            if new and advance and advance.increase > new.increase and view.phase in _THROUGHOUT:
+            if new and advance and advance.increase > new.increase and _allows_replay(view):
                 network = network or self._leader(view, (node, *view.running()))
                 rises[node] = measure(network, highs[network])
             elif view.reopened is not None:
                 rises[node] = self._stall_across_flaps(view, node, demand.max_pause_s) or new
-        # If some targets are enough, those that only catch up with a halted chain must not outvote it.
         if self.share != "all" and self.gain is None and self.fact in _CHAIN_FACTS:
-            halt = rises.get(self._leader(view, rises))
-            if halt and halt.increase <= 0:
-                rises = {node: r and halt for node, r in rises.items()}
-        return rises
+            return self._unless_halted(view, rises, exempt, demand)
+        return rises, exempt
+
+    def _unless_halted(
+        self, view: View, rises: dict[str, Rise | None], exempt: set[str], demand: _Demand
+    ) -> tuple[dict[str, Rise | None], set[str]]:
+        """Keep the targets that only catch up with a halted chain from outvoting it."""
+        top, owing = self._leader(view, rises), self._leader(view, (n for n in rises if n not in exempt))
+        heights = {view.memory.number(self.fact, node, view.now.t) for node in (top, owing) if node}
+        leader = owing if owing and len(heights) == 1 else top
+        halt = rises.get(leader)
+        if not halt or halt.increase > 0:
+            return rises, exempt
+        if leader not in exempt:
+            return {node: r and halt for node, r in rises.items() if r or node not in exempt}, set()
+        if halt.measured_s >= DUE * (demand.timing.interval_s or inf):  # too soon to fail, but no pass
+            exempt = exempt | {node for node, r in rises.items() if r and r.increase > 0}
+            return rises | dict.fromkeys(exempt, halt), exempt
+        return rises, exempt
 
     def _measured_period(self, view: View, demand: _Demand) -> tuple[float, float]:
         """Return the earliest start and the greatest length of the period, ending now, that is measured."""
@@ -436,7 +468,7 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         """Qualify the failure of a node that is below its former value, or was seen too late for a gain."""
         now, high = view.now.t, view.memory.highs(self.fact)[node]
         value, top = view.memory.number(self.fact, node, now), high.at(now) or 0.0
-        if view.phase in _THROUGHOUT and self.gain is None and not view.window_has_closed:
+        if _allows_replay(view) and self.gain is None and not view.window_has_closed:
             # A network that replays has the time to catch up, and then the usual pause, for a new block.
             base = now - self._measured_period(view, demand)[1]
             advance = rise(view.memory.series(self.fact).get(node), now, base)
@@ -485,6 +517,11 @@ def _remedy(timing: Timing) -> str:
     if not timing.interval_s:
         return "declare the block interval with 'interval'"
     return "declare whether the intervals are 'random'" if timing.possible_gap_s else ""
+
+
+def _allows_replay(view: View) -> bool:
+    """Return whether the view is of ``always``, of ``during``, or of the failover that precedes it."""
+    return view.phase in _THROUGHOUT or view.onset is not None
 
 
 def _stops(view: View, since: float) -> dict[str, Spans]:
@@ -583,7 +620,7 @@ class Stalled(IntervalPredicate, name="stalled", short="fact"):
             own = series.get(node)
             values = highs[node] if own else None
             is_advancing = own and own is not values and own.unchanged_since() > baseline_time
-            if is_advancing and stall_is_failure and spans_window:
+            if is_advancing and stall_is_failure and _allows_replay(view):
                 # As for ``progress``, a node that replays is stuck only if the network is, after its grace.
                 has_grace = view.memory.states.spans(node, State.CATCHING_UP).overlapping(
                     measure_from, view.now.t

@@ -129,7 +129,11 @@ class Propagates(NodePredicate, name="propagates", short="match"):
         """
         deliveries = 0
         for message in messages:
-            receivers = _required_receivers(view, targets, message)
+            receivers = [
+                node
+                for node in targets
+                if _must_receive(view, node, message) or self._classify(view, message, [node], log_gaps)[0]
+            ]
             timely_count, late_nodes = self._classify(view, message, receivers, log_gaps)
             # A receiver that is neither certainly in time nor certainly late is counted both ways.
             possible_counts = range(timely_count, len(receivers) - len(late_nodes) + 1)
@@ -200,10 +204,6 @@ def _newly_due_from(view: View, due_until: float) -> float:
     return due_until - view.sample_s - max(view.sample_s, since_previous_sample_s)
 
 
-def _required_receivers(view: View, targets: Sequence[str], message: Message) -> list[str]:
-    """Return the targets that must receive a message.
-
-    A node is excused if it has been down at any time since the message was first logged. No node is excused
-    in a ``before`` or ``after`` window (``has_deadline``), whose time limit already allows for a restart.
-    """
-    return [node for node in targets if view.has_deadline or not view.memory.was_down(node, message.latest)]
+def _must_receive(view: View, node: str, message: Message) -> bool:
+    """Return whether a node owes a message: it has not been down since, or a deadline allows for that."""
+    return view.has_deadline or not view.memory.was_down(node, message.latest)

@@ -21,6 +21,7 @@ NO_TARGETS = Finding(
     remedy="select nodes that run in this window",
 )
 FIX_CUSTOM_CODE = "fix the custom predicate, then use 'seatrial judge RUN --scenario FILE'"
+_JUST_BACK = Observed.PENDING, "has not run for long enough to be judged"
 _ANSWERS = dict.fromkeys(Observed, Answer.UNKNOWN) | {
     Observed.MATCH: Answer.HELD,
     Observed.MISMATCH: Answer.VIOLATED,
@@ -41,7 +42,12 @@ def decide(evidence: Evidence, view: View, needs: Needs) -> Finding:
     evidence = _excusing_gaps(evidence, view)
     finding = Finding(Answer.HELD, evidence.summary)
     if evidence.nodes is not None:
-        finding = _over_nodes(evidence, admissible(evidence.nodes, view, needs), view, needs)
+        nodes = admissible(evidence.nodes, view, needs)
+        finding = _over_nodes(evidence, nodes, view, needs)
+        if finding.answer is Answer.VIOLATED and evidence.exempt:  # they may yet complete the share
+            waiting = dict.fromkeys(sorted(evidence.exempt), _JUST_BACK)
+            lenient = _over_nodes(evidence, {**waiting, **nodes}, view, needs)
+            finding = lenient if lenient.answer is Answer.UNKNOWN else finding
     # If custom code failed, the result is unknown, unless the node outcomes already refute the expression.
     # Under ``not``, it is a predicate that holds that refutes the expression.
     refuting_answer = Answer.HELD if view.negated else Answer.VIOLATED

@@ -129,6 +129,12 @@ class Visibility:
                 merged.append((start, end))
         return merged
 
+    def last_report(self, node: str, fact: str, t: float) -> float:
+        """Return when a node last reported a fact before the interruption that includes ``t``."""
+        start = next((start for start, end in self.interruptions(node, fact) if start <= t < end), t)
+        polls = self.polls.get(fact, {}).get(node, ())
+        return max((arrived for _, arrived in polls if arrived <= start), default=start)
+
     def first_current(self, node: str, fact: str, since: float) -> float:
         """Return when a node's value of a fact first reflected the time ``since`` or later; inf if never.
 

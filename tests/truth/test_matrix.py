@@ -2,6 +2,7 @@
 
 import re
 from collections import defaultdict
+from dataclasses import replace
 from functools import cache
 from zlib import crc32
 
@@ -12,7 +13,7 @@ from runner.predicates.bounds import GRAPH_FACTS
 from runner.predicates.node_bounds import COMPUTED_FACTS
 from runner.predicates.predicate import catalogue
 from tests.truth.matrix import situations
-from tests.truth.matrix.cells import HELD, VIOLATED, cell, matrix
+from tests.truth.matrix.cells import HELD, VIOLATED, Cell, cell, matrix
 from tests.truth.matrix.duties import STATES
 from tests.truth.matrix.networks import WORKLOADS
 from tests.truth.matrix.pairs import equivalent_pairs, gap_pairs
@@ -76,6 +77,18 @@ def test_sampled_cells_get_the_verdict_that_the_manual_promises(topic):
 @pytest.mark.parametrize("situation", sorted({one.situation.name for one in RULES}))
 def test_rules_get_the_verdict_that_the_manual_promises(situation):
     assert failures(one for one in RULES if one.situation.name == situation) == ([], [])
+
+
+@pytest.mark.parametrize(
+    ("name", "checks"),
+    [*(("starting", one) for one in ("progress", "connected", "serves")), ("wiped", "progress, not stalled")],
+)
+def test_a_failover_time_has_the_exemptions_of_its_verdict(name, checks):
+    rows = [replace(BY_NAME[check], grace="5s") for check in checks.split(", ")]
+    chosen = [Cell(row, situations.BY_NAME[name], "during", "healthy") for row in rows]
+    for result in judge(*simulate_world(chosen)).expectations:
+        assert result.verdict == "held"
+        assert result.recovery_s < result.within_s
 
 
 @pytest.mark.parametrize("pairs", [gap_pairs, equivalent_pairs])

@@ -57,3 +57,16 @@ def test_delivery_rate_and_delays_are_reported_before_during_and_after_faults():
     assert before[2:] == ("100%", "0.00 s", "0.50 s", "0.50 s")
     assert during == ("during", "10", "60%", "0.00 s", "never", "never")
     assert after[2:] == ("100%", "0.00 s", "1.00 s", "1.00 s")
+
+
+@pytest.mark.parametrize(("delay_s", "expected"), [(1.0, "held"), (4.0, "violated")])
+def test_a_restarted_node_counts_towards_a_share_if_it_gets_the_message_in_time(delay_s, expected):
+    journal = Journal(World(names(3)), until=14).kill(10.1, 10.2, ["n2"]).kill(11.1, 11.2, ["n3"], "other")
+    for t in range(14):
+        for node, after in (("n1", 0), ("n2", delay_s if t == 8 else 1), ("n3", 1)):
+            when = {"from": t + after}
+            journal.add("log", t + after + 0.05, **when, node=node, pattern=PATTERN, ids=[f"m{t}"])
+    header, *events = journal.add("log_read", 14, nodes=dict.fromkeys(names(3), 1), behind={}).events()
+    check = expect("always", {"propagates": {"match": "got (.+)", "share": 2}})
+    [result] = judge(scenario(check), [{**header, "log_patterns": [PATTERN]}, *events]).expectations
+    assert result.verdict == expected, result.reason

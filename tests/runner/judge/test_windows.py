@@ -8,6 +8,8 @@ from pathlib import Path
 import pytest
 
 from runner.judge.judge import judge
+from runner.judge.sample_results import SampleResult, gap_in
+from runner.predicates.finding import Answer, Finding
 from runner.records.cause import Cause
 from runner.records.journal import JournalError
 from runner.reports.junit import junit
@@ -623,3 +625,35 @@ def test_killing_the_failing_node_later_does_not_count_as_recovery(synced_from, 
     journal = Journal(world, until=45).split(10, 20, SIDES).kill(23, 40, ["n3"])
     after = expect("after", "synced", of="split", within="8s")
     assert judge(scenario(after), journal.events()).expectations[0].verdict == expected
+
+
+def without_finalized(t):
+    return {fact: value for fact, value in chain(t).items() if fact != "finalized"}
+
+
+def test_a_gap_after_a_restart_is_dated_from_the_last_report():
+    def facts(t, node):
+        return chain(t) if node != "n2" or t <= 7 else "refused" if t < 8.2 else without_finalized(t)
+
+    journal = Journal(World(list(N), facts), until=26).kill(7.1, 8, ["n2"])
+    _, by = run(journal, expect("always", {"never_back": {"fact": "finalized"}}))
+    assert by["always"].verdict == "unknown"
+    assert "since 2.0 s" in by["always"].reason
+
+
+def test_an_unknown_recovery_names_the_node_that_stays_unknown():
+    def sample(t, answer, node, polled=None):
+        return SampleResult(t, Finding(answer, node, polled=polled))
+
+    failed = sample(1.0, Answer.VIOLATED, "n4", polled=0.5)
+    unknown = [sample(t, Answer.UNKNOWN, "n2") for t in (1.5, 2.0, 2.5)]
+    assert gap_in([failed, *unknown], (0.5, 3.0)).reason == "n2"
+
+    def facts(t, node):
+        is_lacking = {"n2": t > 7, "n3": 7 < t < 11}.get(node)
+        return "refused" if node == "n1" and 7 < t < 8.2 else without_finalized(t) if is_lacking else chain(t)
+
+    journal = Journal(World(list(N), facts), until=22).kill(7, 8, ["n1"])
+    _, by = run(journal, expect("after", "finalized >= 1", of="crash", within="8s"))
+    result = by["after crash"]
+    assert (result.verdict, "n2" in result.reason, "n3" in result.reason) == ("unknown", True, False)

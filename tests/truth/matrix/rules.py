@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import replace
+from itertools import product
 
 from tests.truth.matrix import rows, situations
 from tests.truth.matrix.cells import HELD, NEVER_HELD, VIOLATED, Cell
@@ -72,4 +73,31 @@ def _healthy_quorum() -> Iterator[Cell]:
     yield from _cells("one layer halts", "available layers", "partner killed", "always", NEVER_HELD, detached)
 
 
-RULES = (*_progress_is_new(), *_checked_after_the_fault(), *_healthy_quorum())
+def _restarted_nodes_count_towards_a_share() -> Iterator[Cell]:
+    situation = situations.BY_NAME["two restart in turn"]
+    names = "progress, progress with gain, lag, finality_age, agree on blocks, connected, up, propagates"
+    for name, window in product(names.split(", "), ("during", "always")):
+        row = rows.BY_NAME[name]
+        three, most = (
+            replace(row, fields={**row.fields, "share": share}, label=f"{name}, share {share}")
+            for share in (3, "60%")
+        )
+        yield Cell(three, situation, window, "healthy", (), HELD)
+        if name.startswith("progress"):
+            one, two = (Period("stuck", nodes, -0.5) for nodes in (("n2",), ("n1", "n2")))
+            yield Cell(most, situation, window, "one is stuck", (one,), HELD)
+            yield Cell(most, situation, window, "two are stuck", (two,), VIOLATED)
+            yield Cell(three, situation, window, "two are stuck", (two,), VIOLATED)
+        if name == "progress":
+            yield Cell(most, situation, window, "halt", (Period("halt", (), 6),), VIOLATED)
+            if window == "always":
+                restarted = Period("stuck", ("n3", "n4"), 12)
+                yield Cell(three, situation, window, "stuck after the restart", (restarted,), VIOLATED)
+
+
+RULES = (
+    *_progress_is_new(),
+    *_checked_after_the_fault(),
+    *_healthy_quorum(),
+    *_restarted_nodes_count_towards_a_share(),
+)

@@ -181,6 +181,13 @@ SPECIAL = (
         (_hit(isolate="n4"), _hit(21, None, "other", restart="n2")),
         (*_CUT, Period("killed", ("n2",), 21, 21.02)),
     ),
+    Situation(
+        "two restart in turn",
+        "starting",
+        (FRAME, _hit(9, None, restart="n4"), _hit(11.5, None, "other", restart="n3")),
+        (_of_n4("killed", 9, 9.02), Period("killed", ("n3",), 11.5, 11.52)),
+        during="frame",
+    ),
 )
 """Situations that only single rules and the equivalences use."""
 BY_NAME = {situation.name: situation for situation in (*SITUATIONS, *SPECIAL)}
