@@ -88,6 +88,9 @@ class AgentEvents:
         self._handlers: dict[str, Callable[[Mapping[str, Any]], None]] = {
             **dict.fromkeys(JOURNALLED_EVENTS, self._on_node_event),
             "sample": self._on_sample,
+            "parameters": lambda event: live.if_reachable(
+                lambda: live.observation.supply_parameters(event, live.driver)
+            ),
             "beat": lambda event: live.reachability.on_heartbeat(event),
             "began": lambda event: live.scheduler.on_applied(event),
             "line": self._on_log_line,

@@ -29,6 +29,7 @@ if TYPE_CHECKING:
 
 NO_HASH = "reports {0} without a hash"
 BY_HEIGHT = "add a query by $height to 'observe', so that nodes are compared at common heights"
+MORE_HEIGHTS = "check that the nodes serve older blocks to the query by $height, or poll it more often"
 MAX_UNSHARED_HEIGHTS = 5
 """The maximum number of consecutive heights that a node alone may report without causing a gap."""
 
@@ -50,6 +51,11 @@ def no_growth(fact: str, ledger: Ledger) -> Gap:
         f"{fact} stayed at height {ledger.max_height} for the whole run",
         f"wait for {fact} to rise in 'before: faults', or lengthen the run",
     )
+
+
+def _comparison_remedy(view: View, fact: str) -> str:
+    """Return the remedy for nodes that reported no common height. Only queries by height are audited."""
+    return MORE_HEIGHTS if fact in view.memory.audited else BY_HEIGHT
 
 
 def audit_caveats(view: View, fact: str) -> tuple[str, ...]:
@@ -119,7 +125,7 @@ class Agree(NodePredicate, name="agree", short="fact"):
             mismatch=disagreement.reason,
             nodes=nodes,
             share=self.share,
-            remedy=BY_HEIGHT if all_have_values else "",
+            remedy=_comparison_remedy(view, self.fact) if all_have_values else "",
             distance=disagreement.distance,
             unit=disagreement.unit,
             causes=() if disagreement.fork is None else (Cause(kind="fork", height=disagreement.fork),),
@@ -330,7 +336,7 @@ class NoConflict(NodePredicate, name="no_conflict", short="fact"):
                     nodes[node] = view.lacks(node, self.fact)
             elif reason := overlap.why_incomparable(node):
                 nodes[node] = Observed.GAP, reason
-                remedy = BY_HEIGHT
+                remedy = _comparison_remedy(view, self.fact)
             else:
                 nodes[node] = Observed.MATCH, "has no conflicting hash"
         # A chain that did not grow proves little. That is a caveat, and also a gap if it stayed at height 0.
@@ -400,7 +406,7 @@ class _HeightOverlap:
             first, last = self._parallel_ranges[node]
             return (
                 f"shares none of its {self._fact} heights from {first} to {last} "
-                "with other nodes that passed them"
+                "with some of the nodes that passed them"
             )
         return None
 

@@ -134,8 +134,9 @@ VALUES: Mapping[str, tuple[str, tuple[str, ...]]] = {
     ),
     "fact parameter": (
         "``$fact.NAME`` in a query's ``http``, ``prometheus``, ``post``, ``params`` or ``command`` is the "
-        "same node's latest value of a fact from an earlier item. A changed value is used from the query's "
-        "next poll. While the value is unknown, the query is not sent and its facts are unknown.\n\nAs a "
+        "same node's latest value of a fact from an earlier item. The query follows that item's "
+        "response in the same poll. If the item has a longer ``every``, facts that change only with the "
+        "value are as old as it is. While the value is unknown, the query is not sent and its facts are unknown.\n\nAs a "
         "whole string in ``post`` or ``params``, the value keeps its type; a point counts as its height. "
         "``0x$fact.NAME`` writes an integer in hexadecimal. In a path, the value is percent-encoded. In a "
         "``command``, it must be one plain word that does not start with ``-``; otherwise the query is not "

@@ -3,12 +3,15 @@
 Rounds start on a drift-free schedule. A sample is emitted when all results have arrived, or shortly before
 the next round. An outstanding query is not yet a failure: a later sample reports its response or its timeout.
 A query that is not sent every round delays only the round in which it was sent.
+
+A query with parameters is held until its sources have responded, and the runner has filled in their values.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
+from math import inf
 from time import monotonic
 from typing import Any
 
@@ -31,6 +34,9 @@ CALM_S = 5.0
 """After this long without a change, larger networks read connections only every second sample."""
 LISTENED_S = 5.0
 """The maximum age of the listening ports in a sample."""
+PARAMETERS_TIMEOUT_S = 3.0
+"""After this long without the runner's reply, which a broken link may lose, a held query starts again."""
+_GATHER_S = 0.01  # held queries that become ready within this time share one ``parameters`` event
 _EMIT_FRACTION = 0.9  # fraction of the interval after which an incomplete sample is emitted
 
 
@@ -48,6 +54,19 @@ class SamplingConfig:
     processes: bool = False
     timeout: float = 1.0
     at: float = 0.0
+
+
+class _HeldQuery(Exchange):
+    """A query that waits for the outcomes of ``sources``, and then for the runner's reply to ``ticket``."""
+
+    __slots__ = ("asked_at", "sources", "ticket")
+
+    def __init__(self, sources: set[str], ticket: int, done: Callable[[QueryResult], None]) -> None:
+        super().__init__(None, done)
+        self.sources, self.ticket, self.asked_at = sources, ticket, inf
+
+    def expire(self) -> None:
+        """Do nothing: the node has not been asked yet."""
 
 
 class _Target:
@@ -82,6 +101,8 @@ class _Target:
         Rounds are ``every`` s apart. A query that is due within half an interval is sent in this round.
         """
         entry = self.entry
+        if isinstance(self.exchange, _HeldQuery) and now > self.exchange.asked_at + PARAMETERS_TIMEOUT_S:
+            self.exchange, self.due_at = None, now
         is_in_flight = self.exchange is not None
         if is_in_flight or now < self.due_at - every / 2:
             return None
@@ -117,6 +138,9 @@ class RoundObserver:
         self._emit, self._is_backlogged = emit, behind
         self._config: SamplingConfig | None = None
         self._targets: Sequence[_Target] = ()
+        self._by_key: dict[str, _Target] = {}
+        self._dependents: dict[str, list[_Target]] = {}  # by the key of a source
+        self._ready: list[tuple[_Target, _HeldQuery]] = []  # for the next ``parameters`` event
         self._round = 0
         self._round_started_at = self._round_due_at = 0.0
         self._pending_parts = 0  # the scan and queries that this round still waits for
@@ -153,6 +177,10 @@ class RoundObserver:
         self.mark_changed()
         self._config = wanted
         self._targets = [_Target(entry) for entry in wanted.questions] if wanted else ()
+        self._by_key, self._dependents, self._ready = {target.key: target for target in self._targets}, {}, []
+        for target in self._targets:
+            for key in target.entry.after or ():
+                self._dependents.setdefault(key, []).append(target)
         self._shape = self._reach = self._table = self._alive_endpoints = None
         self._read_at = monotonic()
         self._processes, self._meter, self._resources = {}, ResourceMeter(), {}
@@ -180,7 +208,7 @@ class RoundObserver:
         return [key for key in of if key not in queries]
 
     def amend(self, fields_by_key: Mapping[str, Mapping[str, Any]]) -> None:
-        """Replace fields of the sampled queries.
+        """Replace fields of the sampled queries, and send each held query whose ``ticket`` is among them.
 
         Raises Refused for an invalid query, in which case nothing changes.
         """
@@ -195,6 +223,10 @@ class RoundObserver:
             if target.entry.is_incomplete:
                 target.due_at = self._round_due_at
             target.entry = new_definition
+            held = target.exchange
+            if isinstance(held, _HeldQuery) and held.ticket == fields_by_key[target.key].get("ticket"):
+                assert held.done is not None
+                self._send(target, new_definition.query, held.done)
 
     def _begin_round(self, due_at: float) -> None:
         """Start the sampling round that was due at ``due_at``, and schedule the next one.
@@ -313,16 +345,54 @@ class RoundObserver:
             query = target.take_due_query(self._round_due_at, config.every)
             if query is not None:
                 self._pending_parts += 1
-                timeout = target.entry.timeout or config.timeout
                 target.sent = self._round_started_at
-                exchange = self._router.ask(query, timeout, self._outcome_callback(round_id, target))
-                is_in_flight = exchange.done is not None  # false if the query failed immediately
-                target.exchange = exchange if is_in_flight else None
+                if target.entry.after is None:
+                    self._send(target, query, self._outcome_callback(round_id, target))
+                else:
+                    self._hold(target, self._outcome_callback(round_id, target))
             elif target.exchange is not None and not target.entry.may_skip_rounds:
                 # The query is still in flight from an earlier round, so count its outcome towards this one.
                 self._pending_parts += 1
                 target.exchange.done = self._outcome_callback(round_id, target)
         self._part_done(round_id)  # sending the queries was itself one part of the round
+
+    def _send(self, target: _Target, query: Query, done: Callable[[QueryResult], None]) -> None:
+        assert self._config is not None
+        exchange = self._router.ask(query, target.entry.timeout or self._config.timeout, done)
+        target.exchange = exchange if exchange.done is not None else None  # it may have failed immediately
+
+    def _sources(self, target: _Target) -> list[_Target]:
+        return [self._by_key[key] for key in target.entry.after or () if key in self._by_key]
+
+    def _hold(self, target: _Target, done: Callable[[QueryResult], None]) -> None:
+        """Make a query wait for its sources that are in flight. It is as old as the oldest of them."""
+        awaited = [source for source in self._sources(target) if source.exchange is not None]
+        target.sent = min(one.sent for one in (target, *awaited))
+        target.exchange = held = _HeldQuery({source.key for source in awaited}, self._round, done)
+        self._queue_if_ready(target, held)
+
+    def _queue_if_ready(self, target: _Target, held: _HeldQuery) -> None:
+        if not held.sources and held.asked_at == inf:
+            held.asked_at = monotonic()
+            if not self._ready:
+                self._loop.at(held.asked_at + _GATHER_S, self._ask_for_parameters)
+            self._ready.append((target, held))
+
+    def _ask_for_parameters(self) -> None:
+        """Send the runner the sources' unreported outcomes, from which it computes the parameters."""
+        ready, self._ready = self._ready, []
+        if not ready or self._is_backlogged():
+            return
+        event: dict[str, Any] = {"event": "parameters", "answers": {}, "bodies": {}, "statuses": {}}
+        event |= {"at": monotonic(), "tickets": {target.key: held.ticket for target, held in ready}}
+        for source in (source for target, _ in ready for source in self._sources(target)):
+            if (outcome := source.outcome) is not None:
+                event["answers"][source.key] = _answer_status(outcome)
+                if outcome.status:
+                    event["statuses"][source.key] = outcome.status
+                    body = source.entry.filter_lines(outcome.body)
+                    event["bodies"][source.key] = body.decode("utf-8", "replace")
+        self._emit(event)
 
     def _outcome_callback(self, round_id: int, target: _Target) -> Callable[[QueryResult], None]:
         """Return the callback that stores a query's outcome and counts it as a part of this round."""
@@ -335,6 +405,10 @@ class RoundObserver:
             # next due time. So the query becomes due again at once.
             if outcome.why == "refused":
                 target.due_at = self._round_due_at
+            for dependent in self._dependents.get(target.key, ()):
+                if isinstance(held := dependent.exchange, _HeldQuery):
+                    held.sources.discard(target.key)
+                    self._queue_if_ready(dependent, held)
             self._part_done(round_id)
 
         return record_outcome

@@ -14,12 +14,15 @@ from collections import deque
 from collections.abc import Collection, Iterator, Mapping
 
 from runner.engine.observe.block_anchors import REPEAT_S
+from runner.engine.observe.lagging_nodes import LaggingNodes
 from runner.engine.observe.node_chain import NodeChain, by_layer
 from runner.engine.observe.node_facts import QueryState
 from runner.engine.observe.node_record import NodeRecord
 
 MAX_COMMON_HEIGHTS = 4
 """Number of recent common heights that are still queried."""
+LINK_ROUNDS = 5
+"""In one of this many rounds, links to lagging nodes wait, so that they cannot starve the other uses."""
 
 
 class CommonHeights:
@@ -87,12 +90,12 @@ class HeightSchedule:
         self._records = records
         # The facts, such as ``head``, for which some node has a query by height (``lookup``).
         facts = {fact for record in records.values() for fact, chain in record.chains.items() if chain.lookup}
-        self._layers: list[tuple[str, Mapping[str, NodeChain], CommonHeights]] = []
+        self._layers: list[tuple[str, Mapping[str, NodeChain], CommonHeights, LaggingNodes]] = []
         """For each fact and protocol layer: the fact, node → its chain, and the heights to compare."""
         for fact in sorted(facts):
             chains = {node: record.chains[fact] for node, record in records.items() if fact in record.chains}
             for layer_chains in by_layer(chains):
-                self._layers.append((fact, layer_chains, CommonHeights()))
+                self._layers.append((fact, layer_chains, CommonHeights(), LaggingNodes()))
         self._round = 0
 
     def choose(self, t: float) -> dict[str, int | str]:
@@ -102,22 +105,28 @@ class HeightSchedule:
         # Two facts may share one query, and the later choice wins. Reverse the order every two rounds, so
         # that they take turns.
         is_reversed = self._round % 4 < 2
-        for fact, chains, common in reversed(self._layers) if is_reversed else self._layers:
-            for query, height in self._heights(fact, chains, common, t):
+        for fact, chains, common, lagging in reversed(self._layers) if is_reversed else self._layers:
+            for query, height in self._heights(fact, chains, common, lagging, t):
                 if query is not None and height is not None:
                     chosen[query.definition.key] = query.definition.height(height)
         return chosen
 
     def _heights(
-        self, fact: str, chains: Mapping[str, NodeChain], common: CommonHeights, t: float
+        self,
+        fact: str,
+        chains: Mapping[str, NodeChain],
+        common: CommonHeights,
+        lagging: LaggingNodes,
+        t: float,
     ) -> Iterator[tuple[QueryState | None, int | None]]:
         """Yield (query, height to request) for the nodes' ``chains`` of one fact, after the sample at ``t``.
 
-        Each query can request only one height per round, so three uses compete for a node's main query by
+        Each query can request only one height per round, so four uses compete for a node's main query by
         height (``lookup``). From the highest priority to the lowest, they are:
 
         - Checking whether a slot that appears empty really is.
         - Reading a known block again. This uses a separate query (``reread_lookup``) if the node has one.
+        - Reading a height that links a ``lagging`` node to the nodes ahead.
         - Reading a height that ``common`` chooses, at which the nodes can be compared.
 
         The caller ignores pairs with a None, and uses the last height that it gets for each query.
@@ -142,27 +151,12 @@ class HeightSchedule:
             is_needed_for_reread = chain.reread_lookup is None and reread_height is not None
             if can_compare and empty_slot_check_height is None and not is_needed_for_reread:
                 free_nodes.add(node)
+        reported = {node: self._records[node].hashes.get(fact, {}) for node in tips}
+        links = lagging.choose(chains, tips, reported)
+        if self._round % LINK_ROUNDS:
+            yield from ((chains[node].lookup, links[node]) for node in free_nodes & links.keys())
+            free_nodes -= links.keys()
         if free_nodes:
-            yield from self._comparison_heights(fact, chains, common, tips, free_nodes)
-
-    def _comparison_heights(
-        self,
-        fact: str,
-        chains: Mapping[str, NodeChain],
-        common: CommonHeights,
-        tips: Mapping[str, int],
-        free_nodes: set[str],
-    ) -> Iterator[tuple[QueryState | None, int | None]]:
-        """Yield (query, height to request) for the nodes that can be asked for a block to compare.
-
-        Chains can be compared only at a height for which several nodes have reported a hash. ``common``
-        chooses such heights from ``tips``, each node's current height. Only the ``free_nodes`` are asked,
-        because the others need their query for something else in this round.
-
-        If ``common`` has no height for a node, the node's chain supplies a fallback, which may be None.
-        """
-        reported = {node: self._records[node].hashes.get(fact, {}) for node in free_nodes}
-        chosen = common.choose(tips, reported, busy=tips.keys() - free_nodes)
-        for node in sorted(free_nodes):
-            chain = chains[node]
-            yield chain.lookup, chosen.get(node, chain.idle_height())
+            chosen = common.choose(tips, reported, busy=tips.keys() - free_nodes)
+            for node in sorted(free_nodes):
+                yield chains[node].lookup, chosen.get(node, chains[node].idle_height())

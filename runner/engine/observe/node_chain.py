@@ -35,7 +35,7 @@ class NodeChain:
         """The query by height, if there is one."""
         self.reread_lookup = next((query for query in self._lookups if query.definition.on_demand), None)
         """A query by height that is not used for comparing nodes."""
-        self._has_tip_query = any(not query.definition.is_by_height for query in self._block_queries)
+        self.has_tip_query = any(not query.definition.is_by_height for query in self._block_queries)
         # A replaced head block is normal, so save such blocks only if the scenario checks for that.
         self._keeps_anchors = fact in watched.prefixes or fact != "head"
         self.anchors = Anchors(watched=fact in watched.prefixes)
@@ -43,7 +43,7 @@ class NodeChain:
         needs_tracer = fact in watched.reorgs or (fact in watched.prefixes and self.lookup is None)
         self._tracer = ReorgTracer() if needs_tracer else None
         """Reads former tips again, to find out whether a reorg has replaced them."""
-        is_batched = fact in watched.reorgs and self._has_tip_query
+        is_batched = fact in watched.reorgs and self.has_tip_query
         self._batch_lookups = [query for query in self._lookups if is_batched and query.definition.batched]
         """The lookups that are sent in the same sample, to measure the depth of reorgs exactly."""
         self._batches = BlockBatches()
@@ -90,7 +90,7 @@ class NodeChain:
             if self._tracer is not None:
                 self._tracer.saw_tip((block_height, point[1]), t)
         # If the node is only ever queried by height, that block may be an old one. Use its ``height`` fact.
-        tip = block_height if self._has_tip_query else facts.get("height")
+        tip = block_height if self.has_tip_query else facts.get("height")
         self.tip = tip if isinstance(tip, int) else None
         if self.tip is not None and self.tip != self.last_height:
             self.last_height = self.tip
@@ -196,7 +196,7 @@ class NodeChain:
         That is the tip's height if the node has no query for its tip block, because a replacement of that
         block would otherwise go unnoticed.
         """
-        return None if self._has_tip_query else self.tip
+        return None if self.has_tip_query else self.tip
 
 
 def by_layer(chains: Mapping[str, NodeChain]) -> list[Mapping[str, NodeChain]]:

@@ -150,6 +150,16 @@ class QueryState:
         """Whether there is no usable response, or only one with an error."""
         return not self.is_responsive or bool(self._read and self._read.reading.error)
 
+    @property
+    def stated_values(self) -> object:
+        """What the last parsed response states, regardless of when it arrived."""
+        return self._read and (self._read.reading.facts, self._read.reading.since)
+
+    @property
+    def ages(self) -> list[str]:
+        """The facts that are computed from a timestamp in the response."""
+        return [name for name in self.facts if self._read and name in self._read.reading.since]
+
     def points(self, fact: str) -> list[Point]:
         """Return the (height, hash) of every block that the latest sample's response gave for a fact.
 

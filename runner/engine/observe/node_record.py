@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import math
 from collections.abc import Mapping, Sequence
+from copy import copy
 from typing import Any
 
+from runner.engine.observe.dependent_queries import DependentQuery
 from runner.engine.observe.logged_values import LoggedValues
 from runner.engine.observe.node_chain import NodeChain
 from runner.engine.observe.node_facts import (
@@ -36,6 +38,9 @@ class NodeRecord:
             if query.definition.is_by_height or fact == "finalized" or fact in watched.facts
         }
         self.chains = {fact: NodeChain(fact, self._polled, watched) for fact in sorted(chain_facts)}
+        self._dependents = [
+            DependentQuery(query, queries) for query in self._polled if query.definition.awaits_parameters
+        ]
         self.logged = LoggedValues(queries) if any(query.definition.spec.log for query in queries) else None
         self.facts: dict[str, Any] = {}
         self.hashes: dict[str, dict[int, str]] = {}
@@ -73,18 +78,28 @@ class NodeRecord:
         if restarted_at is not None:
             for query in polled:
                 query.discard(before=restarted_at)
+        for dependent in self._dependents:
+            dependent.backdate(merge_facts(self.queries))
         # Log facts and derived facts are not polled, so they can change without a new response.
         has_unpolled_queries = len(polled) < len(self.queries)
         if has_unpolled_queries:
             process_start_times = sample.get("born") or {}
             self._expire_logs(alive, process_start_times.get(self._name))
-        elif polled and not (key or restarted_at is not None or any(changes)):
+        elif polled and not (key or restarted_at is not None or any(changes) or self._dependents):
             # Nothing can have changed, so skip the comparison of the fields.
             return self._confirmed_entry(t)
         status = self._current_status(alive)
         if status is None:
             return {}
         return self._changed_fields(status, t, key) | self._confirmed_entry(t)
+
+    def preview(self, responses: Mapping[str, Any], wall_of: WallOf) -> dict[str, Any]:
+        """Return the node's facts after some ``responses`` that a later sample will bring."""
+        states = [copy(query) for query in self.queries]
+        for state in states:
+            if state.definition.key in responses["answers"]:
+                state.update(responses, 0.0, wall_of)
+        return merge_facts(states)
 
     def _current_status(self, alive: bool | None) -> tuple[bool | None, str] | None:
         """Return whether the node responds and why its facts are incomplete, or None if nothing is known yet.

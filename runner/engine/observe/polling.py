@@ -67,8 +67,8 @@ class Observation:
         all_queries = [query for node_queries in self._queries.values() for query in node_queries]
         self._sent_entries: list[dict[str, Any]] = []
         """The query definitions that were last sent to the monitor processes."""
-        self._parameterized_entries: list[dict[str, Any]] = []
-        """The entries of ``_sent_entries`` that take facts as parameters."""
+        self._parameterized_entries: dict[str, dict[str, Any]] = {}
+        """The entries of ``_sent_entries`` that take facts as parameters, by key."""
         self._sent_fact_fields: dict[str, dict[str, Any]] = {}
         """Query key → its request fields with the facts filled in, as last sent to the monitor processes."""
         self._credential_errors: dict[str, str] = {}
@@ -102,9 +102,9 @@ class Observation:
         parameterized_keys = {
             query.key for node_queries in self._queries.values() for query in node_queries if query.parameters
         }
-        self._parameterized_entries = [
-            entry for entry in self._sent_entries if entry["key"] in parameterized_keys
-        ]
+        self._parameterized_entries = {
+            entry["key"]: entry for entry in self._sent_entries if entry["key"] in parameterized_keys
+        }
         self._sent_fact_fields = self._bind_facts()
         driver.link.request(
             "observe",
@@ -121,8 +121,8 @@ class Observation:
         """Return, by query key, the request fields with the nodes' current facts filled in."""
         records = self._sampler.records
         return {
-            entry["key"]: fact_parameters.bind(entry, records[entry["node"]].facts)
-            for entry in self._parameterized_entries
+            key: fact_parameters.bind(entry, records[entry["node"]].facts)
+            for key, entry in self._parameterized_entries.items()
         }
 
     def _requests(self) -> dict[str, dict[str, Any]]:
@@ -184,6 +184,8 @@ class Observation:
                     self._credential_errors[query.key] = str(error)
                 except command_variables.UnknownVariable as error:
                     raise NetworkError(f"'observe': {error}") from None
+                if query.awaits_parameters:
+                    entry["after"] = queries.sources_of(query, self._queries[node.name])
                 entries.append(entry)
         return entries
 
@@ -281,6 +283,16 @@ class Observation:
             skipped=bool(event.get("skipped")),
         )
         return True
+
+    def supply_parameters(self, event: Mapping[str, Any], driver: Driver) -> None:
+        """Reply to a ``parameters`` event, so that its queries are sent in their round. Raises LinkError."""
+        changes = {}
+        for key, ticket in event["tickets"].items():
+            entry = self._parameterized_entries[key]
+            facts = self._sampler.records[entry["node"]].preview(event, driver.link.wall)
+            self._sent_fact_fields[key] = fact_parameters.bind(entry, facts)
+            changes[key] = self._sent_fact_fields[key] | {"ticket": ticket}
+        _send(driver, "amend", changes)
 
     def update_queries(self, driver: Driver, *, swept: bool) -> None:
         """Send the monitor processes what has changed in their queries. Raises LinkError, NetworkError.

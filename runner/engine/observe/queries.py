@@ -8,6 +8,7 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
+from itertools import takewhile
 from pathlib import Path
 from typing import Any
 
@@ -16,7 +17,7 @@ from runner.networks.description import Group
 from runner.networks.discovery import with_node_ports
 from runner.observers import commands, http_json, logs
 from runner.observers.fact_parameters import facts_in
-from runner.observers.facts import derived_observer
+from runner.observers.facts import derived_observer, inputs_of
 from runner.observers.grpc_method import grpc_method
 from runner.observers.json_path import QUERIED_HEIGHT
 from runner.observers.observer import Observer, catalogue
@@ -69,6 +70,11 @@ class NodeQuery:
     def parameters(self) -> list[str]:
         """The facts that the request takes as parameters."""
         return facts_in([self.observer.path, dict(self.observer.request)]) if self.is_polled else []
+
+    @property
+    def awaits_parameters(self) -> bool:
+        """Whether each poll waits for the current values of its parameters."""
+        return not self.is_by_height and bool(self.parameters)
 
     def height(self, height: int) -> int | str:
         """Format a block height as this query expects it."""
@@ -202,6 +208,19 @@ def _height_fact(spec: Observe, observer: Observer) -> tuple[str | None, bool]:
         return None, False
     block_facts = (fact for fact in spec.facts if fact in observer.points)
     return next(block_facts, None), HEX in request
+
+
+def sources_of(query: NodeQuery, queries: Sequence[NodeQuery]) -> list[str]:
+    """Return the keys of the node's earlier queries that provide a query's parameters, even indirectly."""
+    needed = set(query.parameters)
+    declared = {fact for other in queries for fact in other.observer.facts}
+    for derived in (other.spec.facts for other in reversed(queries) if other.spec.is_derived):
+        needed.update(*[inputs_of(derived[name], declared) for name in needed if name in derived])
+    return [
+        other.key
+        for other in takewhile(lambda other: other is not query, queries)
+        if other.is_polled and not other.is_by_height and needed.intersection(other.observer.facts)
+    ]
 
 
 def sampling_interval_s(queries: Queries) -> float:

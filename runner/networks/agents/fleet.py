@@ -440,6 +440,8 @@ class Fleet:
             self._emit_began()
         elif kind == "sample":
             self._handle_sample(host, converted)
+        elif kind == "parameters" and self._grpc is not None:
+            self._on_event(self._grpc.decode(converted))
         elif kind in ("beat", "port_beat", "sending"):
             self._handle_heartbeat(host, event, converted)
         else:

@@ -157,6 +157,8 @@ class Entry:
         self.every = _seconds_field(described, "every", self.node)  # the polling interval, if it has its own
         self.timeout = _seconds_field(described, "timeout", self.node)
         self._keep = tuple(prefix.encode() for prefix in _string_list(described, "keep", self.node))
+        self.after = _string_list(described, "after", self.node) if "after" in described else None
+        """The keys of the queries that provide this one's parameters; None if it never waits for any."""
         self._described = described
         # The fields in which ``$height`` can occur.
         self._request_fields = {

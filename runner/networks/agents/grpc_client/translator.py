@@ -176,6 +176,8 @@ class GrpcTranslator:
                 self._load_types_in_background(key, polled, received="")
             elif outcome is True:
                 answers[key] = self._decode_response(key, polled, bodies)
+                if "tickets" in sample:  # a ``parameters`` event: the sample still needs this response
+                    polled.decoded_by = None
             elif outcome is not None:
                 answers[key] = redact(outcome)[:MAX_REASON_CHARS]
                 may_have_restarted = outcome in ("refused", "reset")

@@ -1,5 +1,6 @@
 """Configuration of the monitor processes for 'observe'."""
 
+import json
 from itertools import count
 
 import pytest
@@ -107,3 +108,46 @@ def test_query_parameter_is_updated_when_a_slow_query_reports_a_new_value_for_it
     assert not any(amended({"n1/2": True}, {"n1/2": '{"c": 5}'})[0] for _ in range(19))
     assert amended({"n1/1": True}, {"n1/1": '{"e": 4}'})[0] == [{"path": "/count/4", "pending": None}]
     assert amended({"n1/1": "timeout"}, {})[0][0]["pending"]
+
+
+def observing(*queries):
+    observe = [{**query, "ports": {"r": 1}} if "http" in query else query for query in queries]
+    network = {"driver": "local", "nodes": {"count": 1, "run": ["x"]}, "observe": observe}
+    scenario = load({"seatrial": 1, "network": network}).scenario
+    driver, observation = Driver(scenario.network), Observation(scenario, ("n1",))
+    observation.begin(driver, swept=False)
+    return observation, driver
+
+
+def test_query_gets_its_parameter_from_the_response_of_the_same_round():
+    observation, driver = observing(
+        {"http": "/", "facts": {"count": "c"}},
+        {"http": "/peers", "facts": {"peers": "p"}},
+        {"facts": {"height": "count - 1"}},
+        {"http": "/block/$fact.height", "facts": {"head": ["h", "id"]}},
+    )
+    assert [entry.get("after") for entry in driver.link.asked[0][1]["fetch"]] == [None, None, ["n1"]]
+    event = {"tickets": {"n1/3": 7}, "answers": {"n1": True}, "bodies": {"n1": '{"c": 16}'}}
+    observation.supply_parameters(event, driver)
+    assert driver.link.asked[-1][1]["of"] == {"n1/3": {"path": "/block/15", "pending": None, "ticket": 7}}
+    observation.supply_parameters({**event, "answers": {"n1": "timeout"}, "bodies": {}}, driver)
+    assert driver.link.asked[-1][1]["of"]["n1/3"]["pending"]
+
+
+@pytest.mark.parametrize(("changes_by_itself", "observed", "age"), [(False, 4.0, 0.0), (True, None, 1.5)])
+def test_facts_that_only_follow_a_rarely_polled_parameter_are_as_old_as_it(changes_by_itself, observed, age):
+    observation, driver = observing(
+        {"http": "/", "every": "2s", "facts": {"best": "b"}},
+        {"http": "/header/$fact.best", "facts": {"votes": "v", "block_age": "time"}},
+    )
+    driver.link.wall = lambda node, at: 1.7e9 + at
+    facts, times = {}, {}
+    for t in (i / 2 for i in range(12)):
+        best = t - t % 2
+        bodies = {"n1/1": json.dumps({"v": t if changes_by_itself else best, "time": 1.7e9 + best})}
+        bodies |= {"n1": json.dumps({"b": best})} if t == best else {}
+        taken = {"at": t, "answers": dict.fromkeys(bodies, True), "bodies": bodies}
+        entry = observation.convert_sample(taken, t, driver.link, None, {})["nodes"].get("n1", {})
+        facts |= entry.get("facts", {})
+        times |= entry.get("observed", {})
+    assert (times.get("votes"), facts["block_age"]) == (observed, age)

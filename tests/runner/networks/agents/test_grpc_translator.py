@@ -114,3 +114,8 @@ def test_invalid_parameters_or_undecodable_messages_are_not_blamed_on_the_node(m
     outcome, document = Agent(monkeypatch).ready().sample(message=b"\xff")
     assert outcome.startswith(INVALID_CALL)
     assert document is None
+
+
+def test_response_that_provided_parameters_is_still_decoded_for_its_sample(monkeypatch):
+    agent = Agent(monkeypatch).ready()
+    assert agent.sample(message=bytes([8, 1]), tickets={}) == agent.sample() == (True, {"height": 1})
