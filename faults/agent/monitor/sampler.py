@@ -22,7 +22,7 @@ from faults.agent.monitor.event_loop import MonitorLoop, MonitorTimer, Task
 from faults.agent.monitor.node_registry import WatchedNodes
 from faults.agent.monitor.probes.reachability_scan import ReachabilityScanner
 from faults.agent.monitor.process_state import ProcessSummary, summarize_processes
-from faults.agent.monitor.queries.model import Entry, Exchange, Query, QueryResult
+from faults.agent.monitor.queries.model import NOT_SENT, Entry, Exchange, PendingQuery, Query, QueryResult
 from faults.agent.monitor.queries.router import QueryRouter
 from faults.agent.monitor.resources import ResourceMeter, Resources
 
@@ -108,8 +108,10 @@ class _Target:
             return None
         query = entry.query
         # A query by block height needs a new height, and its previous outcome must have been reported.
-        if entry.by_height:
-            if self.next_height_query is None or self.outcome is not None:
+        if entry.by_height and self.outcome is not None:
+            return None
+        if entry.by_height and entry.after is None:
+            if self.next_height_query is None:
                 return None
             self.height, query = self.next_height_query
             self.next_height_query = None
@@ -225,8 +227,7 @@ class RoundObserver:
             target.entry = new_definition
             held = target.exchange
             if isinstance(held, _HeldQuery) and held.ticket == fields_by_key[target.key].get("ticket"):
-                assert held.done is not None
-                self._send(target, new_definition.query, held.done)
+                self._release(target, held, fields_by_key[target.key].get("height"))
 
     def _begin_round(self, due_at: float) -> None:
         """Start the sampling round that was due at ``due_at``, and schedule the next one.
@@ -360,6 +361,14 @@ class RoundObserver:
         assert self._config is not None
         exchange = self._router.ask(query, target.entry.timeout or self._config.timeout, done)
         target.exchange = exchange if exchange.done is not None else None  # it may have failed immediately
+
+    def _release(self, target: _Target, held: _HeldQuery, height: int | str | None) -> None:
+        assert held.done is not None
+        entry, target.height = target.entry, height
+        query = entry.query if height is None else entry.of(height)
+        if entry.by_height and height is None:
+            query = PendingQuery(entry.node, f"{NOT_SENT}the height is unknown")
+        self._send(target, query, held.done)
 
     def _sources(self, target: _Target) -> list[_Target]:
         return [self._by_key[key] for key in target.entry.after or () if key in self._by_key]

@@ -33,7 +33,8 @@ class NodeChain:
         self._lookups = [query for query in self._block_queries if query.definition.is_by_height]
         self.lookup = self._lookups[0] if self._lookups else None
         """The query by height, if there is one."""
-        self.reread_lookup = next((query for query in self._lookups if query.definition.on_demand), None)
+        rereads = (one for one in self._lookups if one.definition.on_demand and not one.definition.reads_tip)
+        self.reread_lookup = next(rereads, None)
         """A query by height that is not used for comparing nodes."""
         self.has_tip_query = any(not query.definition.is_by_height for query in self._block_queries)
         # A replaced head block is normal, so save such blocks only if the scenario checks for that.
@@ -120,7 +121,7 @@ class NodeChain:
             if lookup.requested_height is None:
                 continue
             points = lookup.new_points.get(self.fact, [])
-            if lookup.definition.batched:
+            if lookup.definition.batched or lookup.definition.reads_tip:
                 empty_height = lookup.requested_height if lookup.requested_height in empty_heights else None
             else:
                 empty_height = self.slots.add_result(lookup.requested_height, lookup.result(self.fact))

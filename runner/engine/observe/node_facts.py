@@ -127,7 +127,7 @@ class QueryState:
             self._parse_response(sample, outcome, wall_of)
         else:
             self._on_failure(sample, outcome, wall_of)
-        if self._absent and not self.facts:
+        if self._absent and not self.facts and not self.definition.reads_tip:
             self.facts = previous_facts  # an empty slot leaves the latest block in place
         # A send time, new blocks and a requested height are journalled even if the state is the same.
         is_new = self.predates_sample or bool(self.new_points) or self.requested_height is not None
@@ -305,7 +305,7 @@ class QueryState:
         for name, value in facts.items():
             if isinstance(value, list):
                 self.new_points.setdefault(name, [value])
-                previous_block = self.facts.get(name, value)
+                previous_block = value if self.definition.reads_tip else self.facts.get(name, value)
                 result[name] = max(value, previous_block, key=lambda block: int(block[0]))
         return result
 
@@ -415,11 +415,13 @@ def fact_errors(queries: Sequence[QueryState], facts: Mapping[str, Any]) -> dict
 def by_precedence(queries: Sequence[QueryState]) -> list[QueryState]:
     """Sort queries so that the first to report a fact provides it.
 
-    Direct queries come first, then queries by height, and derived facts last.
+    Direct queries come first, then queries by height (first that for the tip), and derived facts last.
     """
-    return sorted(
-        queries, key=lambda query: (query.definition.spec.is_derived, query.definition.is_by_height)
-    )
+
+    def rank(query: NodeQuery) -> tuple[bool, ...]:
+        return query.spec.is_derived, query.is_by_height, not query.reads_tip
+
+    return sorted(queries, key=lambda state: rank(state.definition))
 
 
 def event_times(states: Sequence[QueryState]) -> dict[str, float]:
@@ -500,7 +502,14 @@ def merge_facts(states: Sequence[QueryState]) -> dict[str, Any]:
     derived facts are computed again.
     """
     merged: dict[str, Any] = {}
+    tips: dict[str, Any] = {}
     for state in by_precedence(states):
+        if state.definition.reads_tip:
+            tips = tips | state.facts
+        elif tips and state.definition.is_by_height:  # it must not go back if the tip's next lookup fails
+            state.facts = state.facts | {
+                name: tips[name] for name in state.definition.observer.points & tips.keys()
+            }
         if state.definition.is_by_height and state.facts:
             _drop_outranked_blocks(state, states, tip_height=merged.get("height"))
         if state.definition.spec.is_derived:

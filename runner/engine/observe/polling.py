@@ -65,6 +65,7 @@ class Observation:
         """Fault → its end time, until the first sample after that time."""
         self._started = False
         all_queries = [query for node_queries in self._queries.values() for query in node_queries]
+        self._query_by_key: dict[str, queries.NodeQuery] = {}
         self._sent_entries: list[dict[str, Any]] = []
         """The query definitions that were last sent to the monitor processes."""
         self._parameterized_entries: dict[str, dict[str, Any]] = {}
@@ -99,11 +100,9 @@ class Observation:
             self._substitute_variables(driver)
         self._sent_entries = self._entries(driver)
         # Remember the queries that take a node's facts as parameters, which ``update_queries`` keeps current.
-        parameterized_keys = {
-            query.key for node_queries in self._queries.values() for query in node_queries if query.parameters
-        }
+        by_key = self._query_by_key = {query.key: query for own in self._queries.values() for query in own}
         self._parameterized_entries = {
-            entry["key"]: entry for entry in self._sent_entries if entry["key"] in parameterized_keys
+            entry["key"]: entry for entry in self._sent_entries if by_key[entry["key"]].parameters
         }
         self._sent_fact_fields = self._bind_facts()
         driver.link.request(
@@ -184,7 +183,7 @@ class Observation:
                     self._credential_errors[query.key] = str(error)
                 except command_variables.UnknownVariable as error:
                     raise NetworkError(f"'observe': {error}") from None
-                if query.awaits_parameters:
+                if query.awaits_parameters or query.reads_tip:
                     entry["after"] = queries.sources_of(query, self._queries[node.name])
                 entries.append(entry)
         return entries
@@ -286,12 +285,17 @@ class Observation:
 
     def supply_parameters(self, event: Mapping[str, Any], driver: Driver) -> None:
         """Reply to a ``parameters`` event, so that its queries are sent in their round. Raises LinkError."""
-        changes = {}
+        changes: dict[str, dict[str, Any]] = {}
         for key, ticket in event["tickets"].items():
-            entry = self._parameterized_entries[key]
-            facts = self._sampler.records[entry["node"]].preview(event, driver.link.wall)
-            self._sent_fact_fields[key] = fact_parameters.bind(entry, facts)
-            changes[key] = self._sent_fact_fields[key] | {"ticket": ticket}
+            query = self._query_by_key[key]
+            facts = self._sampler.records[query.node].preview(event, driver.link.wall)
+            changes[key] = {"ticket": ticket}
+            if entry := self._parameterized_entries.get(key):
+                self._sent_fact_fields[key] = fact_parameters.bind(entry, facts)
+                changes[key] |= self._sent_fact_fields[key]
+            if query.reads_tip:
+                height = facts.get("height")
+                changes[key]["height"] = query.height(height) if type(height) is int else None
         _send(driver, "amend", changes)
 
     def update_queries(self, driver: Driver, *, swept: bool) -> None:

@@ -55,6 +55,8 @@ class NodeQuery:
     """Whether this query by height only reads known blocks again."""
     batched: bool = False
     """Whether this is one of the queries that read several heights in the same round."""
+    reads_tip: bool = False
+    """Whether this query by height asks for the node's ``height`` of the same round."""
 
     @property
     def is_polled(self) -> bool:
@@ -194,6 +196,12 @@ def _with_reread_queries(queries: list[NodeQuery], watched: WatchedFacts) -> lis
     ]
     if reorg_queries:
         copies += [replace(reorg_queries[0], on_demand=True, batched=True)] * BATCH_SIZE
+    # Without a query for the latest block, its fact would trail the node's ``height`` by a poll or more.
+    tips = {fact for query in queries if not query.is_by_height for fact in query.observer.points}
+    if any("height" in query.observer.facts for query in queries if not query.is_by_height):
+        copies += [
+            replace(query, on_demand=True, reads_tip=True) for query in polled if query.observer.points - tips
+        ]
     return queries + copies
 
 
@@ -212,7 +220,7 @@ def _height_fact(spec: Observe, observer: Observer) -> tuple[str | None, bool]:
 
 def sources_of(query: NodeQuery, queries: Sequence[NodeQuery]) -> list[str]:
     """Return the keys of the node's earlier queries that provide a query's parameters, even indirectly."""
-    needed = set(query.parameters)
+    needed = {*query.parameters, "height"} if query.reads_tip else set(query.parameters)
     declared = {fact for other in queries for fact in other.observer.facts}
     for derived in (other.spec.facts for other in reversed(queries) if other.spec.is_derived):
         needed.update(*[inputs_of(derived[name], declared) for name in needed if name in derived])

@@ -467,15 +467,17 @@ def test_a_query_that_waits_for_a_value_is_sent_as_soon_as_the_value_is_supplied
     assert "77" in monitor.event("sample", lambda s: s["answers"])["bodies"]["n0"]
 
 
-def test_a_query_with_parameters_follows_its_source_and_is_dated_by_it(lab, monitor):
+@pytest.mark.parametrize("change", [{"post": "new"}, {"height": "new"}])
+def test_a_query_with_parameters_follows_its_source_and_is_dated_by_it(lab, monitor, change):
     start(lab, monitor, 0)
     query = {"node": "n0", "port": PORT, "every": 3600, "timeout": 20}
-    dependent = {**query, "key": "echo", "path": "/echo", "post": "old", "after": ["n0"]}
+    post = "$height" if "height" in change else "old"
+    dependent = {**query, "key": "echo", "path": "/echo", "post": post, "after": ["n0"]}
     monitor.ask("observe", every=0.1, fetch=[{**query, "path": "/slow"}, dependent])
     asked = monitor.event("parameters")
     assert asked["bodies"] == {"n0": "at last"}
     source = monitor.event("sample", lambda s: s["answers"])
-    monitor.ask("amend", of={"echo": {"post": "other", "ticket": -1}})
-    monitor.ask("amend", of={"echo": {"post": "new", "ticket": asked["tickets"]["echo"]}})
+    monitor.ask("amend", of={"echo": {"ticket": -1}})
+    monitor.ask("amend", of={"echo": {**change, "ticket": asked["tickets"]["echo"]}})
     sample = monitor.event("sample", lambda s: s["answers"])
     assert (sample["bodies"], sample["sent"]) == ({"echo": 'POST "new"'}, {"echo": source["sent"]["n0"]})

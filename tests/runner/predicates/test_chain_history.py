@@ -101,16 +101,14 @@ def test_fork_is_detected_even_if_its_branches_have_no_slot_in_common(forked, ex
     assert result(chains, {"no_conflict": "finalized"}) is expected
 
 
-@pytest.mark.parametrize(("rate", "speed"), [(8, 0.5), (8, 1), (40, 1.3), (40, 4)])
+@pytest.mark.parametrize(("rate", "speed"), [(8, 1), (40, 0.3), (40, 4)])
 @pytest.mark.parametrize("forked", [False, True])
 def test_a_lagging_node_is_compared_with_the_nodes_ahead(rate, speed, forked):
     def tip(node, t):
-        if node != "n2" or t < 4:
-            return int(rate * t)
-        return None if t < 12 else min(int(rate * t), int(rate * (4.2 + speed * (t - 12))))
+        return int(rate * (min(t, 4.2 + speed * max(0, t - 12)) if node == "n2" else t))
 
     def block(node, height, t):
-        return f"own{height}" if forked and node == "n2" and 5 < height / rate < 10 else f"main{height}"
+        return f"own{height}" if forked and node == "n2" and 5 < height / rate < 14 else f"main{height}"
 
     answer = result(PolledChains(block, tip).run(30), {"no_conflict": "finalized"})
     assert answer is (VIOLATED if forked else HELD)

@@ -130,7 +130,7 @@ class GrpcTranslator:
         if key not in self._polled:
             return change
         self._polled[key].entry.update(change)
-        return {**change, **self._request_fields(self._polled[key])}
+        return {**change, **self._request_fields(self._polled[key], change.get("height"))}
 
     def _request_fields(self, polled: _Polled, height: int | str | None = None) -> dict[str, Any]:
         """Serialize a polled query's gRPC request, and return the query fields that carry it to the agent.

@@ -151,3 +151,21 @@ def test_facts_that_only_follow_a_rarely_polled_parameter_are_as_old_as_it(chang
         facts |= entry.get("facts", {})
         times |= entry.get("observed", {})
     assert (times.get("votes"), facts["block_age"]) == (observed, age)
+
+
+def test_block_that_is_only_read_by_height_keeps_up_with_the_height():
+    observation, driver = observing(
+        {"http": "/", "facts": {"height": "h"}},
+        {"http": "/hash/0x$height", "facts": {"finalized": ["$height", "id"]}},
+    )
+    assert driver.link.asked[0][1]["fetch"][2]["after"] == ["n1"]
+    for t, height in enumerate((15, 16, 14)):
+        source = {"answers": {"n1": True}, "bodies": {"n1": json.dumps({"h": height})}}
+        observation.supply_parameters({**source, "tickets": {"n1/2": t}}, driver)
+        asked = {"n1/1": "3", "n1/2": driver.link.asked[-1][1]["of"]["n1/2"]["height"]}
+        bodies = source["bodies"] | {key: json.dumps({"id": f"at-{at}"}) for key, at in asked.items()}
+        taken = {"at": t, "answers": dict.fromkeys(bodies, True), "bodies": bodies, "asked": asked}
+        entry = observation.convert_sample(taken, t, driver.link, None, {})["nodes"]["n1"]
+        assert entry["facts"] == {"height": height, "finalized": [height, f"at-{height:x}"]}
+    taken |= {"at": 3, "answers": {**taken["answers"], "n1/2": "timeout"}}
+    assert not observation.convert_sample(taken, 3, driver.link, None, {})["nodes"], "it does not fall to 3"
