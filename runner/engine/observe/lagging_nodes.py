@@ -16,6 +16,8 @@ from runner.predicates.branches import RIVAL_BLOCKS
 
 MAX_QUEUED = 16
 """Heights that wait for one node's query. Beyond that, the oldest is dropped."""
+TIPS_KEPT = 256
+"""Tips that are remembered per node. It may be asked again for an older one."""
 GRACE_TIPS = 2
 """Further tips for which a node that keeps up is left to the common heights."""
 
@@ -52,7 +54,10 @@ class LaggingNodes:
                 self._front.append((moved[leader], leader))
         for node, tip in moved.items():
             if chains[node].has_tip_query:
-                self._tip_blocks[node].add(tip)
+                blocks = self._tip_blocks[node]
+                blocks.add(tip)
+                if len(blocks) > 2 * TIPS_KEPT:
+                    self._tip_blocks[node] = set(sorted(blocks)[-TIPS_KEPT:])
         for node in moved:
             for height, witness in self._links(node, tips):
                 for asked in (node, witness):
