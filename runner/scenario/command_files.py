@@ -117,7 +117,9 @@ class CommandFiles:
 
         files = list(filter(os.path.isfile, paths))
         if self._search:
-            files += _programs_on_path(names)
+            # In ``reth node --dev``, the word is a subcommand and not Node.js, which needs a script.
+            is_subcommand = "node" in argv[1:2] and not re.search(r"\.[cm]?[jt]s\b", text)
+            files += _programs_on_path(name for name in names if not (is_subcommand and name == "node"))
         for option, module in pairwise(tokens):
             if option == "-m":
                 files += self._main_module_files(module, script_folder, named_files=files)

@@ -140,8 +140,10 @@ class SearchSpace:
 
     def new_step(self, template: int, rng: random.Random, at_s: float, tag: int) -> GeneratedStep:
         """Generate a step with random options and a random target."""
-        stretch = self.stretches.get(kind_of(self.templates[template]), 1)
-        return GeneratedStep(template, self._picks(self.templates[template], rng), at_s, tag, stretch=stretch)
+        step = GeneratedStep(template, self._picks(self.templates[template], rng), at_s, tag)
+        # Later steps are timed by this one's end, so it must not outgrow the limit that ``timeline`` applies.
+        most = int(LONGEST_DISK_WAIT_S // (self.duration_s(step) or 1))
+        return replace(step, stretch=max(1, min(most, self.stretches.get(self.kind(step), 1))))
 
     def _opening(self, template: int, tag: int, rng: random.Random) -> GeneratedStep:
         """Generate a first step: if possible on the leader, with first options, as random ones are short."""

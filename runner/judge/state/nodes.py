@@ -33,6 +33,7 @@ from runner.records.events.nodes import (
 from runner.records.events.observations import NodeEntry, SampleEvent
 from runner.records.events.run import RunEvent
 
+CLOCK_SLACK_S = 0.05
 STALE_S = 3.0
 """A response is stale if its clock lags the modeled clock by more than this."""
 
@@ -148,6 +149,13 @@ def _with_height(facts: Mapping[str, Any]) -> Mapping[str, Any]:
     if facts.get("height") is not None:
         return facts
     return {**facts, "height": facts["head"][0] if is_point(facts.get("head")) else None}
+
+
+def _shows_until(event: SampleEvent) -> float:
+    """Return the latest time at which a command can have had an effect that the sample shows."""
+    if "took_s" in event:
+        return event["t"] + event["took_s"] + CLOCK_SLACK_S
+    return inf if any(map(event.get, ("nodes", "graph", "processes", "reach"))) else event["t"]
 
 
 class NodeTracker:
@@ -276,7 +284,7 @@ class NodeTracker:
                         view if update is _UNCHANGED else self._apply_entry(t, view, update, clocks, changes)
                     )
 
-        self._unsettled = self._add_statuses(t, views, before)
+        self._unsettled = self._add_statuses(t, views, before, _shows_until(event))
         self._memory.record(t, changes)
         self._record_unchained_heights(event)
         if any(entry.confirms for entry in distinct.values()):
@@ -307,20 +315,27 @@ class NodeTracker:
                     unchained = memory.ledgers[fact].unchained
                     unchained.update((height, list_length) for height, list_length in heights)
 
-    def _add_statuses(self, t: float, views: dict[str, NodeView], before: Mapping[str, NodeView]) -> set[str]:
-        """Set the status, readiness and grace of the nodes that may not be running; return these."""
+    def _add_statuses(
+        self, t: float, views: dict[str, NodeView], before: Mapping[str, NodeView], shows_until: float = inf
+    ) -> set[str]:
+        """Set the status, readiness and grace of the nodes that may not be running; return these.
+
+        A node that responded counts as running if its stop was commanded after ``shows_until``.
+        """
         self._first_sample = min(self._first_sample, t)
         since, horizon = min(t, self._memory.last_two_sample_times[0] or t), self._horizon(t)
         unsettled = {*self._states.unsettled(since, horizon), *self._unready, *self._former_heights}
         for name in (unsettled | self._unsettled) & views.keys():
             view = views[name]
-            status, grace = self._states.observe(name, t, horizon, responds=bool(view.answers))
+            own_horizon = min(horizon, shows_until) if view.answers else horizon
+            status, grace = self._states.observe(name, t, own_horizon, responds=bool(view.answers))
             unready_since, unready = self._unready.get(name, (inf, None))
             if any(unready_since < start.ready <= t for start in self._states.starts(name)):
                 unready = None  # the check has passed, but its event comes later in the journal
             views[name] = view._replace(status=status, unready=unready, grace=grace)
-            if downtimes := self._states.downtime(name).clip(self._first_sample).overlapping(-inf, t):
-                is_down = status != "running"
+            is_down = status != "running"
+            until = t if is_down else t - (horizon - own_horizon)
+            if downtimes := self._states.downtime(name).clip(self._first_sample).overlapping(-inf, until):
                 self._memory.down[name] = [
                     (a, None if is_down and b >= t else min(b, t)) for a, b in downtimes
                 ]

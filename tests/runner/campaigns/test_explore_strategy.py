@@ -193,3 +193,11 @@ def test_generated_scenario_syncs_the_disk_only_if_its_faults_are_delayed_until_
     for file in (tmp_path / "schedules" / "99.yaml", tmp_path / "found.yaml"):
         assert ("[sync, -f, $data]" in file.read_text()) == aged
         assert not load(file).problems
+
+
+def test_a_lengthened_disk_fault_ends_when_later_steps_expect_it_to(space):
+    lengthened = replace(space, stretches={"fsync": 8, "crash_point": 8})
+    for template in range(len(space.templates)):
+        step = lengthened.new_step(template, random.Random(template), 0, 1)
+        [written] = lengthened.timeline((step,))
+        assert written.get("for", "0s") == f"{lengthened.duration_s(step):g}s"

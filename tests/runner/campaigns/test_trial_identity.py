@@ -10,6 +10,7 @@ from runner.campaigns.trial_identity import Identity, Program, changes_since, co
 from runner.engine.input_hashes import InputHashes
 from runner.records.run_directory import RunDirectory
 from runner.scenario import load
+from runner.scenario.command_files import CommandFiles
 from tests.runner.campaigns.builders import gate, put, results
 
 pytestmark = pytest.mark.long
@@ -251,3 +252,12 @@ def test_trials_with_different_setup_steps_are_compared_only_if_they_build_the_s
     )
     assert not conflicts(first, second)
     assert conflicts(first, second, same_build=True) == ["node program (node a → node b)"]
+
+
+@pytest.mark.parametrize(("argv", "is_input"), [("reth node --dev", False), ("nice node main.js", True)])
+def test_a_subcommand_is_not_taken_for_node_js(tmp_path, monkeypatch, argv, is_input):
+    (program := tmp_path / "bin/node").parent.mkdir()
+    program.touch(0o755)
+    monkeypatch.setenv("PATH", str(program.parent))
+    found = CommandFiles(argv.split(), str(tmp_path), search=True, python_path=[])
+    assert (str(program) in found.files) == is_input

@@ -7,7 +7,7 @@ import pytest
 from faults.fields import parse_duration
 from runner.judge.blind_spots.analysis import examine
 from runner.judge.judge import judge
-from runner.scenario.model import Roll
+from runner.scenario.model import Expectation, Is, Roll
 from tests.builders.journals import Journal, World, chain, expect, names, scenario
 
 N = names(5)
@@ -280,3 +280,17 @@ def rolled_back(t, node):
 def test_the_grace_period_of_a_during_expectation_excuses_no_safety_failure(journal, condition, expected):
     assert verdict(journal, condition, within="3s") == expected
     assert verdict(journal, condition, {"up": {"of": "n1"}}, within="3s") == expected
+
+
+@pytest.mark.parametrize(("leaderless_s", "expected"), [(1.2, "held"), (2.2, "violated")])
+def test_a_response_from_just_before_a_kill_counts(leaderless_s, expected):
+    def facts(t, node):
+        leader = "n1" if t < 10.3 else "n2" if t > 10.3 + leaderless_s else ""
+        return "refused" if node == "n1" and 10.3 < t < 20.2 else {"leader": node == leader}
+
+    events = Journal(World(list(N), facts), until=30).kill(10.3, 20, ["n1"]).events()
+    events = [event | {"took_s": 0.01} if event["event"] == "sample" else event for event in events]
+    one_leader = Expectation(
+        "", "always", Is(bound="leader", share="exactly 1"), tolerate=parse_duration("1.2s")
+    )
+    assert judge(scenario(one_leader), events).expectations[0].verdict == expected
