@@ -201,6 +201,8 @@ class Evaluation:
         recovery, last = self.recovery, self.signal.periods[-1:]
         if recovery.outlasts_excuse:  # the network may still be recovering from the other fault
             return t in times_of(self.frame.excuses, "doubt", "relapse")
+        if last and last[0].seen is Seen.EARLY and last[0].finding.is_average and not recovery.has_lasted:
+            return last[0].start <= self.frame.deadline  # a full average may show that it began in time
         failing_since = recovery.failing_since
         if (
             recovery.has_lasted

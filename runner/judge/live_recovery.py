@@ -64,7 +64,7 @@ class LiveRecovery:
     def is_undecided(self, t: float) -> bool:
         """Return whether the window must stay open at ``t``: for more blocks, or a possible failure."""
         evaluation = self._evaluation
-        if evaluation is None or self.last.neutral:
+        if evaluation is None or (self.last.neutral and not self.last.is_average):
             return False
         return evaluation.is_undecided(t) or (
             t < evaluation.frame.excused_from and evaluation.awaits_recurrence(self.state)

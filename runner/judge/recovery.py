@@ -231,9 +231,8 @@ def summary(expectations: Iterable[ExpectationVerdict], proofs: Mapping[str, Pro
 
 def _faulted_nodes(occurrence: str, proofs: Mapping[str, Proof]) -> frozenset[str]:
     """Return the targets of an occurrence, or those of all faults if no occurrence has that name."""
-    if occurrence in proofs:
-        return frozenset(proofs[occurrence].occurrence.targets)
-    return frozenset(node for proof in proofs.values() for node in proof.occurrence.targets)
+    faults = [proofs[occurrence]] if occurrence in proofs else proofs.values()
+    return frozenset().union(*(set(one.occurrence.targets) - one.occurrence.unreached for one in faults))
 
 
 def _median_and_max(times: Mapping[str, float]) -> dict[str, Any] | None:

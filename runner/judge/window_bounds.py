@@ -17,6 +17,7 @@ from runner.judge.outcome import LET_FINISH, abnormal_end
 from runner.judge.ramps import covers_ramps, ramp_caveats
 from runner.judge.state.index import JournalIndex
 from runner.judge.state.occurrences import Occurrence
+from runner.predicates.share import names
 from runner.predicates.visibility import Span
 from runner.scenario.model import Expectation
 from runner.scenario.windows import CHECK_WITHIN_S, HOLD_S, window_times, within_and_hold
@@ -59,6 +60,11 @@ def frames_of(
             stall_s=float(index.learnt.get("hold_s") or HOLD_S),
             cut_short=(abnormal_end(index) or "the run ended") if is_cut_short else "",
         )
+        for one in index.occurrences.values() if expectation.phase == "after" and not is_check else ():
+            if one.step in rolling and one.unreached and frame.occurrence in (one.name, "faults"):
+                frame = replace(
+                    frame, unfinished=f"'{one.name}' never reached {names(sorted(one.unreached))}"
+                )
         yield frame.among(frame.others)
 
 

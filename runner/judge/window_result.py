@@ -38,6 +38,8 @@ def resolve(window: Window) -> Resolution:
     if window.phase == "before" and resolution.answer is Answer.VIOLATED:
         # A network that was unhealthy to begin with shows nothing about its fault tolerance.
         return unknown(f"no steady state: {resolution.reason}", "fix the network, or relax 'before: faults'")
+    if frame.unfinished and resolution.answer is Answer.HELD:
+        return unknown(frame.unfinished, "find out why the roll stopped")
     if not is_recovery and resolution.answer is not Answer.UNKNOWN:
         resolution = _with_all_reasons(resolution, member_results)
     caveat_sources = results if is_recovery else member_results

@@ -57,7 +57,7 @@ def conjunction(parts: Sequence[Finding]) -> Finding:
         silent_since=min(silence_starts, default=None),
         confirmed=min(progress_confirmed_times, default=None),
         measured_from=max(rate_period_starts, default=None),
-        is_average=any(part.is_average for part in parts),
+        is_average=any(part.is_average for part in (worst if base.early else parts)),
         failing_period=longest(part.failing_period for part in parts),
         error=next((part.error for part in parts if part.error), ""),
         # A poll time dates the result only if all the worst findings have one.

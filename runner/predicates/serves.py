@@ -188,7 +188,7 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
             text = f"only {recent.due} requests were due yet, {MIN_REQUESTS} are needed"
             if not load.run_has_finished and view.now.t - now > SILENT_S:
                 text = f"a request from {view.at(now)} has no response yet"
-            return Evidence(pending=Gap(text, sending_remedy(load)))
+            return Evidence(pending=Gap(text, sending_remedy(load)), is_average=view.phase == "after")
 
         if isinstance(baseline, Gap):
             return Evidence(gaps=(baseline,))

@@ -48,6 +48,12 @@ class Occurrence:
         return frozenset(self.targets) | frozenset(node for side in self.sides.values() for node in side)
 
     @property
+    def unreached(self) -> frozenset[str]:
+        """The targets that are in no interval, if the intervals have nodes, as those of a roll do."""
+        units = frozenset(unit for interval in self.intervals for unit in interval.units or self.targets)
+        return frozenset(self.targets) - units if units <= set(self.targets) else frozenset()
+
+    @property
     def flaps(self) -> bool:
         """Whether the whole fault is repeatedly applied and removed."""
         return len(self.intervals) > 1 and all(interval.units is None for interval in self.intervals)

@@ -294,3 +294,16 @@ def test_a_response_from_just_before_a_kill_counts(leaderless_s, expected):
         "", "always", Is(bound="leader", share="exactly 1"), tolerate=parse_duration("1.2s")
     )
     assert judge(scenario(one_leader), events).expectations[0].verdict == expected
+
+
+@pytest.mark.parametrize(("targets", "expected"), [(["n1"], "held"), (["n1", "n2"], "unknown")])
+def test_the_recovery_from_a_roll_does_not_hold_if_the_roll_never_reached_a_target(targets, expected):
+    events = Journal(World(list(N)), until=30).kill(10, 12, ["n1"]).events()
+    part = {"targets": targets, "spans": [[10, 12, ["n1"]]]}
+    events = [event | part if event["event"] == "step" else event for event in events]
+    checked = scenario(expect("after", "up", of="crash", within="5s"), steps=("crash",))
+    rolling = replace(
+        checked, timeline=(checked.timeline[0].model_copy(update={"roll": Roll.model_construct()}),)
+    )
+    found = judge(rolling, events)
+    assert (found.expectations[0].verdict, found.recovery["faulted"]["nodes"]) == (expected, 1)

@@ -200,3 +200,11 @@ def test_one_slow_response_in_steady_service_does_not_move_the_recovery():
         lambda node, t: FAILURES["slow"] if 2.4 < t < 2.9 else OK, rate=6.0, that={"serves": {"each": True}}
     )
     assert (result.verdict, result.recovery_s <= SAMPLE_S) == ("held", True)
+
+
+def test_the_window_stays_open_until_a_restarted_node_has_had_enough_requests():
+    journal = Journal(World(list(NODES)), until=70.0).kill(25, HEALED_AT, ["n1"])
+    Load(list(NODES), until=68.0, rate=3.0).write(journal)
+    expectation = expect("after", {"serves": {"each": True}}, of="crash", within="3s", hold="3s")
+    [result] = judge(scenario(expectation), journal.events()).expectations
+    assert (result.verdict, result.recovery_s < 3) == ("held", True)
