@@ -135,23 +135,29 @@ def admissible(nodes: Mapping[str, NodeEvidence], view: View, needs: Needs) -> M
     if needs.kind != "current":
         conclusive = Observed.MATCH if needs.kind == "witness" else Observed.MISMATCH
         unobserved = {node: gap for node, gap in unobserved.items() if nodes[node][0] is not conclusive}
-    return _allowing_for_grace({**nodes, **unobserved} if unobserved else nodes, view)
+    return _allowing_for_grace({**nodes, **unobserved} if unobserved else nodes, view, needs)
 
 
-def _allowing_for_grace(nodes: Mapping[str, NodeEvidence], view: View) -> Mapping[str, NodeEvidence]:
+def _allowing_for_grace(
+    nodes: Mapping[str, NodeEvidence], view: View, needs: Needs
+) -> Mapping[str, NodeEvidence]:
     """Return the node outcomes, without the gaps of nodes that are still starting up.
 
-    A restarted node may respond before it can report every fact. During its start-up grace, such a node is
-    left out, so that it does not make the result unknown. Any value that it does report is still judged.
+    A restarted node may respond, and even be ready, before it can report every fact. During its start-up
+    grace, such a node is left out. Any value that it does report is still judged.
 
     A node that never became ready (``unconfirmed``) is not excused: its silence or missing fact is a gap. A
     window with a deadline of its own gives no grace.
     """
-    if view.has_deadline or not view.memory.down or not view.now.in_grace:
+    if view.has_deadline or not view.memory.down:
         return nodes
-    by_node = dict(nodes)
+    by_node = {
+        name: evidence
+        for name, evidence in nodes.items()
+        if evidence[0] is not Observed.GAP or not _lacks_facts_in_grace(view, name, needs)
+    }
     for node in view.now.in_grace:
-        if node.name not in nodes:
+        if node.name not in by_node:
             continue
         outcome, text = nodes[node.name]
         if node.grace == "unconfirmed" and outcome in (Observed.SILENT, Observed.GAP):
@@ -159,6 +165,13 @@ def _allowing_for_grace(nodes: Mapping[str, NodeEvidence], view: View) -> Mappin
         elif outcome is Observed.GAP and node.answers:
             del by_node[node.name]
     return by_node
+
+
+def _lacks_facts_in_grace(view: View, name: str, needs: Needs) -> bool:
+    node = view.node(name)
+    is_lacking = node.answers and node.grace == "none" and None in map(node.facts.get, needs.facts)
+    starts = view.memory.states.starts(name) if is_lacking else ()
+    return any(start.began <= view.now.t <= start.grace_end for start in starts)
 
 
 def _uncovered(view: View, node: str, needs: Needs, unobserved: NodeEvidence | None) -> NodeEvidence | None:

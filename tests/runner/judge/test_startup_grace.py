@@ -201,3 +201,9 @@ def test_a_live_run_does_not_wait_for_a_restarted_node_that_has_made_progress():
         watch.feed(event)
         waits[event["t"]] = watch.awaits_progress
     assert (waits[14.0], waits[20.0]) == (True, False)
+
+
+@pytest.mark.parametrize(("lacks_until", "verdict"), [(19, "held"), (30, "unknown")])
+def test_a_ready_node_may_lack_a_fact_during_its_grace(lacks_until, verdict):
+    journal = restart(responds=12.4, ready=lacks_until, unready=chain, until=40)
+    assert result(journal.add("ready", 12.5, node="n1", up=True, why=""), "clean").verdict == verdict
