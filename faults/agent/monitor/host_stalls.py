@@ -7,9 +7,9 @@ read once a second for a few nodes, so that the cost does not depend on the size
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from functools import partial
-from math import ceil
+from math import ceil, inf
 from time import monotonic, process_time
 from typing import Any, NamedTuple
 
@@ -29,6 +29,10 @@ WORKERS_WAIT = 0.3
 """The least fraction of a period that a starved node's threads wait, as a mean weighted by their work."""
 BLOCKED = 0.9
 """The least fraction that I/O or memory pressure must take, of which a node's writes can cause much."""
+STARTING_S = 30.0
+"""How long after its restart a node's own wait counts: start-up alone may need much CPU time."""
+ONE_NODE = 0.75
+"""The most of a period that this wait counts for. It postpones deadlines, but is no severe stall."""
 SAMPLED_NODES = 7
 MAX_PROCESSES = 8
 """The most processes of one node that are read."""
@@ -44,6 +48,7 @@ class Reading(NamedTuple):
     nodes: Mapping[str, NodeDelays]
     own_wait_s: float = 0.0
     """The monitor process's run-queue delay."""
+    starting: Collection[str] = ()
 
 
 def lost_time(
@@ -66,6 +71,9 @@ def lost_time(
         (before.nodes[name], latest) for name, latest in after.nodes.items() if name in before.nodes
     ]
     waited_s = _median_wait_s(node_readings, elapsed_s)
+    for name in before.nodes.keys() & after.nodes.keys() & set(after.starting):
+        own_s = _median_wait_s([(before.nodes[name], after.nodes[name])], elapsed_s)
+        waited_s = max(waited_s, min(own_s, ONE_NODE * elapsed_s))
     not_busy_s = elapsed_s - _busy_s(node_readings, node_count, capacity)
     delays = _delays_by_cause(host_delays, waited_s, elapsed_s)
     cause = max(delays, key=delays.__getitem__)
@@ -176,6 +184,8 @@ class HostStallDetector:
         """The number of usable cores."""
         self._sampled: Mapping[str, Sequence[int]] = {}
         """The PIDs of each node whose kernel counters are read."""
+        self._started: dict[str, tuple[int, float]] = {}
+        """Node → its first PID, and when that replaced another."""
         self._node_count = 0
         self._resample_at = 0.0
         self._reading: Reading | None = None
@@ -237,6 +247,9 @@ class HostStallDetector:
         step = max(1, ceil(len(running) / SAMPLED_NODES))
         names = list(running)[::step]
         sampled = {name: _with_descendants(running[name]) for name in names}
+        for name, pids in running.items():
+            if pids and self._started.setdefault(name, (pids[0], -inf))[0] != pids[0]:
+                self._started[name] = pids[0], now
         self._node_count = len(running)
         # A large network keeps its selection for a while. A small one is resampled every period.
         self._resample_at = now + (RESAMPLE_S if len(self._nodes) > 10 * SAMPLED_NODES else 0.0)
@@ -249,4 +262,6 @@ class HostStallDetector:
         nodes = {name: self._kernel_delays.node(pids) for name, pids in self._sampled.items()}
         host, own_thread = self._kernel_delays.host(), self._kernel_delays.thread(str(os.getpid()))
         self._kernel_delays.close_unused()
-        return Reading(monotonic(), host, nodes, own_thread.waited_s)
+        now = monotonic()
+        starting = [name for name in nodes if now - self._started.get(name, (0, -inf))[1] < STARTING_S]
+        return Reading(now, host, nodes, own_thread.waited_s, starting)

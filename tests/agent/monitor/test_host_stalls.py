@@ -19,9 +19,9 @@ def node(cpu_s=0.0, wait_s=0.0, housekeeping_wait_s=None, limited_s=0.0):
     return NodeDelays({7: cpu_s}, {"7": ThreadTimes(0.9 * cpu_s, wait_s), "8": housekeeping}, limited_s)
 
 
-def lost_in_one_second(nodes, late_s=0.0, **host):
+def lost_in_one_second(nodes, late_s=0.0, starting=(), **host):
     before = Reading(0.0, IDLE, {f"n{i}": node() for i in range(len(nodes))})
-    after = Reading(1.0, IDLE._replace(**host), {f"n{i}": one for i, one in enumerate(nodes)})
+    after = Reading(1.0, IDLE._replace(**host), {f"n{i}": one for i, one in enumerate(nodes)}, 0.0, starting)
     return lost_time(before, after, late_s=late_s, node_count=len(nodes), capacity=2.0)
 
 
@@ -53,6 +53,11 @@ def test_a_stall_is_reported_with_its_cause(nodes, host, cause):
 )
 def test_delays_caused_by_nodes_or_injected_limits_are_not_host_stalls(nodes, host):
     assert lost_in_one_second(nodes, **host) is None
+
+
+def test_a_restarted_node_that_alone_waits_for_a_cpu_shows_a_mild_stall():
+    nodes = [node(0.1, 0.9), *[node(0.02, 0.05)] * 2]
+    assert lost_in_one_second(nodes, starting=["n0"]) == (0.75, "cpu")
 
 
 @pytest.mark.parametrize(
