@@ -11,6 +11,7 @@ from runner.judge.state.index import JournalIndex
 from runner.predicates.fact_history import FactHistory
 from runner.predicates.process_index import Crash
 from runner.predicates.share import names
+from runner.predicates.snapshot import EMPTY
 from runner.records.blind_spots import Incident
 from runner.records.stops import StopVerdict
 
@@ -83,6 +84,11 @@ def _conflict(index: JournalIndex, history: History, memory: FactHistory) -> Ite
             at_s = first_report_times[1] - index.start
             groups = " against ".join(names(list(side), 3) for side in sides[:3])
             text = f"conflicting blocks were finalized at height {height} at {at_s:.1f} s: {groups}"
+            if len(sides) == 2 and (lacking := ledger.reports[height].get(EMPTY)):
+                text = (
+                    f"{names(list(lacking), 3)} had no block at the finalized height {height} at {at_s:.1f} s"
+                )
+                text += ": the block is lost there, or the chains conflict"
             nodes = tuple(dict.fromkeys(node for side in sides for node in side))
             yield Incident("conflict", at_s, nodes, text)
             return

@@ -7,6 +7,7 @@ from collections.abc import Iterable
 from functools import cached_property
 from itertools import islice, takewhile
 from math import inf
+from operator import itemgetter
 from typing import TYPE_CHECKING, ClassVar
 
 from runner.predicates import after_fault
@@ -32,6 +33,7 @@ FIRST_SAMPLES = 4
 """Samples within which the first confirmation is expected."""
 RECENT_BLOCKS = 4
 WAIT = "wait for {} to rise in 'before: faults'"
+_PRUNES = " (if it has begun to prune old blocks, leave it out with 'but')"
 INTACT = Observed.MATCH, "prefix intact"
 
 
@@ -170,7 +172,8 @@ class _Prefixes:
         if node not in self._ledger.latest:
             return Observed.GAP, NO_HASH.format(self._fact)
         if lost := self._lost_block(node):
-            return Observed.MISMATCH, f"no longer has its {self._fact} block at height {lost.block[0]}"
+            text = f"no longer has its {self._fact} block at height {lost.block[0]}"
+            return Observed.MISMATCH, text + ("" if lost.restart is None else _PRUNES)
         return None
 
     def rewrites(self, nodes: Iterable[str]) -> dict[str, NodeEvidence]:
@@ -199,7 +202,9 @@ class _Prefixes:
         if restart == -inf or self._height(node) is None or self.is_permanent(node):
             return False
         if self._former_height(node) is not None:
-            restart = max(restart, self._memory.series(self._fact)[node].unchanged_since())
+            # Only a new peak is a rise, as a replay may start over for ever.
+            reports = (one for one in self._memory.values(self._fact, node, restart) if one[0] > restart)
+            restart, _ = max(reports, key=itemgetter(1), default=(restart, 0))
         return view.now.t < restart + STARTUP_GRACE_S or after_fault.is_in(view, node, after_fault.STARTING)
 
     def _height(self, node: str) -> float | None:

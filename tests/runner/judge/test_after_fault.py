@@ -65,6 +65,7 @@ def test_a_node_that_the_claim_does_not_need_is_not_awaited(that):
         (lambda t: chain(min(t, 5 * (t - 21))), 24, "unknown"),
         (lambda t: chain(3), 24, "unknown"),
         (lambda t: chain(3), 40, "violated"),
+        (lambda t: chain(1 + t % 4), 50, "violated"),
     ],
 )
 def test_a_restarted_node_may_catch_up_under_always(facts, until, result):
