@@ -138,13 +138,16 @@ def _hold_note(frame: Frame, samples: Sequence[SampleResult]) -> str:
     )
     if longest_s >= frame.hold_s > 0:
         return " (progress did not last)"
-    return f" (it held for {longest_s:.1f} s at most, {frame.hold_s:g} s wanted)" if longest_s else ""
+    longest_s = min(longest_s, frame.hold_s - 0.1)  # rounding must not reach the hold
+    return f" (it held for {longest_s:.1f} s at most, {frame.hold_s:g} s wanted)" if longest_s > 0 else ""
 
 
 def _failure_at_deadline(frame: Frame, samples: Sequence[SampleResult]) -> SampleResult:
     """Choose the failure to quote: that at the deadline, else the next one, else the last one before."""
     known = [sample for sample in samples if sample.answer is not Answer.UNKNOWN]
     at_deadline = max(0, sum(sample.t <= frame.deadline + EPSILON for sample in known) - 1)
+    if any(one.is_gap and known[at_deadline].t < one.t <= frame.deadline for one in samples):
+        at_deadline += 1  # the nodes were in another state by then
     return next(
         sample for sample in [*known[at_deadline:], *reversed(known)] if sample.answer is Answer.VIOLATED
     )

@@ -19,7 +19,7 @@ from runner.predicates.fact_history import FactHistory
 from runner.predicates.node_predicate import FactField, NodePredicate
 from runner.predicates.node_states import Duty, State
 from runner.predicates.predicate import RequiredRise
-from runner.predicates.share import PercentField, parse_share
+from runner.predicates.share import PercentField, names, parse_share
 from runner.predicates.spans import Spans
 from runner.predicates.visibility import resolution_s
 from runner.records.progress_limit import ProgressLimit
@@ -266,13 +266,16 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         )
         has_speed = demand.speed and outcomes
         is_guessed = not self.fact.endswith(COUNTER_SUFFIX) and bool(counters(view, self.fact))
+        caveats = [f"{self.fact} was taken for a counter that restarts at 0, not a height"] * is_guessed
+        if self.gain and exempt:
+            caveats.append(f"'gain' was not required of {names(sorted(exempt))}, which a fault had stopped")
         return Evidence(
             summary=f"{self.fact} rises",
             nodes=nodes,
             share=self.share,
             exempt=frozenset(() if self.gain else exempt),
             remedy=_remedy(demand.timing) if outcomes else "",
-            caveats=(f"{self.fact} was taken for a counter that restarts at 0, not a height",) * is_guessed,
+            caveats=tuple(caveats),
             distance=max(shortfalls, default=0.0),
             unit="heights",
             confirmed=parse_share(self.share).latest(confirmations),

@@ -307,3 +307,18 @@ def test_the_recovery_from_a_roll_does_not_hold_if_the_roll_never_reached_a_targ
     )
     found = judge(rolling, events)
     assert (found.expectations[0].verdict, found.recovery["faulted"]["nodes"]) == (expected, 1)
+
+
+def test_a_missed_deadline_does_not_quote_a_failure_that_had_ended():
+    def facts(t, node):
+        return {"ok": t < 10} if not 10 < t < 23.2 else "refused" if t < 22.7 else {}
+
+    [found] = results(split(facts), expect("after", "ok", of="split", within="3s"))
+    assert (found.verdict, found.failed_s > 23 - 5) == ("violated", True)
+
+
+def test_gain_names_a_restarted_node_that_it_did_not_check():
+    world = World(list(N), lambda t, node: chain(min(t, 12) if node == "n1" else t))
+    journal = Journal(world, until=30).split(10, 20, SIDES).kill(12, 17, ["n1"])
+    [found] = results(journal, expect("during", {"progress": {"fact": "height", "gain": 5}}, of="split"))
+    assert (found.verdict, any("n1" in caveat for caveat in found.caveats)) == ("held", True)
