@@ -34,7 +34,7 @@ GUIDED_ATTEMPTS = 8
 """Later attempts are not guided, because the untried steps may be those that cannot be planned."""
 NEW_KIND_WEIGHT = 4
 """How many untried orderings an untried kind of fault is worth."""
-MAX_OUTAGE_STEPS = 24
+MAX_OUTAGE_STEPS = 32
 FIRST_TRIAL = 4
 """Schedules in the first trial. Trials grow from there, since a short one is quicker to shrink."""
 UNTRIED_PROBABILITY = 0.9
@@ -273,12 +273,13 @@ class ScheduleQueue:
         while (
             outages.has_room(space, steps) and len(steps) < MAX_OUTAGE_STEPS and rejections < GUIDED_ATTEMPTS
         ):
-            longer = outages.appended(space, steps, space.generate(self._rng, without, novelty=self._novelty))
+            novelty = self._novelty if rejections < GUIDED_ATTEMPTS // 2 else None
+            longer = outages.appended(space, steps, space.generate(self._rng, without, novelty=novelty))
             if self._check(longer)[1]:
                 rejections += 1
             else:
                 self.uses.update(self._features(longer[len(steps) :]).keys())
-                steps = longer
+                steps, rejections = longer, 0
         self.uses = drawn  # the caller counts the whole round
         if outage.template in self._untried:  # a crash could hide that the nodes never catch up
             return steps

@@ -2,6 +2,7 @@
 
 import random
 from dataclasses import replace
+from itertools import count
 from types import SimpleNamespace
 
 import pytest
@@ -176,3 +177,11 @@ def test_the_wait_in_an_outage_ends_only_once_the_quorum_serves_again(space):
         if event["t"] > 17 and judge.evaluate(condition, since=17 - ZERO).answer is Answer.HELD:
             met.append(event["t"])
     assert 24 <= met[0] < 31, "requests that hang are recorded after their timeout of 5 s"
+
+
+def test_an_outage_is_filled_although_most_schedules_are_refused(space, monkeypatch):
+    queue, attempts = queued(store(), space, 1), count()
+    monkeypatch.setattr(queue, "_check", lambda steps: (None, "masked" if next(attempts) % 6 else ""))
+    outage = space.generate(random.Random(1), first=min(space.outages))
+    steps = queue._filled_outage(outage, set())
+    assert not outages.has_room(space, steps)
