@@ -169,7 +169,8 @@ def _allowing_for_grace(
 
 def _lacks_facts_in_grace(view: View, name: str, needs: Needs) -> bool:
     node = view.node(name)
-    is_lacking = node.answers and node.grace == "none" and None in map(node.facts.get, needs.facts)
+    reported = view.memory.known & {observations.source_of(view, fact) for fact in needs.facts}
+    is_lacking = node.answers and node.grace == "none" and None in map(node.facts.get, reported)
     starts = view.memory.states.starts(name) if is_lacking else ()
     return any(start.began <= view.now.t <= start.grace_end for start in starts)
 
