@@ -187,6 +187,15 @@ def test_disk_filler_file_is_not_reported_as_deleted_before_it_has_been_written(
     assert ballast.was_deleted()
 
 
+def test_the_disk_beneath_a_volume_is_not_filled_while_the_volume_is_unmounted(disk, tmp_path) -> None:
+    loop, errors = Loop(), []
+    ballast = Ballast(loop, str(disk), "test", os.stat(tmp_path.parent))
+    ballast.fill(errors.append)
+    while not errors:
+        loop.step()
+    assert (errors, ballast.full(), os.path.exists(ballast.path)) == ([None], False, False)
+
+
 def test_externally_raised_disk_limit_is_reported_as_a_lapse(
     network: ExternalNetwork, alone: FoundAgent, disk: Path
 ) -> None:

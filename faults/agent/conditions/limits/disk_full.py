@@ -63,8 +63,9 @@ class TmpfsShrinker:
 class Ballast:
     """A file that occupies all free space of a folder's file system. A child process writes it."""
 
-    def __init__(self, loop: Loop, folder: str, owner: str) -> None:
-        """Choose the file's path in ``folder``, with the suffix ``owner``. Nothing is written yet."""
+    def __init__(self, loop: Loop, folder: str, owner: str, mounted: os.stat_result | None = None) -> None:
+        """Choose the file's path in ``folder``. It is written only while that is the ``mounted`` folder."""
+        self._mounted = mounted
         self._loop = loop
         self._folder = folder
         self.path = os.path.join(folder, BALLAST + owner)
@@ -86,7 +87,7 @@ class Ballast:
         if self._child == 0:
             error = "the ballast file that fills the disk could not be written"
             with contextlib.suppress(BaseException):
-                error = _allocate_all(self.path) or ""
+                error = _allocate_all(self.path, self._mounted) or ""
             os.write(write_fd, error.encode())
             os._exit(0)
         os.close(write_fd)
@@ -149,12 +150,20 @@ def undo_ballast(record: Mapping[str, Any]) -> str | None:
     return None
 
 
-def _allocate_all(path: str) -> str | None:
+def _allocate_all(path: str, mounted: os.stat_result | None) -> str | None:
     """Allocate all free blocks to the file; return an error message or None.
 
     The chunk size is halved after each ENOSPC, until it is smaller than one block.
     """
-    fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_NOFOLLOW | os.O_CLOEXEC, 0o600)
+    folder = os.open(os.path.dirname(path), os.O_PATH | os.O_DIRECTORY | os.O_CLOEXEC)
+    try:
+        # Without its volume, the folder is on the host's disk. The next refill finds the volume again.
+        if mounted and not os.path.samestat(os.fstat(folder), mounted):
+            return None
+        flags = os.O_WRONLY | os.O_CREAT | os.O_NOFOLLOW | os.O_CLOEXEC
+        fd = os.open(os.path.basename(path), flags, 0o600, dir_fd=folder)
+    finally:
+        os.close(folder)
     try:
         stats = os.fstatvfs(fd)
         chunk_size = max(stats.f_bfree, 1) * stats.f_frsize

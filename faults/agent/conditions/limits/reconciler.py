@@ -217,9 +217,10 @@ class LimitsReconciler:
         data = node.spec.data
         assert data
         self._nodes.volumes.mount(node.name, data, node.spec.disk)  # the node may not have started yet
-        if node.name in self._nodes.volumes and self._nodes.volumes[node.name].on == "tmpfs":
-            return TmpfsShrinker(self._nodes.volumes[node.name])
-        ballast = Ballast(self._loop, data, Owner.name)
+        volume = self._nodes.volumes.get(node.name)
+        if volume and volume.on == "tmpfs":
+            return TmpfsShrinker(volume)
+        ballast = Ballast(self._loop, data, Owner.name, volume.mounted if volume else None)
         self._ballast_records[node.name] = self._undo.record_undo(
             "ballast", node=node.name, path=ballast.path
         )

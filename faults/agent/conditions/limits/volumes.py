@@ -51,6 +51,8 @@ class Volume:
             self._mount_new_ext4()
         else:
             self._mount_new_tmpfs()
+        self.mounted = os.stat(folder)
+        """Identifies the mounted data. During a power loss, ``folder`` briefly shows what lies beneath."""
         copy(self.hidden_folder_link, folder)
 
     def _mount_new_ext4(self) -> None:
@@ -111,6 +113,10 @@ class Volumes:
 
     def __getitem__(self, name: str) -> Volume:
         return self._by_name[name]
+
+    def get(self, name: str) -> Volume | None:
+        """Return a node's volume, if it has one."""
+        return self._by_name.get(name)
 
     def __contains__(self, name: object) -> bool:
         return name in self._by_name
