@@ -244,7 +244,13 @@ class LimitsReconciler:
         for name in self._desired:
             error = self._node_limits[name].missing()
             filler = self._fillers.get(name)
-            if error is None and isinstance(filler, Ballast) and filler.was_deleted():
+            # A power loss removes the file while the node is down, which the node cannot notice.
+            if (
+                not error
+                and isinstance(filler, Ballast)
+                and filler.was_deleted()
+                and self._pids(self._nodes[name])
+            ):
                 error = f"{filler.path} is gone"
             if error:
                 drift[name] = error
