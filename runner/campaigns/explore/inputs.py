@@ -52,7 +52,8 @@ def load_space(
     return SearchSpace(
         templates,
         steps,
-        election_s=_election_s(scenario),
+        election_s=_recovery_s(scenario) if "leader" in required_facts(scenario) else None,
+        recovery_s=_recovery_s(scenario),
         units=scenario.network.units,
         defaults=default_indexes,
         outages=frozenset(range(len(templates) - len(outages), len(templates))),  # they come last
@@ -93,14 +94,8 @@ def why_no_disk_faults(network: Network) -> str:
     return power.unsupported_reason()
 
 
-def _election_s(scenario: Scenario) -> float | None:
-    """Return how long a step may wait for a leader, or None if no expectation reads the ``leader`` fact.
-
-    That is the longest time that an ``after`` expectation allows for recovering (``within``) and then staying
-    true (``hold``), plus a margin.
-    """
-    if "leader" not in required_facts(scenario):
-        return None
+def _recovery_s(scenario: Scenario) -> float:
+    """Return the longest time in which an ``after`` expectation is decided, plus a margin."""
     windows = (within_and_hold(e, scenario.network.units) for e in scenario.expect if e.phase == "after")
     return max((within + hold for within, hold in windows), default=0.0) + LATE_WINDOW_S
 

@@ -94,6 +94,8 @@ class SearchSpace:
     """The condition that a quorum works during an outage."""
     stretches: dict[str, int] = field(default_factory=dict)
     """The ``stretch`` of new steps by kind, which the search raises for faults that had no effect."""
+    recovery_s: float = 0.0
+    """How long after the last fault a step goes on waiting, so that a failed recovery is judged."""
 
     def generate(
         self,
@@ -321,8 +323,7 @@ class SearchSpace:
             conditions.append({"is": "leader", "share": "any", **self._but_deposed(step, outage)})
         if not conditions:
             return {}
-        # Allow for an election after the last fault of the round has ended.
-        within_s = (self.election_s or 0) + max(map(self.end_s, steps)) * step.scale
+        within_s = (self.election_s or self.recovery_s) + max(map(self.end_s, steps)) * step.scale
         return {"when": conditions if conditions[1:] else conditions[0], "within": f"{within_s:.0f}s"}
 
     def _but_deposed(self, step: GeneratedStep, outage: GeneratedStep | None) -> dict[str, str]:

@@ -185,3 +185,11 @@ def test_an_outage_is_filled_although_most_schedules_are_refused(space, monkeypa
     outage = space.generate(random.Random(1), first=min(space.outages))
     steps = queue._filled_outage(outage, set())
     assert not outages.has_room(space, steps)
+
+
+def test_a_step_waits_for_service_until_a_failed_recovery_is_decided(space):
+    leaderless = replace(space, election_s=None)
+    queue = queued(store(), leaderless, 1)
+    steps = queue._filled_outage(leaderless.generate(random.Random(1), first=min(space.outages)), set())
+    within = leaderless.timeline(steps)[1]["within"]
+    assert float(within.removesuffix("s")) >= leaderless.end_s(steps[0]) + space.election_s - 1
