@@ -43,7 +43,7 @@ class Frame:
     run_end: float = inf
     cut_short: str = ""
     """Why the run ended before the window closed, if it did."""
-    unfinished: str = ""
+    unfinished: str = field(default="", kw_only=True)
     """Why a pass does not count: the window's rolling fault did not reach all its targets."""
     ran_to_plan: bool = True
     """Whether the run lasted as long as planned, so that ``always`` awaits no further event."""
