@@ -341,7 +341,8 @@ def test_paused_node_does_not_delay_samples_and_reappears_when_resumed(lab, moni
     back = monitor.event("sample", lambda s: s["answers"].get("n0") is True)
     assert "n0" in back["bodies"]
     lab.kill(pid)
-    assert monitor.event("sample", lambda s: s["answers"].get("n0") is not True)["answers"]["n0"] == "refused"
+    gone = monitor.event("sample", lambda s: s["answers"].get("n0") not in (True, "reset"))
+    assert gone["answers"]["n0"] == "refused"
 
 
 def test_slow_reader_gets_the_latest_samples_instead_of_a_backlog(lab, monitor):
