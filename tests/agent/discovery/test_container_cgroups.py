@@ -210,7 +210,7 @@ def test_rediscovery_does_not_rescan_the_hosts_cgroups(
     monkeypatch.setattr("faults.agent.discovery.lookup.cgroup_path", None)
     again = location.discover(ExcludedProcesses())
     assert again
-    assert again.main == location.main
+    assert again.main.pid == location.main.pid
     location.leave()
 
 
