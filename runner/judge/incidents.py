@@ -73,7 +73,7 @@ def _conflict(index: JournalIndex, history: History, memory: FactHistory) -> Ite
     for height in sorted(ledger.forked):
         # A side is the members that reported the same block, as node → time of its first report.
         sides = []
-        for reporters in ledger.reports[height].values():
+        for reporters in ledger.rivals(height).values():
             side = {node: reporters[node] for node in history.roster.members if node in reporters}
             if side:
                 sides.append(side)

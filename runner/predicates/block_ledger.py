@@ -644,6 +644,26 @@ class Ledger:
         reported_empty_at = self.reports[height][EMPTY][node_without_block]
         return height if reported_empty_at >= since else None
 
+    def rivals(self, height: int) -> dict[str, dict[str, float]]:
+        """Return the ``reports`` of a height, without the nodes that have only lost its block.
+
+        On a chain without empty slots, those share a later block with a node that still has it.
+        """
+        reports = self.reports[height]
+        if EMPTY not in reports or any(len(at) == 1 < len(at.get(EMPTY, ())) for at in self.reports.values()):
+            return reports
+        self.flush()
+        holders = {node for node, blocks in self.latest.items() if blocks.get(height, EMPTY) != EMPTY}
+        skipping = {
+            node: t
+            for node, t in reports[EMPTY].items()
+            if not any(
+                later > height and digest != EMPTY and not holders.isdisjoint(self.reports[later][digest])
+                for later, digest in reversed(self.latest.get(node, {}).items())
+            )
+        }
+        return {digest: nodes for digest, nodes in (reports | {EMPTY: skipping}).items() if nodes}
+
     def reported_chain(self, node: str, tip: Point, lag: int, since: float) -> ReportedChain:
         """Bundle a node's ``tip`` and hashes, so that they can be compared with those of other nodes.
 

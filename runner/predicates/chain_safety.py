@@ -270,7 +270,8 @@ class NoConflict(NodePredicate, name="no_conflict", short="fact"):
     result is unknown if the chain stayed at height 0.
 
     A target may report up to five consecutive blocks at heights that no other target reported. Those blocks
-    cannot be compared, so a conflict among them can be missed.
+    cannot be compared, so a conflict among them can be missed. On a chain without empty slots, a block that a
+    node merely lacks is no conflict; ``prefix_intact`` checks for that.
     """
 
     also_in_own_unit = True  # forks that fill different slots have checkpoints with the same number
@@ -420,7 +421,7 @@ def _conflicts(ledger: Ledger, targets: set[str], among: set[str]) -> dict[int, 
     for height in ledger.forked:
         by_hash = {
             digest: [node for node in reporters if node in among]
-            for digest, reporters in ledger.reports[height].items()
+            for digest, reporters in ledger.rivals(height).items()
         }
         by_hash = {digest: nodes for digest, nodes in by_hash.items() if nodes}
         if len(by_hash) > 1 and any(not targets.isdisjoint(nodes) for nodes in by_hash.values()):

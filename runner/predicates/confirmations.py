@@ -71,7 +71,8 @@ class Confirmations:
     def is_loss(self, denial: Denial, memory: _History, fact: str, node: str) -> bool:
         """Return whether the node has served a block that was both deeper and older than a denied one.
 
-        A node that prunes keeps a number of blocks or a period of time, so it would not do that.
+        A node that prunes keeps a number of blocks or a period of time, so it would not do that. But it may
+        begin to prune with a restart: it then lacks the oldest blocks, and drops others while it runs.
         """
 
         def distance(block: Point, t: float) -> tuple[float, float]:
@@ -80,7 +81,8 @@ class Confirmations:
             )
 
         depth, age_s = distance(denial.block, denial.t)
-        served = (distance(block, t) for block, t in self._reread_times.items())
+        dropped = {one.block for one in self._denials.values() if one.restart and denial.restart is None}
+        served = (distance(block, t) for block, t in self._reread_times.items() if block not in dropped)
         # The tip may move between its query and that of the block.
         return any(deeper > depth + 1 and older_s > age_s for deeper, older_s in served)
 

@@ -50,7 +50,8 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
     rising, and the run waits for it. A wiped node then has no limit.
 
     A node that prunes old blocks, or was wiped, passes if it shares a later block with a node that returns
-    the old one. A node does not count as pruning if it has returned a deeper and older block.
+    the old one. A node does not count as pruning if it has returned a deeper and older block, unless it has
+    lacked that block since a restart, and goes on to drop newer ones.
     """
 
     is_safety = True

@@ -189,7 +189,8 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
     never meet a rate. Cannot be combined with ``gain``.
     """
     gain: Annotated[int, Field(ge=1)] | None = None
-    """Minimum increase since the window opened or, in ``during``, since the fault took effect."""
+    """Minimum increase since the window opened or, in ``during``, since the fault took effect. A node that
+    has just come back is exempt only if the others gained less while it ran."""
 
     @model_validator(mode="after")
     def _one_measure(self) -> Self:
@@ -238,20 +239,26 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         demand = self._demand(view)
         rises, exempt = self._rises(view, demand)
         unobserved = observations.unobserved(view, (self.fact,)) if exempt else {}
+        unproven = []
         for node in exempt.copy():
             # An exemption only excuses a failure. A single rise may be a catch-up, and is no pass.
             r = rises[node]
             is_seen = r and (r.repeated or self.gain) and node not in unobserved
             if r and is_seen and self._outcome(view, r, demand)[0] is Observed.MATCH:
                 exempt.remove(node)
-            else:
-                del rises[node]
+                continue
+            del rises[node]
+            if self.gain and self._gain_while_running(view, node) >= self.gain:
+                exempt.remove(node)
+                unproven.append(node)
         # Many nodes have equal rises, so classify each distinct rise once.
         outcomes = {r: self._outcome(view, r, demand) for r in set(rises.values()) if r}
         nodes = {node: outcomes[r] if r else self.lacks(view, node) for node, r in rises.items()}
         for node, (outcome, text) in nodes.items():
             if outcome is Observed.MISMATCH:
                 nodes[node] = self._failure(view, node, text, demand)
+        text = f"was not seen to gain {self.gain} in {self.fact}, but may still be catching up after a stop"
+        nodes |= dict.fromkeys(unproven, (Observed.GAP, text))
         # One rise does not show that a recovery lasts: another must follow ``DUE`` intervals after it began.
         confirmations = {}
         if view.phase == "after" and self.gain is None:
@@ -274,7 +281,7 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
             nodes=nodes,
             share=self.share,
             exempt=frozenset(() if self.gain else exempt),
-            remedy=_remedy(demand.timing) if outcomes else "",
+            remedy="lengthen the window" if unproven else _remedy(demand.timing) if outcomes else "",
             caveats=tuple(caveats),
             distance=max(shortfalls, default=0.0),
             unit="heights",
@@ -372,6 +379,13 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         if self.share != "all" and self.gain is None and self.fact in _CHAIN_FACTS:
             return self._unless_halted(view, rises, exempt, demand)
         return rises, exempt
+
+    def _gain_while_running(self, view: View, node: str) -> float:
+        """Return how much the highest node has gained while this one owed progress."""
+        start, now = view.effect(first=True), view.now.t
+        running = Spans([(start, now)]) - view.memory.states.exempt(node, Duty.KEEP_UP)
+        highs = new_values(view, self.fact).get(self._leader(view, view.running()))
+        return sum(r.increase for began, end in running if (r := rise(highs, end, began)))
 
     def _unless_halted(
         self, view: View, rises: dict[str, Rise | None], exempt: set[str], demand: _Demand

@@ -317,8 +317,13 @@ def test_a_missed_deadline_does_not_quote_a_failure_that_had_ended():
     assert (found.verdict, found.failed_s > 23 - 5) == ("violated", True)
 
 
-def test_gain_names_a_restarted_node_that_it_did_not_check():
-    world = World(list(N), lambda t, node: chain(min(t, 12) if node == "n1" else t))
-    journal = Journal(world, until=30).split(10, 20, SIDES).kill(12, 17, ["n1"])
-    [found] = results(journal, expect("during", {"progress": {"fact": "height", "gain": 5}}, of="split"))
-    assert (found.verdict, any("n1" in caveat for caveat in found.caveats)) == ("held", True)
+@pytest.mark.parametrize(
+    ("stuck_until", "back", "expected"), [(99, 18.5, "held"), (99, 14.5, "unknown"), (16, 14.5, "held")]
+)
+def test_a_restarted_node_owes_the_gain_if_the_network_made_it_while_the_node_ran(
+    stuck_until, back, expected
+):
+    world = World(list(N), lambda t, node: chain(min(t, 11) if node == "n1" and t < stuck_until else t))
+    journal = Journal(world, until=30).split(10, 20, SIDES).kill(12, back, ["n1"])
+    [found] = results(journal, expect("during", {"progress": {"fact": "height", "gain": 4}}, of="split"))
+    assert (found.verdict, any("n1" in caveat for caveat in found.caveats)) == (expected, back > 18)

@@ -203,9 +203,20 @@ def restarting(keeps, down_s):
         (lambda height, t: height > 2 * t - 4, HELD),
         (lambda height, t: height > 2 * t - 20, HELD),
         (lambda height, t: not 8.2 < t < 24 or height > 18, HELD),
+        (lambda height, t: t < 8.2 or height > 2 * t - 8, HELD),
     ],
-    ids=["loses", "prunes early", "prunes late", "backfills"],
+    ids=["loses", "prunes early", "prunes late", "backfills", "begins to prune"],
 )
 def test_a_denied_block_is_a_loss_unless_the_node_prunes(keeps, expected, down_s):
     chains = restarting(keeps, down_s)
     assert result(chains, "prefix_intact", since=8.2 + down_s, phase="after", begun=8.2) is expected
+
+
+@pytest.mark.parametrize(("others_reach", "expected"), [(99, HELD), (13, VIOLATED)])
+def test_a_missing_block_is_no_conflict_if_the_node_shares_a_later_one(others_reach, expected):
+    chains = PolledChains(
+        lambda node, height, t: None if (node, height) == ("n1", 13) else f"main{height}",
+        lambda node, t: int(2 * t) + (t == 6.5) if node == "n1" else min(int(2 * t), others_reach),
+    ).run(12)
+    chains.write("audit", fact="finalized", nodes={"n1": {"points": [[13, "empty"]]}})
+    assert result(chains, {"no_conflict": "finalized"}) is expected
