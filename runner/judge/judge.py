@@ -48,7 +48,7 @@ from runner.predicates.view import View
 from runner.records.journal import JournalError, Reader, Upgraded
 from runner.records.verdict import UNMEASURED, BoundDistance, CoverageCount, ExpectationVerdict, Verdict
 from runner.scenario.layers import declarations
-from runner.scenario.model import All, Expectation, Scenario
+from runner.scenario.model import All, Expectation, Scenario, That
 from runner.scenario.windows import HOLD_S, within_and_hold
 
 
@@ -323,71 +323,30 @@ def _cases(
     """Return a case for each window of an expectation. ``rolling`` names the steps that have ``roll``."""
     expectation = as_checked(expectation, index)
     frames = list(frames_of(expectation, index, proofs, units, rolling))
-    cases = []
+
+    def window_for(conditions: Iterable[That], occurrence: str, **changes: None) -> Window | None:
+        """Return the window that some of the expectation's conditions would have on their own."""
+        part = replace(expectation, that=All(conditions := tuple(conditions)), **changes)
+        own = frames_of(part, index, proofs, units, rolling) if conditions else ()
+        same = (frame for frame in own if frame.occurrence == occurrence)
+        return next((Window(part, excuses.added_to(frame, part.phase)) for frame in same), None)
+
+    cases, members = [], tuple(conjuncts(expectation.that))
     for frame in frames:
         window = Window(expectation, excuses.added_to(frame, expectation.phase))
-        name = f"{expectation.name} ({frame.occurrence})" if len(frames) > 1 else expectation.name
-        stages = recovery.stage_windows(window) if expectation.phase == "after" and frame.spans else {}
-        ramps = _ramp_window(expectation, frame, index, proofs, units, rolling)
-        ramps = ramps and Window(ramps.expectation, excuses.added_to(ramps.frame, expectation.phase))
+        case = Case(window, f"{expectation.name} ({frame.occurrence})" if frames[1:] else expectation.name)
+        if expectation.phase == "after" and frame.spans:
+            case.stages = recovery.stage_windows(window)
+        if frame.caveats:  # the window skips the times at which only a part of a staggered fault is active
+            alone = ((one, window_for([one], frame.occurrence)) for one in members)
+            whole = (one for one, own in alone if own and not own.frame.caveats)
+            case.ramps = window_for(whole, frame.occurrence)
         # The window of a call to ``expect()`` does not begin with its fault.
-        periods = [*graces(window)] if expectation.phase == "during" and not frame.origin else []
-        safety = None
         if expectation.phase == "during" and expectation.within and not frame.origin:
-            safety = _safety_window(expectation, frame, index, proofs, units, rolling, excuses)
-        cases.append(Case(window, name, stages, ramps, periods, safety))
+            case.graces = [*graces(window)]
+            case.safety = window_for(filter(is_safety, members), frame.occurrence, within=None)
+        cases.append(case)
     return cases
-
-
-def _safety_window(
-    expectation: Expectation,
-    frame: Frame,
-    index: JournalIndex,
-    proofs: Mapping[str, Proof],
-    units: Mapping[str, float],
-    rolling: Collection[str],
-    excuses: RunExcuses,
-) -> Window | None:
-    conditions = tuple(filter(is_safety, conjuncts(expectation.that)))
-    immediate = replace(expectation, that=All(conditions), within=None)
-    for own in frames_of(immediate, index, proofs, units, rolling) if conditions else ():
-        if own.occurrence == frame.occurrence:
-            return Window(immediate, excuses.added_to(own, "during"))
-    return None
-
-
-def _ramp_window(
-    expectation: Expectation,
-    frame: Frame,
-    index: JournalIndex,
-    proofs: Mapping[str, Proof],
-    units: Mapping[str, float],
-    rolling_steps: Collection[str],
-) -> Window | None:
-    """Return an extra window that checks some conditions while a staggered fault starts and heals.
-
-    A staggered fault, such as a rolling restart, reaches its targets one after another. Its ramps are the
-    periods in which only some of its parts are active. Some conditions cannot be judged then. If an
-    expectation has such a condition, its whole window (``frame``) skips the ramps, and says so in
-    ``caveats``.
-
-    The extra window checks the expectation's other conditions over the whole fault. Return None if ``frame``
-    skips nothing, or if there are no other conditions.
-    """
-    if not frame.caveats:
-        return None
-    checkable_conditions, whole_frames = [], []
-    for condition in conjuncts(expectation.that):
-        condition_alone = replace(expectation, that=condition)
-        for own_frame in frames_of(condition_alone, index, proofs, units, rolling_steps):
-            if own_frame.occurrence == frame.occurrence and not own_frame.caveats:
-                checkable_conditions.append(condition)
-                whole_frames.append(own_frame)
-    if not checkable_conditions:
-        return None
-    reduced_expectation = replace(expectation, that=All(tuple(checkable_conditions)))
-    # All these frames cover the whole of the same occurrence, so any of them serves.
-    return Window(reduced_expectation, whole_frames[0])
 
 
 def view_of(
@@ -563,6 +522,9 @@ def _verdict(
         if not is_held:
             late_recovery_s = time.seconds if time and time.seconds > (within_s or 0.0) else None
             time, recovery_range_s = None, (within_s or 0.0, None)
+        elif time and time.low_s > (within_s or 0.0):
+            caveat = f"first met after {time.seconds:.1f} s, as the check allows a pause beyond 'within'"
+            result = result._replace(caveats=(*result.caveats, caveat))
     is_timed = window.phase == "after" or case.graces
     is_late = window is not case.safety and missed_deadline(expectation, result.causes)
     if is_timed and result.answer is Answer.VIOLATED and not is_late:

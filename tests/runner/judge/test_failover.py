@@ -46,6 +46,12 @@ def test_failover_time_is_the_start_of_the_last_pass(periods, true_s):
     assert low <= true_s <= result.recovery_s <= high <= low + 0.54
 
 
+@pytest.mark.parametrize(("halt_s", "caveats"), [(0, 0), (4, 1)])
+def test_a_pass_with_a_failover_beyond_within_has_a_caveat(halt_s, caveats):
+    result = crashed(lambda t: chain(min(t, 7) if t < 7 + halt_s else t), {"progress": "height"}, within="2s")
+    assert (result.verdict, len(result.caveats)) == ("held", caveats)
+
+
 def test_a_tolerated_failure_does_not_move_the_failover():
     result = crashed(failing((7, 9.2), (15, 16.2)), "ok", tolerate=parse_duration("2s"))
     assert (result.verdict, result.recovery_s) == ("held", pytest.approx(9.5 - ONSET))
