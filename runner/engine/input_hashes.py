@@ -194,8 +194,9 @@ class InputHashes:
         files, current = {}, "searching for them"
         with _progress(lambda: current):
             found = references(self._scenario, with_top_level=True)
-            self.unhashed = sorted({one.path for one in found if is_top_level(one.path)})
-            found = [one for one in found if one.path not in self.unhashed]
+            top_level = {one.path for one in found if is_top_level(one.path)}
+            self.unhashed = sorted({path.replace("//", "/") for path in top_level})
+            found = [one for one in found if one.path not in top_level]
             for number, reference in enumerate(found, 1):
                 current = f"{reference.path} ({number} of {len(found)})"
                 key = reference.path, _stamp(reference.path)

@@ -192,9 +192,7 @@ class View(Instant):
         if not reason and source_fact not in self.memory.known:
             reason = f"no node ever did: map {source_fact} in 'observe'"
             if source_fact in self.memory.layers.declared_facts:
-                reason = (
-                    "no node ever did: check its path in 'observe', or give a metric a default with '|| 0'"
-                )
+                reason = "no node ever did: check its path in 'observe'; for a metric, use '|| 0' or absent()"
         return Observed.GAP, f"does not report {fact}" + (f" ({reason})" if reason else "")
 
     def names(self, fact: str) -> Mapping[str, bool]:

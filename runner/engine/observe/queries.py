@@ -148,9 +148,14 @@ def _group_queries(
     An on-demand query is not polled regularly. It reads a known block again by its height, to see whether the
     block has changed. This is needed for finalized blocks, and for the facts in ``watched``.
     """
-    queries = []
+    queries: list[NodeQuery] = []
     for spec in specs:
         observer = observer_of(spec, group)
+        height_fact, is_hexadecimal = _height_fact(spec, observer)
+        # Health checks state their facts with a 503. The first query decides whether the node is up, though.
+        is_plain = spec.http and not (spec.rpc or spec.preset or spec.accept or height_fact)
+        if is_plain and any(query.is_polled for query in queries):
+            spec = replace(spec, accept=frozenset({503}))
         if spec.accept:
             observer = http_json.accepting_errors(observer, spec.facts)
         if spec.thousands:
@@ -160,7 +165,6 @@ def _group_queries(
             min(max(spec.timeout.seconds(units), MIN_TIMEOUT_S), MAX_TIMEOUT_S) if spec.timeout else None
         )
         # The key and the node name stay empty here; ``build_queries`` fills them in for each node.
-        height_fact, is_hexadecimal = _height_fact(spec, observer)
         query = NodeQuery(
             key="",
             node="",

@@ -19,9 +19,17 @@ def state_of(query):
 
 
 def respond(state, status, body=None):
-    sample = {"answers": {"n1": status < 300 or f"status {status}"}, "statuses": {"n1": status}}
-    state.update(sample | ({} if body is None else {"bodies": {"n1": body}}), 1.0, lambda _, t: t)
+    key = state.definition.key
+    sample = {"answers": {key: status < 300 or f"status {status}"}, "statuses": {key: status}}
+    state.update(sample | ({} if body is None else {"bodies": {key: body}}), 1.0, lambda _, t: t)
     return state.is_responsive, state.facts
+
+
+def test_a_query_that_does_not_decide_whether_the_node_is_up_reads_a_503():
+    queries = "[{http: /s, facts: {height: h}}, {http: /h, facts: {ok: healthy}}]"
+    _, health = initial_states(build_queries(loaded(queries).scenario, ["n1"])["n1"], 0.5)
+    assert respond(health, 503, '{"healthy": false}') == (True, {"ok": False})
+    assert respond(health, 500, '{"healthy": true}') == (False, {})
 
 
 def test_only_an_accepted_error_status_is_a_response():
