@@ -340,7 +340,7 @@ def is_safety(expression: That) -> bool:
 def required_nodes(expression: That, view: View) -> set[str]:
     """Return the nodes that must each comply with a sampled condition, whether or not they are running."""
     required: set[str] = set()
-    for leaf in (leaf for leaf in leaves(expression) if not is_cumulative(leaf)):
+    for leaf in (leaf for leaf in leaves(expression) if awaits_witness(leaf) or not is_cumulative(leaf)):
         subject = _subject(leaf)
         # With a ``share``, a fraction of the targets suffices, so no particular node is required.
         if isinstance(subject, Targets) and vars(subject).get("share", "all") == "all":

@@ -136,7 +136,8 @@ def _resolve_cumulative(window: Window, track: Track) -> Resolution:
             return unknown(f"the run ended early: {finding.reason}", "repeat the run and let it finish")
         if track.awaits_witness and unobserved:
             return unobserved
-        first = SampleResult(track.first_violated or frame.closes, finding)
+        failed_at = None if track.awaits_witness else track.first_violated
+        first = SampleResult(failed_at or min(frame.closes, window.end), finding)
         result = Resolution(
             Answer.VIOLATED,
             _timed_reason(window, first),

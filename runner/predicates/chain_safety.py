@@ -574,26 +574,28 @@ class NeverBack(NodePredicate, name="never_back", short="fact"):
 
 class FreshFinal(NodePredicate, name="fresh_final"):
     """Checks that finality has resumed: each target has finalized a block above every height reported before
-    the window opened.
+    the window opened. In ``during`` and ``always``, that must happen by the window's end.
     """
 
+    awaits_witness = True
     per_layer: ClassVar[bool] = True
     on_blocks: ClassVar[bool] = True
     fact: FactField = "finalized"
     """Fact that gives the last finalized block or its height."""
 
-    def examine(self, view: View) -> Evidence:
-        """Check that each target has finalized a fresh block: one that is newer than the window.
+    def is_cumulative(self) -> bool:
+        """Return True, because the block is awaited until the window's end."""
+        return True
 
-        The start height is the greatest height that any node had when the window opened. A block is fresh if
-        it is above the start height.
+    def examine(self, view: View) -> Evidence:
+        """Check that each target has finalized a block above the greatest height when the window opened.
 
         ``fact`` may have another unit than the heights, such as epochs instead of slots. The finalized
         block's height is then found by its hash, among the blocks that nodes reported as ``head``.
         """
         has_same_unit = self._counts_like_head(view)
         height_facts = ("height", "head", self.fact) if has_same_unit else ("height", "head")
-        start_height = view.memory.highest(height_facts, view.since)
+        start_height = view.memory.highest(height_facts, view.effect(first=True))
         if start_height is None:
             return Evidence(
                 gaps=(Gap("no height was known when the window opened", "map height in 'observe'"),)
@@ -645,7 +647,7 @@ class FreshFinal(NodePredicate, name="fresh_final"):
         if node in finalized_ledger.tip:
             _, finalized_hash = finalized_ledger.tip[node]
             was_reported_as_head = any(finalized_hash in hashes for hashes in heads.reports.values())
-        finalized_before = view.memory.highest((self.fact,), view.since)
+        finalized_before = view.memory.highest((self.fact,), view.effect(first=True))
         if was_reported_as_head or (finalized_before is not None and finalized <= finalized_before):
             return Observed.MISMATCH, f"{self.fact} is at {finalized:.15g}, a block from before the window"
         return Observed.GAP, f"has a {self.fact} block that no node reported as its head"

@@ -114,7 +114,10 @@ def _examine_fact(view: View, node: str, bound: Bound) -> tuple[NodeEvidence, fl
     if may_be_greater and _varies(view, bound, value, inf):
         text = f"has an unknown {bound.fact}, because another node's height was not observed"
         return (Observed.GAP, text), 0.0
-    return examine_value(view, bound, value)
+    (outcome, text), distance = examine_value(view, bound, value)
+    if depth and depth.least < depth.most:
+        text = text.replace(" is ", " is at least ", 1)
+    return (outcome, text), distance
 
 
 def _varies(view: View, bound: Bound, least: float, most: float) -> bool:

@@ -57,7 +57,17 @@ class Unchanged(NodePredicate, name="unchanged", short="fact"):
         if view.phase == "always" or was_stopped_at_opening:
             return window_start
         first_observed_at = memory.visibility.first_current(node, self.fact, window_start)
+        # A change between the polls around a fault's start is that fault's, unless it has another cause.
+        is_after_grace = view.first_onset is not None and window_start > view.first_onset
+        if view.phase == "during" and (is_after_grace or self._moves_by_itself(view, node)):
+            first_observed_at = view.first_inside(node, self.fact, window_start)
         return min(view.now.t, first_observed_at)
+
+    def _moves_by_itself(self, view: View, node: str) -> bool:
+        """Return whether the fact kept changing without a fault, as a chain's head does."""
+        memory = view.memory
+        steady = {value for t, value in memory.values(self.fact, node, view.zero) if t <= memory.first_fault}
+        return len(steady) > 1 or memory.interval(self.fact) is not None
 
     def _first_change(self, view: View, node: str) -> NodeEvidence:
         """Check whether the fact kept its baseline value at one node, and describe the first change if not.
@@ -79,7 +89,8 @@ class Unchanged(NodePredicate, name="unchanged", short="fact"):
             if decrease.node == node and decrease.t > baseline_time:
                 return Observed.MISMATCH, f"{self.fact} {decrease.text} at {view.at(decrease.t)}"
         window_start = view.since
-        if baseline_time > window_start:
+        is_at_opening = view.phase == "during" and baseline_time <= window_start + view.sample_s
+        if baseline_time > window_start and not (is_at_opening and self._moves_by_itself(view, node)):
             _, value_at_opening = view.memory.values(self.fact, node, window_start)[0]
             if value_at_opening != baseline:
                 text = (

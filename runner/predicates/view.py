@@ -34,6 +34,10 @@ class View(Instant):
         took_effect_at = self.first_onset if first else self.onset
         return window_start if took_effect_at is None else took_effect_at + self.sample_s
 
+    def first_inside(self, node: str, fact: str, since: float) -> float:
+        """Return when a node's value of a fact first came from a poll that was sent after ``since``."""
+        return max(self.memory.visibility.first_current(node, fact, since), since + self.sample_s)
+
     def within(self, layer: str, without: frozenset[str] = frozenset()) -> View:
         """Return the view of a layer's nodes and their history (of all nodes, for an unknown layer).
 

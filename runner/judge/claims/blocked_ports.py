@@ -15,7 +15,7 @@ from random import Random
 from faults.conditions.ports import Port, PortCut
 from faults.model import NetworkModel
 from runner.judge.claims.claim import Claim
-from runner.judge.claims.heartbeats import Heartbeats, cut_by, monitoring_gap, verify_heal
+from runner.judge.claims.heartbeats import Heartbeats, cut_by, monitoring_gap, stop_times, verify_heal
 from runner.judge.claims.measurement import Probe
 from runner.judge.claims.partitions import active_midpoint, bypass_reason, traffic_across
 from runner.judge.claims.result import TOLERANCE_S, ClaimResult, three_valued
@@ -104,8 +104,7 @@ def port_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) 
     traffic, _ = traffic_across(index, occurrence, start, end)
     # Evidence for the fault: probes that were dropped while other traffic passed, and when that began.
     blocked = [probe for probe in usable if probe.is_closed_alone(start, end)]
-    first_drops = (probe.first(through=False, start=start, end=end) for probe in blocked)
-    blocked_times = [t for t in first_drops if t is not None]
+    blocked_times = stop_times(index, blocked, start, end)
     evidence = [*_excluded_probes(probed, usable, start, end), *leaks, *traffic]
     if blocked:
         evidence.append(_drop_evidence(blocked, len(usable), blocked_times, agrees=not leaks))

@@ -148,6 +148,17 @@ def cut_by(cut: Sequence[Kind], start: float, end: float) -> list[Kind]:
     return exclusive or list(cut)
 
 
+def stop_times(index: JournalIndex, cut: Sequence[Heartbeats], start: float, end: float) -> list[float]:
+    """Return when the heartbeats stopped that the change at ``start`` cuts; all, if it cuts none.
+
+    The others are cut later: by the rest of a gradual fault, or by an overlapping one.
+    """
+    injection = index.model_timeline.near(start)
+    at_once = [heartbeats for heartbeats in cut if injection and heartbeats.is_cut(injection.done)]
+    first_drops = (heartbeats.first(through=False, start=start, end=end) for heartbeats in at_once or cut)
+    return [t for t in first_drops if t is not None]
+
+
 def around(start: float, end: float) -> tuple[float, float]:
     """Return a time just before a fault, and one at which its heal has been applied."""
     return start - 0.01, end + 2 * TOLERANCE_S

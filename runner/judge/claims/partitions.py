@@ -15,6 +15,7 @@ from runner.judge.claims.heartbeats import (
     cut_by,
     longest_transit_s,
     monitoring_gap,
+    stop_times,
     verify_heal,
 )
 from runner.judge.claims.result import TOLERANCE_S, ClaimResult, format_span, three_valued
@@ -61,11 +62,11 @@ def cut_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -
     evidence += leaks + scan_leaks + traffic
 
     # Look for confirmation: heartbeats that stopped. Their ``state`` is False while they are dropped.
-    stop_times = _stop_times(index, interval, usable, end)
+    stopped_at = stop_times(index, usable, interval.start, end)
     stopped = [heartbeats for heartbeats in usable if heartbeats.state(fault_midpoint) is False]
     if stopped:
         text = f"heartbeats stopped on {len(stopped)} of {len(usable)} monitored node pairs"
-        first_stop = min(stop_times, default=None)
+        first_stop = min(stopped_at, default=None)
         evidence.append(Evidence("heartbeats", "none pass", text, at_s=first_stop, agrees=not leaks))
 
     healed, healed_at, heal_problem = verify_heal(index, usable, end)
@@ -111,7 +112,7 @@ def cut_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -
     return ClaimResult(
         effective,
         healed,
-        effective_at=max(stop_times, default=first_scan_at),
+        effective_at=max(stopped_at, default=first_scan_at),
         healed_at=healed_at,
         evidence=tuple(evidence),
         why=unverified_reason if effective is None else "",
@@ -141,35 +142,6 @@ def _exclusion_evidence(excluded: list[Heartbeats], at_s: float) -> Evidence:
         seen=f"unreachable before the fault: {text}",
         at_s=at_s,
     )
-
-
-def _stop_times(index: JournalIndex, interval: Interval, pairs: list[Heartbeats], end: float) -> list[float]:
-    """Return when heartbeats stopped on each of the ``pairs`` that the partition cuts from its start.
-
-    A pair whose heartbeats did not stop by ``end`` is left out.
-    """
-    cut_at_start = _cut_at_once(index, interval, pairs)
-    first_drops = (
-        heartbeats.first(through=False, start=interval.start, end=end) for heartbeats in cut_at_start
-    )
-    return [t for t in first_drops if t is not None]
-
-
-def _cut_at_once(index: JournalIndex, interval: Interval, pairs: list[Heartbeats]) -> list[Heartbeats]:
-    """Select from ``pairs`` the heartbeats that a partition should drop from the start of this interval.
-
-    Usually that is all of them. But a gradual partition cuts its nodes or links one after another, so only
-    some pairs are cut at the start. If none is, return all of ``pairs``.
-    """
-    is_gradual = interval.units is not None
-    injection = index.model_timeline.near(interval.start) if is_gradual else None
-    if not injection:
-        return pairs
-    applied_at = injection.done
-    already_cut = [
-        heartbeats for heartbeats in pairs if index.model_timeline.is_cut(applied_at, *heartbeats.pair)
-    ]
-    return already_cut or pairs
 
 
 def active_midpoint(index: JournalIndex, occurrence: Occurrence, interval: Interval, end: float) -> float:

@@ -327,3 +327,44 @@ def test_a_restarted_node_owes_the_gain_if_the_network_made_it_while_the_node_ra
     journal = Journal(world, until=30).split(10, 20, SIDES).kill(12, back, ["n1"])
     [found] = results(journal, expect("during", {"progress": {"fact": "height", "gain": 4}}, of="split"))
     assert (found.verdict, any("n1" in caveat for caveat in found.caveats)) == (expected, back > 18)
+
+
+@pytest.mark.parametrize(
+    ("condition", "expected"),
+    [
+        ({"unchanged": "head"}, "held"),
+        ({"stalled": "height"}, "held"),
+        ({"not": {"unchanged": "height"}}, "violated"),
+        ({"fresh_final": {"fact": "head"}}, "violated"),
+    ],
+)
+def test_a_block_between_the_last_poll_and_a_fault_is_not_made_during_it(condition, expected):
+    world = World(list(N), lambda t, node: chain(min(t + 0.95, 11)))
+    assert verdict(Journal(world, until=30).split(10.1, 20, SIDES), condition) == expected
+
+
+@pytest.mark.parametrize(("within", "at", "expected"), [(None, 10.2, "violated"), ("2s", 12.1, "unknown")])
+def test_a_steady_fact_that_changes_as_the_window_opens_is_not_excused(within, at, expected):
+    world = World(list(N), lambda t, node: {**chain(t), "term": 1 + (t > at)})
+    journal = Journal(world, until=30).split(10.1, 20, SIDES)
+    assert verdict(journal, {"unchanged": "term"}, **({"within": within} if within else {})) == expected
+
+
+def test_new_finality_and_a_gain_are_due_at_the_end_of_a_fault():
+    gain = {"progress": {"fact": "height", "gain": 99}}
+    fresh, missed = results(split(), *(expect("during", one, of="split") for one in ("fresh_final", gain)))
+    assert (fresh.verdict, missed.verdict, missed.failed_s + 5) == (
+        "held",
+        "violated",
+        pytest.approx(19.7, abs=0.1),
+    )
+
+
+def test_an_overlapping_partition_does_not_delay_the_window_of_the_first():
+    world = World(list(N), lambda t, node: {**chain(t), "ok": not 11 < t < 13})
+    journal = Journal(world, until=30).step("split", "isolate", 10, 24, targets=["n1"], sides={"rest": N[1:]})
+    journal.model(10, {"cuts": {"blocks": [N[:1], N[1:]], "cut": [[0, 1], [1, 0]]}})
+    journal.model(14, {"cuts": {"blocks": [N[:2], N[2:]], "cut": [[0, 0], [0, 1], [1, 0]]}}).model(24, {})
+    journal.beats([("n1", "n3"), ("n3", "n1"), ("n1", "n2"), ("n2", "n1")], (10.04, False), (24.06, True))
+    journal.beats([("n2", "n3"), ("n3", "n2")], (14.04, False), (24.06, True))
+    assert verdict(journal, "ok") == "violated"

@@ -64,7 +64,7 @@ _EACH = {"each": True, "percentile": 75}
 _NO_FAULT_YET = {"before": "It compares with the time before a fault, or before its window."}
 _NO_WORKLOAD = {"before": "A workload's steady state has its own tests."}
 _AT_THE_END = {"before": REFUSED}
-_FALSE_AT_FIRST = dict.fromkeys(("during", "always"), "By definition, it is false when its window opens.")
+
 _UNPAIRED = dict.fromkeys(
     ("not yet started", "joining"), "'waits' applies to a group, so no single participant can join late."
 )
@@ -126,9 +126,7 @@ ROWS = (
     Row("stalled", "chain", "rest", "rise", _HEIGHT | {"interval": "1s"}, "event", calm="halt"),
     _bound("lag <= 2", "chain", "keep_up", "stuck", **_DELAYED),
     _bound("finality_age < 3s", "chain", "keep_up", "stuck", **_DELAYED),
-    Row(
-        "fresh_final", "chain", "keep_up", "stuck", form="witness", except_in=_NO_FAULT_YET | _FALSE_AT_FIRST
-    ),
+    Row("fresh_final", "chain", "keep_up", "stuck", form="witness", except_in=_NO_FAULT_YET),
     _bound(
         "finality_lag <= before + 3",
         "chain",
