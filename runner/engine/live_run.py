@@ -391,7 +391,7 @@ class LiveRun:
         elif now > time_limit_s:
             self.end("timeout", f"the run took longer than {time_limit_s:g} s")
         elif now - self.agent_events.sample_arrived_at > max_sample_gap_s:
-            self.end("abort", f"no samples arrived from the agents for {max_sample_gap_s:g} s")
+            self.end("error", f"no samples arrived from the agents for {max_sample_gap_s:g} s")
         else:
             return False
         return True

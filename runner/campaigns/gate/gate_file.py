@@ -104,8 +104,9 @@ class RuleFields(Values):
         WithJsonSchema({"type": "string", "examples": ["19 of 20", "95%"]}),
     ] = Fraction(1)
     """Minimum fraction of each scenario's trials that must hold. With 10 trials, ``19 of 20`` allows no
-    violation. The rule is not evaluated if too few trials were conclusive, or if counting crashes at start-up
-    as violations would fail it. Default: all."""
+    violation. The rule is not evaluated if too few trials were conclusive, or if it would fail with these
+    counted as violations: a crash at start-up, a met ``abort``, and a ``when`` or ``next`` that was never
+    met. Default: all."""
     never: NamesField = ()
     """Predicates that no trial may violate, regardless of ``held``. In a scenario that uses them,
     ``no_conflict``, ``never_back``, ``no_crash`` and forbidden ``log`` lines are checked over the whole

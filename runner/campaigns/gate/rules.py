@@ -54,11 +54,7 @@ class Rule:
 
 
 def held(gate: Gate, tallies: Sequence[Tally], results: Sequence[Result]) -> Rule:
-    """Check that enough trials of each series (the repeated trials of one scenario) held.
-
-    ``tallies`` has the trial counts of each series. A series that has not failed is still a gap if more
-    trials are needed, or if nodes crashed at start-up too often.
-    """
+    """Check that enough trials of each series held."""
     rule = Rule("held", caveats=without_faults(gate.series))
     # A trial ends as "decided" if the option ``brief`` stopped it once its verdict was known.
     brief_count = sum(result.held and result.ended == "decided" for result in results)
@@ -68,16 +64,11 @@ def held(gate: Gate, tallies: Sequence[Tally], results: Sequence[Result]) -> Rul
         name = tally.series.name
         conclusive = tally.held + tally.violated
         allowed = gate.rules.allowed_failures(tally.wanted)
-        crashed = _start_up_crashes(results, series_name=name)
-        has_failed = tally.passes is False
-        if crashed and not has_failed and tally.violated + len(crashed) > allowed:
-            # A trial that crashes at start-up is inconclusive, and is normally just replaced by another. That
-            # would hide a release that often fails to start. So the series cannot pass if it would fail with
-            # these crashes counted as violations.
-            first_crash = f"{crashed[0].trial}: {'; '.join(crashed[0].reasons[:1])}"
-            rule.gaps.append(
-                f"{name}: a node crashed at start-up in {count(len(crashed), 'trial')}; {first_crash}"
-            )
+        suspect = [result for result in results if result.trial.series == name and _is_suspect(result)]
+        if suspect and tally.passes is not False and tally.violated + len(suspect) > allowed:
+            first, reason = suspect[0], "".join(suspect[0].reasons[:1])
+            what = "a node crashed at start-up" if first.crashed_at_start else "the timeline was aborted"
+            rule.gaps.append(f"{name}: {what} in {count(len(suspect), 'trial')}; {first.trial}: {reason}")
         elif tally.passes is None:  # the remaining trials can still decide either way
             rule.gaps.append(_describe_incomplete(tally))
         elif tally.passes:
@@ -91,13 +82,10 @@ def held(gate: Gate, tallies: Sequence[Tally], results: Sequence[Result]) -> Rul
     return rule
 
 
-def _start_up_crashes(results: Sequence[Result], *, series_name: str) -> list[Result]:
-    """Return the inconclusive trials of a series in which a node crashed at start-up."""
-    return [
-        result
-        for result in results
-        if result.trial.series == series_name and result.crashed_at_start and not result.counts
-    ]
+def _is_suspect(result: Result) -> bool:
+    """Return whether the nodes made a trial inconclusive, so that replacing it could hide a defect."""
+    was_aborted = result.began and result.ended == "abort" and not result.starved
+    return not result.counts and (result.crashed_at_start or was_aborted)
 
 
 def undisturbed(gate: Gate, tallies: Sequence[Tally]) -> Rule:

@@ -70,7 +70,7 @@ def test_lease_is_renewed_while_an_event_backlog_is_processed(run):
         (lambda run: run.hosts.emit("gone", why="it is no more"), "error", "it is no more"),
         (
             lambda run: setattr(run.hosts, "blind", True),
-            "abort",
+            "error",
             "no samples arrived from the agents for 2 s",
         ),
     ],

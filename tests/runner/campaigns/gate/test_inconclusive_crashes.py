@@ -96,9 +96,12 @@ def test_corrupt_journal_line_blocks_the_launch_unless_it_is_the_last_line(tmp_p
         (JOURNALS["restarted"][0], "1", "cannot tell"),
         ([{**FAILED, "cause": "node_exited"}], "1/2", "launch"),
         ([{**FAILED, "cause": ""}], "1", "launch"),
+        ([{"event": "steady", "zero": 0}, {**END, "why": "abort"}], "1", "cannot tell"),
+        ([{"event": "steady", "zero": 0}, {**END, "why": "abort"}], "1/2", "launch"),
+        ([{"event": "steady", "zero": 0}, {**END, "why": "error"}], "1", "launch"),
     ],
 )
-def test_crash_at_start_up_blocks_the_launch_unless_the_gate_tolerates_a_violated_trial(
+def test_crash_at_start_up_or_abort_blocks_the_launch_unless_the_gate_tolerates_a_violated_trial(
     tmp_path, events, held, answer
 ):
     store(tmp_path, [RUN, *events])
