@@ -27,14 +27,21 @@ def wall_clock_hint(window: Window, index: JournalIndex, nodes: Mapping[str, Nod
         if "clock" in occurrence.claims and occurrence.start < window.frame.closes
         for node in occurrence.targets
         if node in nodes and nodes[node].verdict != "held"
+        if not (window.phase == "after" and _is_only_set_back(index, occurrence.start, node))
     }
     if not skewed:
         return ""
     listing, fault = names(list(skewed)), next(iter(skewed.values()))
     return (
-        f"; the clock of {listing} was skewed by '{fault}': a wall-clock timer set during the skew may "
-        "fire late by as much as the clock was ahead"
+        f"; the clock of {listing} was skewed by '{fault}': a wall-clock timer fires late if the clock is "
+        "set back, as at the end of a positive offset"
     )
+
+
+def _is_only_set_back(index: JournalIndex, start: float, node: str) -> bool:
+    change = index.model_timeline.near(start)
+    clock = (change.state.get("clocks") or {}).get(node) if change else None
+    return clock is not None and clock["offset_s"] < 0 and not (clock.get("drifts") or clock.get("strobes"))
 
 
 def slow_start_advice(window: Window, nodes: Mapping[str, NodeVerdict]) -> str:

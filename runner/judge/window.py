@@ -357,6 +357,9 @@ class Window:
                 self._record_nodes(view.now.t, finding)
             elif finding.early and had_held:
                 track.withdrawn = finding
+            elif track.last.early and self.phase != "always" and counts_events(track.that):
+                is_unmeasured = finding.answer is Answer.UNKNOWN and not finding.neutral  # as a late reorg is
+                track.withdrawn = finding._replace(overall=True) if is_unmeasured else None
 
     def _record_last_events(self, track: Track, view: View) -> None:
         """Look for a forbidden event between the last sample and the window's close."""

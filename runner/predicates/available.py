@@ -21,6 +21,8 @@ from runner.predicates.visibility import RESOLUTION_S
 
 CHAINED = 2
 """An outage of this many limits is not explained by the changes of the faults during it."""
+_NO_DURATION = {"restart", "upgrade"}
+"""The faults whose outage no scenario can lengthen, so that all of it has been examined."""
 _TOO_SHORT = "lengthen the fault, or shorten 'within'"
 _SLOWED = Gap(
     "a link, clock or resource fault on every possible quorum may explain that",
@@ -164,7 +166,7 @@ class Available(Predicate, name="available", short="within"):
             # An outage of a slowed quorum is a gap however long its fault lasts, so 'missing' may excuse it.
             is_allowed = view.allows_gaps(span for *_, is_slowed, span in outages if is_slowed)
             for kind, name, is_slowed, (start, _) in sorted(outages):
-                if kind not in survived and not (is_slowed and is_allowed):
+                if kind not in survived | _NO_DURATION and not (is_slowed and is_allowed):
                     text = f"{work.symptom} from {view.at(start)} to the end of {name}"
                     return Gap(f"{text}, and no fault left a quorum for over {self.within}", _TOO_SHORT)
         return None

@@ -461,11 +461,11 @@ def _failing_nodes_note(by_node: Mapping[str, Tally]) -> str:
 
 
 def _by_node(failure: Evidence, name: str, by_node: Mapping[str, Tally], limit_ms: float) -> Evidence:
-    """Blame a failure only on the nodes at which a request failed or was slow, if there are others."""
+    """Blame a failure only on the nodes that failed a request or were slow, if there are others."""
     serving = {
         node: (Observed.MATCH, "served every request")
         for node, requests in by_node.items()
-        if requests.acknowledged == requests.due > 0 and (requests.quantile_ms(1.0) or 0.0) <= limit_ms
+        if requests.acknowledged == requests.due > 0 and (requests.median_ms or 0.0) <= limit_ms
     }
     if not 0 < len(serving) < len(by_node):
         return failure

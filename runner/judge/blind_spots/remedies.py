@@ -7,6 +7,7 @@ from math import floor
 
 from runner.judge.blind_spots.periods import Period, Run
 from runner.judge.window import Window
+from runner.predicates.node_states import State
 from runner.records.blind_spots import ALWAYS, Defect
 
 _HEIGHT = "map 'height' in 'observe'"
@@ -44,12 +45,15 @@ def for_missed(
     }
     if defect in invariants:
         return f"add 'always: {invariants[defect]}'"
-    check = {
-        "silence": "up",
-        "refused_writes": "serves",
-        "fork": f"{{agree: {_first_of(facts, 'head')}}}",
-        "lost_connections": "connected",
-    }.get(defect, f"{{progress: {_first_of(facts, 'height')}}}")
+    name, fact = {
+        "silence": ("up", ""),
+        "refused_writes": ("serves", ""),
+        "fork": ("agree", _first_of(facts, "head")),
+        "lost_connections": ("connected", ""),
+    }.get(defect, ("progress", _first_of(facts, "height")))
+    check = f"{{{name}: {fact}}}" if fact else name
+    cut_off = {node for one in periods for node in _without_quorum(run, one) if defect != "silence"}
+    of_quorum = " of the nodes that have a quorum" * bool(cut_off)
     period = min(periods, key=lambda period: period.end - period.start)
     phase, _, step = period.name.partition(" ")
     if run.index.end_reason == "decided" and any(window.frame.cut_short for window in windows.values()):
@@ -57,11 +61,24 @@ def for_missed(
     if period.name == ALWAYS:
         return f"add 'always: {check}'"
     if any(other.name != period.name for other in periods):
-        return f"expect '{check}' in each period"
+        return f"expect '{check}'{of_quorum} in each period"
+    if cut_off:
+        sides = next(one.sides for one in run.index.occurrences.values() if one.step == step)
+        side = next((side for side, nodes in sides.items() if {*nodes} == {*run.nodes} - cut_off), "")
+        if not side or phase != "during":
+            return f"expect '{check}'{of_quorum} {period.name}"
+        check = f"{{{name}: {{{f'fact: {fact}, ' * bool(fact)}of: {step}.{side}}}}}"
     if phase == "during":
         return f"add '{{during: {step}, that: {check}}}'"
+    if period.end - period.start < run.stall_s + 2 and len(periods) > 1:
+        return f"leave more time after each '{step}', or add 'always: {check}'"
     within_s = max(1, floor(period.end - period.start - run.stall_s - 1))
     return f"add '{{after: {step}, within: {within_s}s, that: {check}}}'"
+
+
+def _without_quorum(run: Run, period: Period) -> list[str]:
+    middle = (period.start + period.end) / 2
+    return [node for node in run.nodes if middle in run.spans(node, State.NO_QUORUM)]
 
 
 def _first_of(facts: Collection[str], *preferred: str) -> str:

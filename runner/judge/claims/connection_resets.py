@@ -73,7 +73,11 @@ def reset_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval)
 
 def _reported_resets(index: JournalIndex, occurrence: Occurrence, scheduled_at: float) -> list[ResetEvent]:
     """Return the agents' reports of the fault occurrence's reset that was due at ``scheduled_at``."""
-    since, until = scheduled_at - TOLERANCE_S, scheduled_at + WITHIN_S
+    resets = (other for other in index.occurrences.values() if "reset" in other.claims)
+    later = (
+        one.start for other in resets for one in other.intervals if one.start > scheduled_at + TOLERANCE_S
+    )
+    since, until = scheduled_at - TOLERANCE_S, min([scheduled_at + WITHIN_S, *later])
     return [
         event
         for event in index.resets

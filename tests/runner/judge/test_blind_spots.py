@@ -308,3 +308,9 @@ def test_a_defect_that_only_a_host_stall_excuses_is_not_blamed_on_the_scenario()
     causes = {spot.period: spot.cause for spot in verdict.blind_spots if spot.defect == "halt"}
     assert causes == {"always": "stalled", "after crash": "unchecked"}
     assert "halt" not in covered(verdict.would_have_caught, verdict.blind_spots)
+
+
+def test_a_remedy_leaves_out_the_nodes_without_a_quorum():
+    events = Journal(World(NODES), 30).split(ZERO + 2, ZERO + 12, [NODES[:3], NODES[3:]]).events()
+    [spot] = [one for one in analysed(events, AFTER_SPLIT).blind_spots if one.defect == "stuck_node"]
+    assert "{during: split, that: {progress: {fact: height, of: split.a}}}" in spot.remedy

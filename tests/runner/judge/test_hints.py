@@ -24,6 +24,9 @@ def test_node_stalled_after_a_clock_fault_gets_a_wall_clock_timer_hint():
     up = expect("after", "height >= 100", of="ahead", within="10s", hold="3s")
     (row,) = judge(scenario(up), journal.events()).expectations
     assert "wall-clock" not in row.reason
+    skewed["clocks"]["n1"]["offset_s"] = -30.0
+    (row,) = judge(scenario(expectation), journal.events()).expectations
+    assert "wall-clock" not in row.reason
 
 
 def test_recovery_time_is_reported_from_both_the_verified_and_planned_heal():

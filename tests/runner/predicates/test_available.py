@@ -233,6 +233,13 @@ def test_halt_until_the_end_of_the_only_fault_is_unknown_although_the_fault_is_s
     assert result(journal, {"within": "5s", "fact": "height"}).verdict == verdict
 
 
+def test_a_short_outage_until_the_end_of_a_restart_holds_because_no_restart_is_longer():
+    world = World(list(N), facts=lambda t, node: {"height": int(2 * (t - min(max(t - 15, 0), 4)))})
+    journal = Journal(world, until=35.0).kill(15, 19, ["n5"])
+    journal.extra[0]["kind"] = "restart"
+    assert result(journal, {"within": "5s", "fact": "height"}).verdict == "held"
+
+
 @pytest.mark.parametrize(
     ("outage_ends", "cut_off", "verdict"), [(18, "n4", "held"), (40, "n4", "violated"), (40, "n5", "unknown")]
 )

@@ -3,10 +3,10 @@
 import pytest
 
 from runner.judge.expressions import evaluate
-from runner.judge.judge import view_of
+from runner.judge.judge import judge, view_of
 from runner.judge.state.history import History
 from runner.predicates.predicate import Answer
-from tests.builders.journals import that
+from tests.builders.journals import Journal, World, expect, scenario, that
 from tests.builders.polled_chains import PolledChains, main_chain
 
 pytestmark = pytest.mark.long
@@ -220,3 +220,13 @@ def test_a_missing_block_is_no_conflict_if_the_node_shares_a_later_one(others_re
     ).run(12)
     chains.write("audit", fact="finalized", nodes={"n1": {"points": [[13, "empty"]]}})
     assert result(chains, {"no_conflict": "finalized"}) is expected
+
+
+@pytest.mark.parametrize(("first", "expected"), [(24, "unknown"), (99, "held")])
+def test_a_reorg_whose_depth_is_still_sought_as_the_window_closes_is_unknown(first, expected):
+    polls = heads(replacing(first), lambda node, t: int(2 * t)).run(21).events
+    others = Journal(World(["n1", "n2", "n3"]), 21).split(10, 15, [["n1"], ["n2", "n3"]]).events()
+    events = sorted([e for e in others if e["event"] != "sample"] + polls, key=lambda event: event["t"])
+    events[0]["audits"] = True
+    check = expect("after", "reorg_depth <= 12", of="split", within="5s", hold="1s")
+    assert judge(scenario(check), events).expectations[0].verdict == expected

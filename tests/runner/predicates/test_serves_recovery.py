@@ -166,7 +166,10 @@ def test_recovery_is_not_violated_if_no_request_failed_after_the_deadline(rate, 
 
 
 def test_only_the_nodes_at_which_requests_fail_have_not_recovered():
-    result = recovery(lambda node, t: FAILURES["refused"] if node == "n2" else OK, rate=50.0)
+    def answer(node, t):
+        return FAILURES["refused"] if node == "n2" else ("ok", 400.0) if t % 1 < 0.2 else OK
+
+    result = recovery(answer, rate=50.0)
     assert [node for node, found in result.nodes.items() if found.verdict == "violated"] == ["n2"]
 
 

@@ -383,6 +383,15 @@ def test_reset_is_verified_when_no_earlier_connection_survives():
     assert [e.seen for e in found.evidence] == ["2 destroyed", "none of 2 earlier connections survived"]
 
 
+def test_a_reset_does_not_take_the_report_of_the_next_one():
+    journal = reset(pairs=[["n1", "n3"]], destroyed=2, left=0)
+    journal.add("reset_check", 10.5, **{"trial": "bad", "before": 2, "left": [], "from": 9.8, "to": 10.5})
+    journal.step("next", "reset", 11.0, 11.0, claims=("reset",), targets=["n1", "n3"])
+    journal.add("reset", 11.03, pairs=[["n1", "n3"]], destroyed=2, left=1)
+    found = judge(scenario(), journal.events()).faults[0]
+    assert (found.effective, found.intervals[0].leaked_s) == (True, pytest.approx(0.03))
+
+
 def test_surviving_connection_disproves_the_reset():
     journal = reset(pairs=[["n1", "n3"]], destroyed=2, left=0)
     journal.add(
