@@ -15,7 +15,7 @@ from runner.judge.evaluator import Evaluation
 from runner.judge.expressions import conjuncts, is_irreversible, leaves, predicates
 from runner.judge.fault_verification import Proof
 from runner.judge.recovery import Timing, timing
-from runner.judge.sample_results import EPSILON, SampleResult
+from runner.judge.sample_results import EPSILON, SampleResult, without_lag
 from runner.judge.signals import Signal
 from runner.judge.window import Window
 from runner.predicates.finding import Answer
@@ -92,6 +92,6 @@ def failover(window: Window, periods: list[Grace], proof: Proof, *, is_held: boo
         # The fault took effect at some time between its command and the evidence of that.
         commands = (one.commanded or one.start for one in proof.intervals)
         commanded = max((t for t in commands if t <= frame.opens + EPSILON), default=frame.opens)
-        time = timing(grace, samples, start)
+        time = timing(grace, samples, start if is_held else without_lag(samples, start, grace.frame.deadline))
         times.append(time._replace(high_s=time.high_s + frame.opens - commanded))
     return Timing(*map(max, zip(*times, strict=True))) if times else None

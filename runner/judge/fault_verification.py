@@ -255,7 +255,7 @@ def _verify_interval(index: JournalIndex, occurrence: Occurrence, interval: Inte
     heal_times = [result.healed_at for _, result in measured if result.healed_at is not None]
     all_effective = measured and all(result.effective is True for _, result in measured)
     all_healed = all(result.healed is True for _, result in measured)
-    effective_at = max(effect_times) if all_effective and effect_times else None
+    effective_at = max(interval.start, *effect_times) if all_effective and effect_times else None
     healed_at = max(heal_times) if all_healed and heal_times else None
     return VerifiedInterval(
         start=interval.start,

@@ -40,6 +40,7 @@ from runner.judge.window import Window
 from runner.judge.window_bounds import as_checked, frames_of
 from runner.judge.window_result import resolve
 from runner.judge.workload_stats import workload_stats
+from runner.plan.control_trial import control_expectations
 from runner.predicates.block_interval import Interval
 from runner.predicates.logic import SEVERITY
 from runner.predicates.predicate import Answer
@@ -127,11 +128,8 @@ def judge(
     }
     proofs = prove(index)  # for each fault occurrence, the evidence that it took effect and healed
     is_control_trial = bool(index.header.get("undisturbed"))
-    if is_control_trial:  # No fault was injected, so 'during' does not apply.
-        scenario = replace(
-            scenario,
-            expect=tuple(expectation for expectation in scenario.expect if expectation.phase != "during"),
-        )
+    if is_control_trial:
+        scenario = replace(scenario, expect=control_expectations(scenario))
 
     excuses = RunExcuses(index, proofs, HostStalls.of(index, unreported_s))
     history, cases, stop_conditions, peer_comparisons = _evaluate_windows(
@@ -523,7 +521,7 @@ def _verdict(
             late_recovery_s = time.seconds if time and time.seconds > (within_s or 0.0) else None
             time, recovery_range_s = None, (within_s or 0.0, None)
         elif time and time.low_s > (within_s or 0.0):
-            caveat = f"first met after {time.seconds:.1f} s, as the check allows a pause beyond 'within'"
+            caveat = f"first met after {time.seconds:.1f} s, beyond 'within'; for a deadline, use 'available'"
             result = result._replace(caveats=(*result.caveats, caveat))
     is_timed = window.phase == "after" or case.graces
     is_late = window is not case.safety and missed_deadline(expectation, result.causes)

@@ -71,7 +71,10 @@ def _unproved(window: Window, track: Track, recovery: Recovery) -> Resolution | 
 
 def _recovered(window: Window, track: Track, evaluation: Evaluation) -> Resolution:
     last_pass = next(sample.finding for sample in reversed(track.all_results) if sample.answer is Answer.HELD)
-    start = evaluation.recovery.start or 0.0
+    # The first sample may still leave out the fault's targets.
+    first_checks = (results.periods()[0][0] for results in window.nodes.values())
+    second_sample = window.frame.opens + 2 * window.frame.sample_s
+    start = max([evaluation.recovery.start or 0.0, *(t for t in first_checks if t <= second_sample)])
     timing = _timing_caveats(window, evaluation, start) if track is window.joint_track else []
     caveats = (*last_pass.caveats, *timing)
     text = f"holds from {_when(window.frame, start)}"
@@ -188,11 +191,9 @@ def late_recovery(window: Window) -> float | None:
     late = window.so_far(window.joint_track).late_recovery if window.phase == "after" else Recovery()
     if late.start is None or late.start <= window.frame.deadline:
         return None
-    return (
-        late.start
-        if late.has_lasted or exceeds_resolution(late.last_met - late.start, window.frame.sample_s)
-        else None
-    )
+    if late.has_lasted or exceeds_resolution(late.last_met - late.start, window.frame.sample_s):
+        return rules.without_lag(window.joint_track.all_results, late.start, window.frame.deadline)
+    return None
 
 
 def _violated(text: str, failure: SampleResult) -> Resolution:

@@ -100,3 +100,9 @@ def samples(marks: Sequence[SampleResult]) -> Coverage:
     """Count the samples that had a result, out of those at which a result was due."""
     decided = sum(sample.answer is not Answer.UNKNOWN for sample in marks)
     return Coverage("samples", decided, decided + sum(sample.is_gap for sample in marks))
+
+
+def without_lag(samples: Sequence[SampleResult], start: float, earliest: float) -> float:
+    """Return when a pass from ``start`` on really began, because an average goes on failing for a while."""
+    first = next(one.finding for one in samples if one.t >= start - EPSILON and one.answer is Answer.HELD)
+    return max(earliest, min(start, first.measured_from or start)) if first.is_average else start

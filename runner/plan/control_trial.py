@@ -13,23 +13,44 @@ from typing import Any
 
 from faults.fault import Chosen, Fault, Hit
 from faults.model import NetworkModel
-from runner.scenario.model import Scenario
+from runner.scenario.model import All, Expectation, Is, Not, Scenario, That
 
 CLAIM = "undisturbed"
 """The claim of a no-op fault."""
 
 
 def without_faults(scenario: Scenario) -> Scenario:
-    """Return the scenario with no-op faults and without activities or ``during`` expectations."""
-    # ``beside`` marks an activity, which runs outside the agents.
-    fault_steps = (step for step in scenario.timeline if not step.fault.beside)
-    # A chain that halts by plan needs its upgrade to continue.
+    """Return the scenario with no-op faults, and without activities or what only a fault makes true."""
     steps = tuple(
-        step if step.fault.awaits_halts() else step.model_copy(update={"fault": _without_effect(step.fault)})
-        for step in fault_steps
+        step if _is_needed(step.fault) else step.model_copy(update={"fault": _without_effect(step.fault)})
+        for step in scenario.timeline
+        if not step.fault.beside
     )
-    expect = tuple(expectation for expectation in scenario.expect if expectation.phase != "during")
-    return replace(scenario, timeline=steps, expect=expect, undisturbed=True)
+    return replace(scenario, timeline=steps, expect=control_expectations(scenario), undisturbed=True)
+
+
+def control_expectations(scenario: Scenario) -> tuple[Expectation, ...]:
+    """Return the expectations without ``during``, and without the versions of an omitted upgrade."""
+    expect = (one for one in scenario.expect if one.phase != "during")
+    if not any(step.kind == "upgrade" and not _is_needed(step.fault) for step in scenario.timeline):
+        return tuple(expect)
+    kept = ((one, one.that if one.phase == "before" else _without_versions(one.that)) for one in expect)
+    return tuple(replace(one, that=that) for one, that in kept if that)
+
+
+def _without_versions(that: That) -> That | None:
+    if isinstance(that, All):
+        parts = tuple(filter(None, map(_without_versions, that.parts)))
+        return replace(that, parts=parts) if parts else None
+    if isinstance(that, Not):
+        return that if _without_versions(that.inner) == that.inner else None
+    bounds = (that.bound, that.where) if isinstance(that, Is) else (getattr(that.predicate, "where", None),)
+    return None if any(bound and bound.fact == "version" for bound in bounds) else that
+
+
+def _is_needed(fault: Fault) -> bool:
+    """Return whether the network is incomplete without a step: a late start, or a halted chain's upgrade."""
+    return fault.kind == "start" or fault.awaits_halts()
 
 
 def _without_effect(fault: Fault) -> Fault:

@@ -90,6 +90,8 @@ class Timing(NamedTuple):
     stall_s: float
     possible_gap_s: float = 0.0
     """A shorter pause may be natural, by gaps that were only seen under faults."""
+    longest_gap_s: float = inf
+    """The longest normal pause, which on a fast chain is less than the stall time."""
 
 
 class IntervalPredicate(NodePredicate):
@@ -116,7 +118,7 @@ class IntervalPredicate(NodePredicate):
             return Timing(None, MIN_STALL_S)
         # A fact cannot be seen to rise more often than it is sampled or polled.
         interval_s = max(interval_s, view.sample_s, view.memory.visibility.poll_interval_s(self.fact))
-        regular = Timing(interval_s, max(MIN_STALL_S, INTERVALS * interval_s))
+        regular = Timing(interval_s, max(MIN_STALL_S, INTERVALS * interval_s), 0.0, INTERVALS * interval_s)
         if self.random is False:
             return regular
         if self.random or self.fact in view.memory.random_facts:
@@ -126,7 +128,9 @@ class IntervalPredicate(NodePredicate):
             estimator = view.memory.interval_estimators.get(self.fact)
             normal_s = estimator.longest_gap_s(view.sample_s) if estimator else 0.0
         possible_s = view.memory.possible_gaps_s.get(self.fact, 0.0)
-        return Timing(interval_s, max(regular.stall_s, normal_s), possible_s)
+        return Timing(
+            interval_s, max(regular.stall_s, normal_s), possible_s, max(regular.longest_gap_s, normal_s)
+        )
 
     def rise_interval_s(self, memory: FactHistory, units: Mapping[str, float]) -> float:
         """Return the usual seconds between two rises: as declared, else as learned; 0 if unknown."""
@@ -348,9 +352,7 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
                 start = view.memory.visibility.first_current(node, self.fact, stops[node][-1][1])
             elif view.phase == "during" or view.onset is not None or (self.gain and node not in stops):
                 start = view.memory.visibility.first_current(node, self.fact, start)
-            elif (
-                demand.speed and view.phase == "after" and values
-            ):  # omit the stall and the jump that ends it
+            if demand.speed and view.phase == "after" and values:  # omit the stall and the jump that ends it
                 start = rise_at if (rise_at := _next_rise(values, start)) < inf else start
             if (key := (id(values), start)) not in cache:
                 cache[key] = rise(values, now, max(start, now - lookback_s), start)
@@ -571,6 +573,8 @@ def _stall_limit_s(view: View, node_rise: Rise, demand: _Demand) -> float:
         limit_s = demand.allowed_s
     elif view.phase == "after" and not (has_risen or demand.speed):
         limit_s = DUE * demand.timing.interval_s
+    elif view.phase == "after" and node_rise.paused_since - (view.onset or -inf) < demand.timing.stall_s:
+        limit_s = min(limit_s, demand.timing.longest_gap_s)  # blocks that were in flight are no failover
     # Without a rise, the pause is the measured period, which sampling can shorten slightly.
     return limit_s if has_risen else limit_s - view.sample_s / 2
 

@@ -104,6 +104,9 @@ class Propagates(NodePredicate, name="propagates", short="match"):
         targets = view.judged(self)
         if not targets:
             return Evidence(nodes={})
+        if view.memory.logs.patterns is not None and self.pattern not in view.memory.logs.patterns:
+            text = f"the logs were not searched for {self.match!r}"
+            return Evidence(gaps=(Gap(text, "run the scenario with this pattern"),))
         if not messages:
             gap = Gap(f"no node logged a new message that matches {self.match!r}", _NO_MESSAGES)
             # Until a whole message interval has passed in the window, the first message may still come.

@@ -182,6 +182,7 @@ class Roll(Modifier):
     next: ThatField | None = None
     """Condition that must hold before the next batch starts. It checks the nodes of the previous batch,
     unless it has its own ``of``. It is not checked after the last batch, so repeat it in an ``after``.
+    As there, only a rise since the batch counts as ``progress``.
     """
     scope: Literal["batch", "network"] = "batch"
     """With ``network``, ``next`` must also hold on all other nodes that should be running."""

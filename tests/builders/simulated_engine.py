@@ -82,6 +82,7 @@ class Hosts:
         self.late: frozenset[str] = frozenset()
         """Nodes whose response is outstanding."""
         self.blind = False
+        self.halts_at = float("inf")
         self.hello = {"now": clock.to_monotonic(0.0), "pid": 1}
         self.capabilities = {"here": dict.fromkeys(CAN, True)}
         self._generation = -1
@@ -153,7 +154,7 @@ class Hosts:
         self.clock.at(self.clock.t + EVERY_S, self._sample)
         if self.blind:
             return
-        now, height = self.clock.to_monotonic(self.clock.t), int(self.clock.t)
+        now, height = self.clock.to_monotonic(self.clock.t), int(min(self.clock.t, self.halts_at))
         point = [height, f"block {height}"]
         body = json.dumps(
             {"height": height, "head": point, "finalized": point, "recent": [point], "clock": now}

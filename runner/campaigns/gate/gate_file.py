@@ -215,7 +215,8 @@ class GateFields(Values):
     rules: Annotated[RuleFields, Field(alias="pass")] = RuleFields()
     """Rules that the release must pass. Default: every trial must hold."""
     undisturbed: Annotated[int, Field(ge=0, le=MAX_GATE_TRIALS)] = 0
-    """Number of control trials per scenario. They run first, without faults, and must all hold."""
+    """Number of control trials per scenario. They run first, without faults, and must all hold.
+    They keep ``start`` steps, and skip ``during`` and the versions of an omitted upgrade."""
     brief: bool = False
     """Whether to end a trial once every ``after`` expectation has held, which can miss a relapse. It is not
     used for scenarios that check a ``never`` predicate."""

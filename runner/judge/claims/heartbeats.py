@@ -187,6 +187,8 @@ def verify_heal(
     still_blocked: list[tuple[Heartbeats, float]] = []
     for heartbeats, free_at in checked:
         resumed_at = heartbeats.first(through=True, start=free_at, end=index.last_t)
+        if heartbeats.state(free_at - TOLERANCE_S):  # only another fault had cut the pair, and has ended
+            continue
         if resumed_at is not None:
             known_resume_times.append(resumed_at)
         elif heartbeats.state(index.last_t) is False:  # they were still dropped at the journal's end

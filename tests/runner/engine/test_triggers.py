@@ -111,6 +111,14 @@ def test_rolling_fault_waits_for_the_slowest_node_of_a_batch(monkeypatch, tmp_pa
         assert [m["t"] > 6 for m in run.events("model") if m["state"]] == [False, True]
 
 
+def test_rolling_fault_does_not_advance_on_progress_from_before_its_batch(monkeypatch, tmp_path):
+    roll = {**ROLL, "at": "6s", "for": "200ms", "roll": {"next": {"progress": "height"}, "within": "5s"}}
+    with simulated_run(monkeypatch, tmp_path, timeline=[roll]) as run:
+        run.hosts.halts_at = 10.0  # just before the first batch
+        assert run.end()[0] == "abort"
+        assert len([m for m in run.events("model") if m["state"]]) == 1
+
+
 def test_rolling_fault_timeout_aborts_the_run_and_names_the_node(monkeypatch, tmp_path):
     roll = {**ROLL, "roll": {"next": "height >= 900", "within": "4s"}}
     with simulated_run(monkeypatch, tmp_path, timeline=[roll]) as run:

@@ -52,6 +52,16 @@ def test_a_pass_with_a_failover_beyond_within_has_a_caveat(halt_s, caveats):
     assert (result.verdict, len(result.caveats)) == ("held", caveats)
 
 
+@pytest.mark.parametrize("more", [{}, {"rate": "20%"}])
+@pytest.mark.parametrize("in_flight_s", [0, 1])
+def test_blocks_in_flight_at_the_crash_are_no_failover(in_flight_s, more):
+    def facts(t):
+        return {"height": int(4 * (min(t, 7 + in_flight_s) if t < 10.2 else t))}
+
+    result = crashed(facts, {"progress": {"fact": "height", **more}}, within="5s")
+    assert (result.verdict, result.recovery_s) == ("held", pytest.approx(10.5 - ONSET))
+
+
 def test_a_tolerated_failure_does_not_move_the_failover():
     result = crashed(failing((7, 9.2), (15, 16.2)), "ok", tolerate=parse_duration("2s"))
     assert (result.verdict, result.recovery_s) == ("held", pytest.approx(9.5 - ONSET))

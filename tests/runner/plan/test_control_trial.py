@@ -40,6 +40,25 @@ def test_control_trial_keeps_targets_and_schedule_but_injects_nothing():
     assert quiet.warnings == ()
 
 
+def test_control_trial_starts_late_nodes_and_expects_no_upgraded_version():
+    scenario = load("""seatrial: 1
+network:
+  driver: local
+  nodes:
+    - {group: early, count: 3, use: devnet, version: v1, versions: {v2: {env: {A: b}}}}
+    - {group: late, names: j, count: 1, use: devnet, waits: true}
+timeline:
+  - {at: 1s, start: late, name: join}
+  - {at: 2s, upgrade: {of: early, to: v2}, name: new}
+expect:
+  - {after: new, within: 5s, that: [connected, version == v2]}
+  - {after: new, within: 5s, that: {up: {where: version == v2}}}
+""").scenario
+    control = without_faults(scenario)
+    assert [step.fault.claims() for step in control.timeline] == [{"started"}, {"undisturbed"}]
+    assert [one.that.parts for one in control.expect] == [scenario.expect[0].that.parts[:1]]
+
+
 @pytest.mark.parametrize("kind", [k for k, f in faults.fault.catalogue().items() if not f.beside])
 def test_fault_catalogue_lists_the_real_faults_and_not_their_no_op_versions_for_control_trials(kind):
     """No-op faults are not registered, so scenarios cannot use them."""
