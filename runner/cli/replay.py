@@ -3,15 +3,12 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 
-from runner.cli.shared import inputs
+from runner.cli.shared import console, inputs
 from runner.cli.shared.options import AllowExec, JsonFlag, NoColor, Quiet, RunFolder
-
-if TYPE_CHECKING:
-    pass
 
 EPILOG = (
     "\b\nExamples:\n"
@@ -53,4 +50,10 @@ def replay(
         phase=next((float(e.get("phase", 0.0)) for e in events if e["event"] == "steady"), 0.0),
         allow_exec=allow_exec,
     )
+    for step in scenario.timeline:
+        if getattr(step.fault, "where", None) and not quiet:
+            console.note(
+                f"note: '{step.name}' hits the same nodes, even if they do not meet its 'where' now; "
+                f"to select them again, use 'seatrial run --seed {options.seed}'"
+            )
     finish([run_trial(str(run), scenario, options)], options)

@@ -416,6 +416,8 @@ def _during(
     if not proof.intervals:
         return _no_window(occurrence.name, f"the run was over before '{occurrence.name}' began")
     parts = _active_periods(index, proof)
+    if restarted_at := _last_restart_end(index, proof):
+        parts[-1] = parts[-1][0], max(parts[-1][1], restarted_at)
     first_start, last_end = min(start for start, _ in parts), max(end for _, end in parts)
     active_periods, caveats = _covered_periods(expectation, index, occurrence, parts, rolls=rolls)
     spans, onsets = _sampled_spans(expectation, units, active_periods)
@@ -430,7 +432,7 @@ def _during(
         commanded_times = (interval.commanded or interval.start for interval in proof.intervals)
         events_from = min(first_start, *commanded_times)
     # It ends just before the last heal, because a later event may be a reaction to that heal.
-    events_until = max(closes, last_end - EVENT_DATING_S)
+    events_until = max(closes, last_end - EVENT_DATING_S, restarted_at or -inf)
     return Frame(
         occurrence.name,
         opens=opens,
@@ -444,6 +446,13 @@ def _during(
         event_period=(events_from, events_until),
         caveats=caveats,
     )
+
+
+def _last_restart_end(index: JournalIndex, proof: Proof) -> float | None:
+    """Return when a restart or upgrade that has no heal is over. Its last stop follows its last command."""
+    last = proof.occurrence.intervals[-1]
+    is_restart = proof.occurrence.claims & {"restarted", "version"} and last.end in (None, last.start)
+    return ended(index, proof) if is_restart else None
 
 
 def _covered_periods(

@@ -638,7 +638,7 @@ class Stalled(IntervalPredicate, name="stalled", short="fact"):
         for node in self.judged(view):
             # Skip a value that is left over from an earlier poll.
             baseline_time = view.memory.visibility.first_current(node, self.fact, measure_from)
-            if view.phase == "during":
+            if view.phase == "during" and not stall_is_failure:
                 baseline_time = max(baseline_time, view.first_inside(node, self.fact, window_start))
             own = series.get(node)
             values = highs[node] if own else None

@@ -245,3 +245,12 @@ def test_the_summary_gives_the_uncertainty_of_the_slowest_recovery():
     for row, bounds in zip(verdict["expectations"], ([3.4, 4.2], [0.0, 3.0]), strict=True):
         row["recovery_range_s"] = bounds
     assert "(±0.8 s)" in summary(verdict, directory="run")
+
+
+@pytest.mark.parametrize(("code", "verdict"), [(0, "held"), (139, "violated")])
+def test_during_a_rolling_restart_includes_its_last_stop(code, verdict):
+    journal = restarted(2.0, code=code, start=14.0, journal=restarted(node="n1"))
+    first, second = (event for event in journal.extra if event["event"] == "step")
+    journal.extra.remove(second)
+    first |= {"targets": ["n1", "n2"], "end": 14.0, "spans": [[10.0, 10.0, ["n1"]], [14.0, 14.0, ["n2"]]]}
+    assert result(journal, expect("during", "no_crash", of="restart-n1")) == verdict

@@ -45,7 +45,7 @@ def test_control_trial_starts_late_nodes_and_expects_no_upgraded_version():
 network:
   driver: local
   nodes:
-    - {group: early, count: 3, use: devnet, version: v1, versions: {v2: {env: {A: b}}}}
+    - {group: early, count: 3, use: devnet, version: v1, versions: {v2: {}}}
     - {group: late, names: j, count: 1, use: devnet, waits: true}
 timeline:
   - {at: 1s, start: late, name: join}
