@@ -322,9 +322,10 @@ def _cases(
     expectation = as_checked(expectation, index)
     frames = list(frames_of(expectation, index, proofs, units, rolling))
 
-    def window_for(conditions: Iterable[That], occurrence: str, **changes: None) -> Window | None:
+    def window_for(conditions: Iterable[That], occurrence: str, *, at_once: bool = False) -> Window | None:
         """Return the window that some of the expectation's conditions would have on their own."""
-        part = replace(expectation, that=All(conditions := tuple(conditions)), **changes)
+        conditions = tuple(conditions)
+        part = replace(expectation, that=All(conditions), within=None if at_once else expectation.within)
         own = frames_of(part, index, proofs, units, rolling) if conditions else ()
         same = (frame for frame in own if frame.occurrence == occurrence)
         return next((Window(part, excuses.added_to(frame, part.phase)) for frame in same), None)
@@ -342,7 +343,7 @@ def _cases(
         # The window of a call to ``expect()`` does not begin with its fault.
         if expectation.phase == "during" and expectation.within and not frame.origin:
             case.graces = [*graces(window)]
-            case.safety = window_for(filter(is_safety, members), frame.occurrence, within=None)
+            case.safety = window_for(filter(is_safety, members), frame.occurrence, at_once=True)
         cases.append(case)
     return cases
 

@@ -40,7 +40,7 @@ def control_expectations(scenario: Scenario) -> tuple[Expectation, ...]:
 
 def _without_versions(that: That) -> That | None:
     if isinstance(that, All):
-        parts = tuple(filter(None, map(_without_versions, that.parts)))
+        parts = tuple(kept for part in that.parts if (kept := _without_versions(part)))
         return replace(that, parts=parts) if parts else None
     if isinstance(that, Not):
         return that if _without_versions(that.inner) == that.inner else None
