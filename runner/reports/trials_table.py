@@ -220,6 +220,8 @@ def notes(summary: Mapping[str, Any], *, quantities: Sequence[str] = ()) -> list
         clean(f"gate {gate['folder']}: {gate['answer']}: {'; '.join(gate['reasons'][:2])}")
         for gate in summary.get("gates", ())
     ]
+    if summary.get("ended_by") and len(groups) == 1:  # no parameter varies yet, so the row has no label
+        lines.append(f"stopped early: only {label(groups[0], groups[0]['values'], alone=True)} was measured")
     if confidences:
         lines.append(
             f"recovered after: median and its confidence interval (at least {percent(min(confidences))})"
