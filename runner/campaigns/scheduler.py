@@ -48,24 +48,15 @@ def result_of(
     return replace(result, exit_code=ended.code if ended.code >= 0 else result.exit_code)
 
 
-def early_end(gate: Gate, series: Series, trial: GateTrial) -> EarlyEndMode:
-    """Choose when a gate's trial may end early to save time.
-
-    The result is "decided" (once only ``always`` expectations remain, or at a violation), "violated" (at its
-    first definitive violation) or "" (never).
-
-    The rules ``never``, ``covers`` and ``slower`` can need the whole trial.
-    """
+def early_end(gate: Gate, series: Series, trial: GateTrial, *, whole: bool = False) -> EarlyEndMode:
+    """Choose when a trial may end early. With ``whole``, the campaign goes on after any violation."""
     # ``ignores`` has the predicates of the ``never`` rule that this scenario does not check.
     checks_never_rule = bool(set(gate.rules.never) - set(series.ignores))
     if gate.brief and not checks_never_rule and not gate.rules.covers:
         return "decided"
-    is_control_trial = trial.undisturbed
-    gate_tolerates_violation = gate.rules.allowed_failures(series.times) and not is_control_trial
-    # If the gate can survive this trial's violation, other rules may still need the rest of the trial.
-    if gate_tolerates_violation and (checks_never_rule or gate.rules.slower is not None):
-        return ""
-    return "violated"
+    # Other rules need the rest of the trial. So do its times, or only the fast ones would be measured.
+    goes_on = whole or (gate.rules.allowed_failures(series.times) and not trial.undisturbed)
+    return "" if goes_on else "violated"
 
 
 class CampaignScheduler:
@@ -219,7 +210,7 @@ class CampaignScheduler:
             self._options,
             # The folder's name omits a sweep's values, which follow the first space.
             name=folder_name(series.name.partition(" ")[0] if series.values else series.name),
-            early=early_end(self._gate, series, trial),
+            early=early_end(self._gate, series, trial, whole=self._run_all),
             seed=self._options.seed if self._first_seed is None else self._first_seed + trial.number - 1,
             undisturbed=trial.undisturbed,
             phase=None,

@@ -59,6 +59,15 @@ def test_covers_rule_does_not_blame_a_scenario_for_a_stalled_trial(others, answe
     assert decide(gate("a", covers=("halt",)), found).answer == answer
 
 
+def test_a_violation_does_not_end_a_trial_whose_other_times_still_count():
+    strict, tolerant = gate("a"), gate(("a", 2), held="1/2")
+    modes = [
+        early_end(one, one.series[0], GateTrial("a", 1), whole=whole)
+        for one, whole in [(strict, False), (strict, True), (tolerant, False)]
+    ]
+    assert modes == ["violated", "", ""]
+
+
 def test_covers_rule_keeps_the_trials_of_a_brief_gate_from_ending_early():
     definition = replace(gate("a", covers=("halt",)), brief=True)
     assert early_end(definition, definition.series[0], GateTrial("a", 1)) == "violated"
