@@ -10,6 +10,7 @@ from __future__ import annotations
 import random
 import shutil
 from collections.abc import Callable, Mapping
+from concurrent.futures import ThreadPoolExecutor, wait
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, Literal
@@ -174,7 +175,11 @@ def _execute(
         live.deployment.defer_removal = options.keep_failed
     try:
         live.bring_up()
-        inputs.after_setup()
+        with ThreadPoolExecutor(1) as pool:  # large inputs can take longer than the lease lasts
+            hashing = pool.submit(inputs.after_setup)
+            while not wait([hashing], timeout=1.0).done:
+                live.if_reachable(live.lease.renew_if_due)
+        hashing.result()
         live.follow_timeline(options.timeout_s)
     except (PreflightError, Missing) as error:
         return _refused(error, live.tear_down(), directory)

@@ -44,6 +44,9 @@ class CommandFiles:
         self._python_path = list(python_path)
         self._sourced: set[str] = set()
         self._modules: set[str] = set()
+        """The imported files, as opposed to main scripts."""
+        self._found: dict[tuple[str, str], list[str]] = {}
+        """(Module, folder) → its files."""
         # One script can extend the search paths of another, so scan again until the paths stop growing.
         previous_size = -1
         while previous_size != self._search_state_size():
@@ -174,16 +177,18 @@ class CommandFiles:
         return self._candidate_paths([".", script_folder, *self._python_path], self._working_dirs)
 
     def _module_files(self, name: str, roots: Sequence[str]) -> list[str]:
-        """Return the files of a dotted module name and its parent packages, below the folders ``roots``.
-
-        Also record them in ``_modules``, which tells imported files from main scripts.
-        """
-        parts = name.split(".")
-        stems = ["/".join(parts[:end]) for end in range(1, len(parts) + 1)]
-        names = [stem + suffix for stem in stems for suffix in (".py", "/__init__.py")]
-        files = list(filter(os.path.isfile, self._candidate_paths(names, roots)))
+        """Return the files of a dotted module name and its parent packages, below the folders ``roots``."""
+        files = [file for root in roots for file in self._files_below(name, root)]
         self._modules.update(files)
         return files
+
+    def _files_below(self, module: str, root: str) -> list[str]:
+        if (module, root) not in self._found:
+            package, stem = module.rpartition(".")[0], module.replace(".", "/")
+            own = self._candidate_paths([f"{stem}.py", f"{stem}/__init__.py"], [root])
+            parents = self._files_below(package, root) if package else []
+            self._found[module, root] = [*parents, *filter(os.path.isfile, own)]
+        return self._found[module, root]
 
     def _candidate_paths(self, names: Iterable[str], bases: Sequence[str]) -> list[str]:
         """Join each name to each base folder, leaving out virtual file systems such as ``/proc``."""
