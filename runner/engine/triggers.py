@@ -389,7 +389,9 @@ class Triggers:
             if starting := [node for node in self._watch.starting() if is_network or node in batch_nodes]:
                 finding = Finding(Answer.UNKNOWN, f"{', '.join(starting)} did not respond yet")
             else:
-                finding = self._watch.evaluate_recovery(scoped, batch_done_s, batch_done_s)
+                # The last poll before the batch's end may lack a block that was made before it.
+                polled_s = batch_done_s + self._watch.history.memory.sample_s
+                finding = self._watch.evaluate_recovery(scoped, batch_done_s, polled_s)
             if finding.answer is Answer.HELD:
                 return planning.activate_batch(plan, occurrence.name, now + LEAD_S), ""
             within = step.roll.within if step.roll else None

@@ -439,8 +439,8 @@ class LiveJudge:
         There are two reasons:
 
         - A recovery is undecided, because it needs more blocks or may be failing again.
-        - A restarted node has not made progress yet, although an ``always`` expectation requires it by a
-          deadline. The run must outlast that deadline by the resolution, so that a halt can be proved.
+        - A node has made no progress since the last fault, although an ``always`` expectation requires it by
+          a deadline. The run must outlast that deadline by the resolution, so that a halt can be proved.
         """
         snapshot = self.history.snapshot
         if snapshot is None:
@@ -453,14 +453,13 @@ class LiveJudge:
         )
 
     def _halt_deadlines(self, now: Snapshot) -> Iterator[float]:
-        """Yield a deadline for each restarted node that has made no progress up to the sample ``now``.
-
-        From that deadline on, the lack of progress violates an ``always`` expectation.
-        """
-        view = view_of(self.history, now, phase="always", since=0.0, begun=0.0, units=self._units)
+        """Yield when a lack of progress since the last fault would violate a window that has no end."""
         for expectation in self._scenario.expect:
-            if expectation.phase != "always":
+            phase = expectation.phase
+            is_endless = phase == "during" and any(one.end is None for one in self._occurrences(expectation))
+            if phase != "always" and not is_endless:
                 continue
+            view = view_of(self.history, now, phase=phase, since=0.0, begun=0.0, units=self._units)
             tolerate_s = expectation.tolerate.seconds(self._units) if expectation.tolerate else 0.0
             yield from progress_due(expectation.that, view, tolerate_s).values()
 

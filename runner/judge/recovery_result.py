@@ -101,7 +101,7 @@ def _timing_caveats(window: Window, evaluation: Evaluation, start: float) -> lis
         watched = f"{window.end - frame.opens:.0f} of {frame.closes - frame.opens:.0f} s"
         caveats.append(f"the run ended early, so the recovery was watched for {watched}")
     if (earlier := evaluation.without_gaps().recovery.start) is not None and earlier < start:
-        caveats.append(f"it may have recovered {_when(frame, earlier)}, before a gap in the samples")
+        caveats.append(f"it may have recovered {_when(frame, earlier)}, but its result was then unknown")
     return caveats
 
 

@@ -145,7 +145,7 @@ class Window:
         """Node → the longest extended start-up grace that it had used in this window, in seconds."""
         self.progress_limits: tuple[ProgressLimit, ...] = ()
         self.restarted_late: list[str] = []
-        """The nodes that restarted too shortly before the end of an ``always`` window to show a halt."""
+        """The nodes whose last fault came too shortly before the end of ``always`` to show a halt."""
         self.unchecked: Finding | None = None
         """Why a safety claim was not seen to survive the last fault, as of the end of the run."""
         self.finished = False
@@ -327,7 +327,7 @@ class Window:
             self.progress_limits = progress_limits(that, view, frame.tolerate_s)
             for track in self.tracks() if frame.others.stopped else ():
                 track.hidden.require(frame.others.stopped & required_nodes(track.that, view))
-        if self.phase == "always" and view.memory.down:
+        if self.phase == "always" and (view.memory.down or view.memory.faults):
             due_by_node = progress_due(that, view, frame.tolerate_s)
             self.restarted_late = [node for node, due_at in due_by_node.items() if due_at > view.now.t]
 

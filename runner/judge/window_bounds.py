@@ -399,7 +399,7 @@ def _healed_at(index: JournalIndex, proofs: Sequence[Proof], opens: float) -> fl
     The result is never later than ``opens``. An instantaneous fault has no removal, so it gives ``opens``.
     """
     last_fault = max(proofs, key=lambda proof: proof.occurrence.end or 0.0).occurrence
-    has_duration = all(
+    has_duration = not last_fault.outlasts_step and all(
         interval.end is not None and interval.end > interval.start for interval in last_fault.intervals
     )
     if last_fault.end is None or not has_duration:
@@ -451,8 +451,8 @@ def _during(
 def _last_restart_end(index: JournalIndex, proof: Proof) -> float | None:
     """Return when a restart or upgrade that has no heal is over. Its last stop follows its last command."""
     last = proof.occurrence.intervals[-1]
-    is_restart = proof.occurrence.claims & {"restarted", "version"} and last.end in (None, last.start)
-    return ended(index, proof) if is_restart else None
+    has_no_heal = last.end == last.start or proof.occurrence.outlasts_step
+    return ended(index, proof) if has_no_heal and proof.occurrence.claims & {"restarted", "version"} else None
 
 
 def _covered_periods(
@@ -524,8 +524,10 @@ def _active_periods(index: JournalIndex, proof: Proof) -> list[Span]:
 
     occurrence = proof.occurrence
     has_instant = any(interval.start == interval.end for interval in proof.intervals)
-    mixes_instant_and_lasting = has_instant and bool(occurrence.claims - instantaneous_claims())
-    if occurrence.end is not None and (occurrence.has_lasting_effect or mixes_instant_and_lasting):
+    goes_on = all(one.start == one.end < (occurrence.end or 0.0) for one in proof.intervals)
+    mixes_instant_and_lasting = has_instant and (goes_on or occurrence.claims - instantaneous_claims())
+    is_lasting = occurrence.has_lasting_effect or occurrence.outlasts_step
+    if occurrence.end is not None and (is_lasting or mixes_instant_and_lasting):
         injection = index.model_timeline.near(occurrence.start)
         injected_at = injection.done if injection else occurrence.start
         return [(injected_at, heals_at(occurrence.end))]

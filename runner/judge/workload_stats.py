@@ -120,7 +120,17 @@ def _outage(
     ignored_slots = max(0, ceil((steady_at - load.started_at) / SLOT_S)) if load.has_final_audit else 0
     if joined is not None:
         ignored_slots = max(ignored_slots, ceil((min(joined, load.stopped) - load.started_at) / SLOT_S))
-    start_slot, end_slot = _longest_unserved_slots(streams, first_slot=ignored_slots, slot_count=slot_count)
+    start_slot, end_slot = _longest_unserved_slots(
+        [stream.served for stream in streams], first_slot=ignored_slots, slot_count=slot_count
+    )
+    if load.register:  # reads are no service, once failures show that writes were attempted
+        nodes, written = [stream.node for stream in streams], bytearray(slot_count)
+        for t in (t for node in nodes for t in load.register.written_at(node)):
+            written[min(slot_count - 1, max(0, int((t - load.started_at) / SLOT_S)))] = 1
+        first, stop = _longest_unserved_slots([written], first_slot=ignored_slots, slot_count=slot_count)
+        period = (load.started_at + slot * SLOT_S for slot in (first, stop - 1))
+        if stop - first > end_slot - start_slot and load.register.write_outage(nodes, *period)[1] >= GAPS:
+            start_slot, end_slot = first, stop
     # Ignore an outage that is brief, or that spans only a few request intervals.
     min_outage_s = max(SHORTEST_S, GAPS * load.every / len(streams))
     if (end_slot - start_slot) * SLOT_S < min_outage_s:
@@ -133,7 +143,7 @@ def _outage(
 
 
 def _longest_unserved_slots(
-    streams: Sequence[Stream], *, first_slot: int, slot_count: int
+    streams: Sequence[bytearray], *, first_slot: int, slot_count: int
 ) -> tuple[int, int]:
     """Return the longest range of time slots, from ``first_slot`` on, without an acknowledged request.
 
@@ -143,7 +153,7 @@ def _longest_unserved_slots(
     # Reading the bytes as one large integer lets a single OR combine all slots of a stream.
     served = 0
     for stream in streams:
-        served |= int.from_bytes(stream.served[:slot_count], "little")
+        served |= int.from_bytes(stream[:slot_count], "little")
     zero_runs = re.compile(rb"\0+").finditer(served.to_bytes(slot_count, "little"), first_slot)
     return max((run.span() for run in zero_runs), key=lambda span: span[1] - span[0], default=(0, 0))
 

@@ -595,7 +595,7 @@ class FreshFinal(NodePredicate, name="fresh_final"):
         """
         has_same_unit = self._counts_like_head(view)
         height_facts = ("height", "head", self.fact) if has_same_unit else ("height", "head")
-        start_height = view.memory.highest(height_facts, view.effect(first=True))
+        start_height = view.memory.highest(height_facts, self._start(view))
         if start_height is None:
             return Evidence(
                 gaps=(Gap("no height was known when the window opened", "map height in 'observe'"),)
@@ -626,6 +626,12 @@ class FreshFinal(NodePredicate, name="fresh_final"):
         summary = f"{self.fact} is newer than height {start_height:.15g}"
         return Evidence(summary=summary, nodes=nodes, share=self.share, distance=shortfall, unit="heights")
 
+    def _start(self, view: View) -> float:
+        """Return when the heights at the window's opening were known. An earlier poll may lack a block."""
+        if view.phase != "after" or view.onset is not None:
+            return view.effect(first=True)
+        return min((view.first_inside(node, "height", view.since) for node in view.running()), default=inf)
+
     def _counts_like_head(self, view: View) -> bool:
         """Return whether ``fact``, ``head`` and ``height`` have the same unit, as far as they declare one."""
         units = {view.memory.layers.unit(fact, view.roster.names) for fact in ("height", "head", self.fact)}
@@ -647,7 +653,7 @@ class FreshFinal(NodePredicate, name="fresh_final"):
         if node in finalized_ledger.tip:
             _, finalized_hash = finalized_ledger.tip[node]
             was_reported_as_head = any(finalized_hash in hashes for hashes in heads.reports.values())
-        finalized_before = view.memory.highest((self.fact,), view.effect(first=True))
+        finalized_before = view.memory.highest((self.fact,), self._start(view))
         if was_reported_as_head or (finalized_before is not None and finalized <= finalized_before):
             return Observed.MISMATCH, f"{self.fact} is at {finalized:.15g}, a block from before the window"
         return Observed.GAP, f"has a {self.fact} block that no node reported as its head"

@@ -327,7 +327,7 @@ class FactHistory:
         Only a value from a regular sample (``sampled``) updates the fact's block interval estimate.
         """
         if fact not in self._columns:
-            self._columns[fact] = Column()
+            self._columns[fact] = Column(is_counter=fact.endswith("_total"))
             self.interval_estimators[fact] = IntervalEstimator(disturbed=t > self.first_fault)
         estimator = self.interval_estimators[fact]
         if sampled and (estimator.top is None or value > estimator.top):

@@ -305,7 +305,7 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         return ProgressLimit(self.fact, demand.timing.interval_s, demand.max_pause_s + allowance_s)
 
     def due_after_restarts(self, view: View, allowance_s: float) -> Iterator[tuple[str, float]]:
-        """Yield each target without lasting progress since it came back, and the end of its allowed pause."""
+        """Yield each target without lasting progress since the last fault, and the end of its pause."""
         limit = self.halt_limit(view, allowance_s)
         if limit is None:
             return
@@ -316,10 +316,11 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         learned = view.memory.interval(self.fact)
         lasting_s = DUE * min(limit.interval_s, learned.rise_s if learned else inf)
         stops = _stops(view, view.zero)
+        changed = max((t for span in view.memory.faults for t in span if t <= view.now.t), default=-inf)
         for node in self.judged(view):
-            if not (node in stops and network and node in series):
+            back = max(changed, stops[node][-1][1] if node in stops else -inf)
+            if not (back > -inf and network and node in series):
                 continue
-            _, back = stops[node][-1]
             last_rise = min(series[node].unchanged_since(), network.unchanged_since())
             first_rise = _next_rise(series[node], (series[node].first(back) or (back,))[0])
             if last_rise <= back + settle_s or last_rise < first_rise + lasting_s:
@@ -345,10 +346,14 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         recent = earliest if self.gain and view.has_deadline else max(earliest, now - grace_s)
         stops = _stops(view, recent) if self.gain or not view.has_deadline else {}
 
+        top = (self.gain and view.has_deadline and view.memory.highest((self.fact,), earliest)) or inf
+
         def measure(node: str, values: Series[float] | None) -> Rise | None:
             start = earliest
             # A value that is left over from an earlier poll would make an old rise look new.
-            if node in stops and self.gain is None:
+            if self.gain and view.phase == "after" and values and (values.before(start) or 0) >= top:
+                start = view.first_inside(node, self.fact, start)  # only a node that lags catches up
+            elif node in stops and self.gain is None:
                 start = view.memory.visibility.first_current(node, self.fact, stops[node][-1][1])
             elif view.phase == "during" or view.onset is not None or (self.gain and node not in stops):
                 start = view.memory.visibility.first_current(node, self.fact, start)

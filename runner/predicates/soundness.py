@@ -29,7 +29,7 @@ _ANSWERS = dict.fromkeys(Observed, Answer.UNKNOWN) | {
 _REMEDIES = {
     Observed.SILENT: "check the node's log, raise 'timeout' in 'observe', or allow gaps with 'missing'",
     Observed.GAP: "check that 'observe' gets the fact from every target, or allow gaps with 'missing'",
-    Observed.PENDING: "lengthen the window, or poll more often ('every' in 'observe')",
+    Observed.PENDING: "lengthen the window, or poll ('every' in 'observe') or send ('rate') more often",
 }
 
 

@@ -66,7 +66,9 @@ class Column:
     read.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, *, is_counter: bool = False) -> None:
+        self._is_counter = is_counter
+        """Whether a fall is a reset to 0, so that all of the new value has been counted since."""
         self._series_by_node: dict[str, Series[float]] = {}
         self._sharers: dict[int, int] = {}
         """The number of nodes that share each series, by its ``id``."""
@@ -125,7 +127,9 @@ class Column:
             self._highs[node].add(t, None if value is None else max(value, value if top is None else top))
             total = None
             if value is not None:
-                total = (self._totals[node].last() or 0.0) + max(0.0, value - self._latest[node])
+                is_reset = self._is_counter and value < self._latest[node]
+                rise = value if is_reset else max(0.0, value - self._latest[node])
+                total = (self._totals[node].last() or 0.0) + rise
                 self._latest[node] = value
             self._totals[node].add(t, total)
 

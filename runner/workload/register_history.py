@@ -125,6 +125,10 @@ class RegisterHistory:
             failed_count += bisect_right(failure_times, end) - bisect_right(failure_times, served_at)
         return served_at, failed_count
 
+    def written_at(self, node: str) -> list[float]:
+        """Return the times at which a node acknowledged a write."""
+        return self._write_ends.get((node, True), [])
+
     def recorded(self, stream: int) -> int:
         """Count the recorded operations of a stream."""
         return len(self._recorded.get(stream, ()))

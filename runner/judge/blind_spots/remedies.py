@@ -29,7 +29,7 @@ def for_unobserved(defect: str, run: Run | None = None, facts: Collection[str] =
     if defect == "lost_write" and run and any(load.readers for load in run.index.loads.values()):
         return "read writes back at every node with 'find.at', and expect 'always: nothing_lost'"
     if defect in ("conflict", "rollback") and facts:
-        return f"make '{_first_of(facts, 'finalized', 'height')}' rise during the run"
+        return f"make '{_first_of(facts, 'finalized', 'height')}' rise during and after the faults"
     return _TO_OBSERVE.get(defect, "let the nodes run for longer")
 
 

@@ -43,6 +43,12 @@ class Occurrence:
         return self.permanent or any(interval.end is None for interval in self.intervals)
 
     @property
+    def outlasts_step(self) -> bool:
+        """Whether some effect outlasts the step, even if a later step ends it, as a second upgrade does."""
+        end = self.end
+        return end is not None and any(one.end is None or one.end > end + 1e-6 for one in self.intervals)
+
+    @property
     def involved_nodes(self) -> frozenset[str]:
         """All nodes involved: the targets and the members of all sides."""
         return frozenset(self.targets) | frozenset(node for side in self.sides.values() for node in side)
@@ -67,6 +73,9 @@ def occurrence_of(event: StepEvent) -> Occurrence:
     all its targets from its start to its end.
     """
     spans = event.get("spans") or [[event["start"], event.get("end"), None]]
+    end = event.get("end")
+    if end is not None and all(until is not None and until > since for since, until, _ in spans):
+        end = min(end, max(until for _, until, _ in spans))  # a flapping step may end in an off phase
     return Occurrence(
         step=event["step"],
         name=event["trial"],
@@ -75,7 +84,7 @@ def occurrence_of(event: StepEvent) -> Occurrence:
         sides={side: tuple(nodes) for side, nodes in (event.get("sides") or {}).items()},
         claims=frozenset(event.get("claims", ())),
         start=float(event["start"]),
-        end=None if (end := event.get("end")) is None else float(end),
+        end=None if end is None else float(end),
         intervals=tuple(
             Interval(float(span_start), None if span_end is None else float(span_end), _units(units))
             for span_start, span_end, units in spans

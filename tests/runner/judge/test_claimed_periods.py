@@ -368,3 +368,35 @@ def test_an_overlapping_partition_does_not_delay_the_window_of_the_first():
     journal.beats([("n1", "n3"), ("n3", "n1"), ("n1", "n2"), ("n2", "n1")], (10.04, False), (24.06, True))
     journal.beats([("n2", "n3"), ("n3", "n2")], (14.04, False), (24.06, True))
     assert verdict(journal, "ok") == "violated"
+
+
+@pytest.mark.parametrize(
+    "condition", [{"progress": {"fact": "height", "gain": 1}}, {"fresh_final": {"fact": "head"}}]
+)
+@pytest.mark.parametrize(("halts_at", "expected"), [(21, "violated"), (99, "held")])
+def test_a_block_between_the_last_poll_and_a_heal_is_no_recovery(condition, halts_at, expected):
+    journal = Journal(World(list(N), lambda t, node: chain(min(t + 0.95, halts_at))), until=35)
+    assert verdict(journal.split(10, 20.1, SIDES), condition, phase="after", within="5s") == expected
+
+
+def test_the_recovery_from_a_flapping_fault_counts_from_its_last_heal():
+    world = World(list(N), lambda t, node: {**chain(t), "ok": not 10 < t < 19.5})
+    journal = Journal(world, until=35).split(10, 12, SIDES).split(14, 16, SIDES)
+    first, second = (event for event in journal.extra if event["event"] == "step")
+    journal.extra.remove(second)
+    first |= {"end": 18.0, "spans": [[10.0, 12.0, None], [14.0, 16.0, None]]}
+    assert [verdict(journal, "ok", phase="after", within=s) for s in ("2s", "5s")] == ["violated", "held"]
+
+
+@pytest.mark.parametrize(("fails_at", "expected"), [(11, "violated"), (20, "held")])
+def test_during_a_step_ends_with_it_although_a_later_step_ends_its_effect(fails_at, expected):
+    world = World(list(N), lambda t, node: {**chain(t), "ok": not fails_at < t < fails_at + 2})
+    journal = Journal(world, until=35).split(10, 25, SIDES)
+    journal.extra[0]["end"] = 14.0
+    assert verdict(journal, "ok") == expected
+
+
+@pytest.mark.parametrize(("until", "caveats"), [(21.5, 1), (30, 0)])
+def test_always_notes_a_run_that_ends_before_progress_has_followed_the_last_heal(until, caveats):
+    journal = Journal(World(list(N)), until=until).split(10, 20, SIDES)
+    assert len(results(journal, expect("always", {"progress": "height"}))[0].caveats) == caveats

@@ -133,6 +133,8 @@ def test_availability_is_unknown_if_a_long_outage_occurs_while_all_links_are_slo
 def test_a_long_write_outage_violates_available_even_if_reads_succeed(outage_ends, verdict):
     fails = editing(lambda node, t, kind: kind != "read" and 26 < t < outage_ends, outcome="unknown")
     assert result(recorded(fails), "8s").verdict == verdict
+    [load] = judge(scenario(), recorded(fails).events()).workload.values()
+    assert load.outage.to_s - load.outage.from_s == pytest.approx(outage_ends - 26, abs=0.3)
 
 
 @pytest.mark.parametrize(("outage_from", "verdict"), [(99, "held"), (44, "unknown"), (38.5, "violated")])

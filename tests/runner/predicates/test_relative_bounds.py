@@ -109,6 +109,11 @@ def test_a_restart_does_not_hide_the_rise_of_a_total():
     assert result(run.kill(START, END, ["n2"], "split"), "errors_total <= before + 3").verdict == "violated"
 
 
+def test_a_total_includes_what_a_new_process_counted_before_its_first_poll():
+    run = journal(step(100, 15), fact="errors_total").kill(START, END, ["n2"], "split")
+    assert [result(run, f"errors_total <= before + {n}").verdict for n in (14, 15)] == ["violated", "held"]
+
+
 def test_a_run_without_faults_is_compared_with_the_steady_state():
     run = journal(lambda t, node: max(10, t))
     assert (
