@@ -82,7 +82,7 @@ def test_run_stopped_during_a_fault_reports_the_cause_and_heals(monkeypatch, tmp
         ended = run.end()
         assert ended[0] == why
         assert ended[1].startswith(detail)
-        assert run.when("heal")[0] == pytest.approx(12 if why == "abort" else 10, abs=0.7)
+        assert run.when("heal")[0] == pytest.approx(12 if run.hosts.blind else 10, abs=0.7)
         assert run.hosts.state == {} or why == "error", "a disconnected agent heals its own faults"
 
 
