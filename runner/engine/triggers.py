@@ -157,7 +157,7 @@ class Triggers:
         if step.after_recovery:
             self._follow_recovery(plan, step.name, now)
         # Decide slightly before the step is due, so that the agents get it in time.
-        advance_s = REDRAW_S if redraws_targets else LEAD_S
+        advance_s = REDRAW_S if redraws_targets or _is_on_its_own(plan, step, opens_s) else LEAD_S
         if opens_s is None or now < opens_s - advance_s:
             return plan, ""
         if step.after_recovery:
@@ -416,6 +416,15 @@ class Triggers:
             if now - since >= _abort_hold_s(abort, plan):
                 return f"abort condition held: {finding.reason}"
         return ""
+
+
+def _is_on_its_own(plan: Plan, step: Step, opens_s: float | None) -> bool:
+    """Return whether a step's targets can be selected a sample early, so that it does not follow a poll."""
+    if opens_s is None or step.after_recovery or step.when is not None:
+        return False
+    spans = [span for one in plan.occurrences for span in one.spans]
+    changes = [span.start_s for span in spans if span.start_s != opens_s] + [span.end_s for span in spans]
+    return not any(t is not None and 0 <= opens_s - t <= REDRAW_S + SETTLE_S for t in changes)
 
 
 def _abort_hold_s(abort: Abort, plan: Plan) -> float:

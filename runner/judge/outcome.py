@@ -145,7 +145,11 @@ def _held_reason(
     requested_as_control = index.header.get("undisturbed")
     is_control = requested_as_control or (no_ops and not injected)
     control_note = ", without any fault" if is_control else ""
-    return _held_summary(expectations, injected, control_note) + _always_duration_note(index, expectations)
+    notes = _always_duration_note(index, expectations)
+    limits = (change.state.get("limits") or {} for change in index.model_timeline.changes)
+    if any(own.get("disk_full") for by_node in limits for own in by_node.values()):
+        notes += "; a node that preallocates its files may not have met the full disk"
+    return _held_summary(expectations, injected, control_note) + notes
 
 
 def _is_unverified(fault: FaultVerdict) -> bool:

@@ -23,6 +23,14 @@ def test_triggered_step_starts_when_its_condition_is_observed(monkeypatch, tmp_p
         assert [(e["step"], e["met"]) for e in run.events("trigger")] == [("split", True)]
 
 
+@pytest.mark.parametrize("at_s", [2.0, 2.2, 2.4])
+def test_a_step_that_selects_by_a_fact_starts_on_time_and_not_after_a_poll(monkeypatch, tmp_path, at_s):
+    step = {"at": f"{at_s}s", "for": "1s", "isolate": {"of": "n2", "where": "height >= 1"}}
+    with simulated_run(monkeypatch, tmp_path, timeline=[step]) as run:
+        run.end()
+        assert run.when("model")[0] - run.events("steady")[0]["zero"] == pytest.approx(at_s)
+
+
 def test_a_triggered_fault_keeps_its_duration_if_planning_is_slow(monkeypatch, tmp_path):
     step = {**SPLIT, "when": "height >= 9", "within": "60s"}
     with simulated_run(monkeypatch, tmp_path, timeline=[step]) as run:

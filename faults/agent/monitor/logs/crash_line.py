@@ -13,9 +13,9 @@ FATAL = re.compile(
     r"\bpanic(?::|ked at)|\b[Ff]atal(?: error)?:|\b(?:PANIC|FATAL|FTL|CRIT(?:ICAL)?)\b"
     r'|level"?[:=] ?"?(?:fatal|panic|crit)|[Aa]ssertion .{0,200}failed|ASSERTION FAILED|Segmentation fault'
     r"|crashed by signal|terminate called|^Exception in thread|^[\w.]*(?:Error|Exception)(?::|$)"
-    r"|CONSENSUS FAILURE"
+    r'|CONSENSUS FAILURE|"s":"F"'
 )
-"""How Go, Rust, C, C++, Java, Python, Node.js, CometBFT and common loggers report a fatal error."""
+"""How Go, Rust, C, C++, Java, Python, Node.js, CometBFT, MongoDB and common loggers report a fatal error."""
 PANIC = re.compile(
     r"\bpanic(?::|ked at)|^fatal error:|[Aa]ssertion .{0,200}failed|Segmentation fault|crashed by signal"
     r'|terminate called|level"?[:=] ?"?panic'
