@@ -524,7 +524,7 @@ def _active_periods(index: JournalIndex, proof: Proof) -> list[Span]:
 
     occurrence = proof.occurrence
     has_instant = any(interval.start == interval.end for interval in proof.intervals)
-    goes_on = all(one.start == one.end < (occurrence.end or 0.0) for one in proof.intervals)
+    goes_on = all(one.end == one.start < (occurrence.end or 0.0) for one in proof.intervals)
     mixes_instant_and_lasting = has_instant and (goes_on or occurrence.claims - instantaneous_claims())
     is_lasting = occurrence.has_lasting_effect or occurrence.outlasts_step
     if occurrence.end is not None and (is_lasting or mixes_instant_and_lasting):
