@@ -50,11 +50,12 @@ Term = Operation | int | float | str
 def parse(text: str) -> Operation | None:
     """Parse an expression; return None if it contains no arithmetic or is too long.
 
-    Comparisons alone are no arithmetic, because JMESPath evaluates them.
+    Comparisons without a bare number are no arithmetic, because JMESPath evaluates them.
     """
     term = _parse_term(text) if len(text) <= MAX_LENGTH else text
     has_arithmetic = any(
-        isinstance(part, Operation) and not _COMPARISON.match(part.symbol) for part in terms(term)
+        not _COMPARISON.match(part.symbol) if isinstance(part, Operation) else not isinstance(part, str)
+        for part in terms(term)
     )
     return term if has_arithmetic and isinstance(term, Operation) else None
 

@@ -12,7 +12,7 @@ from runner.observers.http_json import read_document
 from runner.observers.json_path import KeyValueLines
 from runner.observers.observer import InvalidResponse, Observer, Reading
 
-_PAIR = re.compile(r"\s*([^:=]+?)\s*[:=]\s*(.*?)\s*\Z")
+_PAIR = re.compile(r"\s*([^:=\t]+?)\s*(?:[:=]|\t(?!\s*[:=]))\s*(.*?)\s*\Z")
 
 
 def command(name: str, facts: Mapping[str, Any], request: Mapping[str, Any]) -> Observer:

@@ -11,6 +11,8 @@ from typing import Any
 from jmespath.functions import Functions, signature
 from jmespath.visitor import Options, TreeInterpreter
 
+from runner.observers.arithmetic import to_number
+
 Node = Any
 """A node of the syntax tree; jmespath has no public type for it."""
 _OPERATORS = ("comparator", "not_expression", "and_expression")
@@ -96,6 +98,9 @@ class _Interpreter(TreeInterpreter):
         compares_with_null = any(map(_is_null, node["children"])) and not self.incomplete
         if not compares_with_null and any(map(self._is_unknown, operands)):
             return None
+        if any(type(operand) in (int, float) for operand in operands):  # as for a fact, "4" is a number
+            numbers = (to_number(one) if isinstance(one, str) else None for one in operands)
+            operands = [one if n is None else n for one, n in zip(operands, numbers, strict=True)]
         try:
             return super().visit_comparator(_with_operands(node, operands), value)
         except TypeError:  # text ordered against a number

@@ -85,7 +85,8 @@ class Agree(NodePredicate, name="agree", short="fact"):
     fact: FactField
     """Fact to compare, such as ``head`` or ``leader``."""
     lag: Annotated[int, Field(ge=0)] | None = None
-    """Maximum distance behind the highest target. Default: 1 for blocks and 0 for numbers."""
+    """Maximum distance behind the highest target. Default: 1 for blocks and 0 for numbers. Without it, a
+    number that keeps rising also agrees if every target has passed the previous sample's highest value."""
     per: FactField | None = None
     """Numeric fact, such as ``layer``, that serves as the height if ``fact`` has none."""
 
@@ -194,6 +195,8 @@ class Agree(NodePredicate, name="agree", short="fact"):
         ]
         if self.lag and len(numbers) == len(values):
             return self._compare_numbers(view, values, self.lag, total)
+        if self.lag is None and len(numbers) == len(values) and self._are_one_poll_apart(view, values):
+            return Disagreement()
         disagreement = Disagreement()
         texts = {
             node: canonical(value) if isinstance(value, str) else str(value) for node, value in values.items()
@@ -214,6 +217,14 @@ class Agree(NodePredicate, name="agree", short="fact"):
         disagreement.reason = f"{self.fact} differs: {describe_values(texts)}" if disagreement.rivals else ""
         disagreement.distance = float(len(disagreement.rivals))
         return disagreement
+
+    def _are_one_poll_apart(self, view: View, values: Mapping[str, float]) -> bool:
+        """Return whether a rising number differs only by what it has risen since the previous sample."""
+        lowest, (previous_t, _) = min(values.values()), view.memory.last_two_sample_times
+        if lowest == max(values.values()) or view.memory.interval(self.fact) is None:
+            return False
+        earlier = [view.memory.number(self.fact, node, previous_t) for node in values]
+        return all(value is not None and value < lowest for value in earlier)
 
     def _compare_numbers(self, view: View, values: Mapping[str, float], lag: int, total: int) -> Disagreement:
         """Find the nodes whose number is too far behind or ahead of the others.
@@ -488,9 +499,10 @@ def _is_in_window(view: View, decrease: Decrease) -> bool:
     restarted nodes respond again, and a node's first response may already show the decrease. So there, any
     decrease also counts if the node restarted between the start of the fault and that decrease.
     """
-    window_start, fault_start = view.since, view.begun
+    fault_start = view.begun
     restarts = view.memory.restarts.get(decrease.node, ()) if view.phase == "after" else ()
-    return decrease.t >= window_start or any(fault_start <= restart <= decrease.t for restart in restarts)
+    has_restarted = any(fault_start <= restart <= decrease.t for restart in restarts)
+    return decrease.t >= view.opening_for(decrease.node) or has_restarted
 
 
 class NeverBack(NodePredicate, name="never_back", short="fact"):

@@ -157,7 +157,7 @@ class Log(NodePredicate, name="log", short="text"):
         only if it cannot have been written before the second.
         """
         if view.negated:
-            return since, since
+            return since, min(since, view.opening_for(node)) if view.phase == "after" else since
         # A reaction cannot precede the start of the fault (``view.begun``).
         reaction_start = max(since - RESOLUTION_S, min(since, view.begun))
         previous_lines = view.memory.logs.lines(node, self.pattern, reaction_start - 1, reaction_start)

@@ -571,12 +571,13 @@ def _stall_limit_s(view: View, node_rise: Rise, demand: _Demand) -> float:
     if demand.timing.interval_s is None:
         return inf
     has_risen, limit_s = node_rise.increase > 0, demand.max_pause_s
+    is_new = node_rise.paused_since > view.since + view.sample_s  # else it may precede the window
     covers_window = view.now.t - node_rise.measured_s <= view.since + view.sample_s
     if view.window_has_closed and covers_window and not has_risen:
         limit_s = demand.timing.stall_s
     elif view.window_has_closed and node_rise.paused_since <= view.since:
         limit_s = demand.allowed_s
-    elif view.phase == "after" and not (has_risen or demand.speed):
+    elif view.phase == "after" and not demand.speed and not (has_risen and is_new):
         limit_s = DUE * demand.timing.interval_s
     elif view.phase == "after" and node_rise.paused_since - (view.onset or -inf) < demand.timing.stall_s:
         limit_s = min(limit_s, demand.timing.longest_gap_s)  # blocks that were in flight are no failover

@@ -50,6 +50,8 @@ class Unchanged(NodePredicate, name="unchanged", short="fact"):
             restarts = [t for t in memory.restarts.get(node, ()) if earliest_restart <= t <= window_start]
             if restarts:
                 return restarts[0]
+            if (opening := view.opening_for(node)) < window_start:
+                return opening
         was_stopped_at_opening = any(
             down_from <= window_start and (down_until is None or down_until > window_start)
             for down_from, down_until in memory.down.get(node, ())

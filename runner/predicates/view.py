@@ -13,9 +13,12 @@ from faults.node_references import resolve_node_reference
 from runner.predicates import branches, observations, time_alignment
 from runner.predicates.evidence import NodeEvidence, Observed
 from runner.predicates.instant import Instant
+from runner.predicates.node_states import State
 from runner.predicates.reorgs import Depth
 from runner.predicates.snapshot import NodeView
+from runner.predicates.spans import NEVER
 from runner.predicates.targets import Roster
+from runner.predicates.visibility import resolution_s
 
 
 @dataclass(frozen=True)
@@ -37,6 +40,16 @@ class View(Instant):
     def first_inside(self, node: str, fact: str, since: float) -> float:
         """Return when a node's value of a fact first came from a poll that was sent after ``since``."""
         return max(self.memory.visibility.first_current(node, fact, since), since + self.sample_s)
+
+    def opening_for(self, node: str) -> float:
+        """Return the earliest date of a node's response or log line that belongs to the window.
+
+        A node that was paused until ``after`` opened answers the poll that was waiting, which is older.
+        """
+        stopped = self.memory.states.spans(node, State.STOPPED) if self.phase == "after" else NEVER
+        for start, _ in stopped.overlapping(self.since - self.sample_s / 2, self.since):
+            return min(self.since, max(start + self.sample_s, self.since - resolution_s(self.sample_s)))
+        return self.since
 
     def within(self, layer: str, without: frozenset[str] = frozenset()) -> View:
         """Return the view of a layer's nodes and their history (of all nodes, for an unknown layer).

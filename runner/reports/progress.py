@@ -181,7 +181,7 @@ class ProgressReporter:
         for step in starts:
             description = _describe_step(step, self.run_state) + _describe_blocked_ports(step, event)
             lines.append(self._line(f"{step['trial']}: {description}", "warn", at))
-        lines += [self._line(f"{step['trial']} ends", "", at) for step in ends]
+        lines += [self._line(f"{step['trial']} {_end_text(step)}", "", at) for step in ends]
         for step in starts:
             lines += self._await_evidence(step, began=True, at=at)
         for step in ends:
@@ -545,6 +545,14 @@ class ProgressReporter:
 
 _EARLY = {"violated": "an expectation is definitively violated", "decided": "all recovery expectations held"}
 """Normal reasons for a trial to end before its plan does."""
+
+
+def _end_text(step: Event) -> str:
+    """Describe the last known change of a step. A roll that waits for ``next`` has further batches."""
+    batches = [span[2] for span in step.get("spans") or () if span[2]]
+    reached = {unit for batch in batches for unit in batch if isinstance(unit, str)}
+    is_pending = reached and reached < set(step.get("targets") or ()) and step.get("kind") != "churn"
+    return f"has reached {len(reached)} of {len(step['targets'])} nodes" if is_pending else "ends"
 
 
 def _is_near(planned: float | None, due: float) -> bool:

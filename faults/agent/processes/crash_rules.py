@@ -10,6 +10,7 @@ SHORT_LIVED_S = 2.0
 _STARTED_S = 0.5
 _COMPANION_S = 5.0
 _FATAL = {-signal.SIGABRT, -signal.SIGBUS, -signal.SIGFPE, -signal.SIGILL, -signal.SIGSEGV, -signal.SIGTRAP}
+_STOPPED = {None, 0, -signal.SIGTERM, 128 + signal.SIGTERM}
 
 UTILITIES = frozenset(
     {"sh", "ash", "bash", "dash", "ksh", "zsh", "busybox", "tini", "docker-init", "dumb-init", "su", "sudo"}
@@ -39,6 +40,8 @@ class Exit(NamedTuple):
     utility: bool = False
     repeated: bool = False
     """The last program that failed had the same command line."""
+    has_server_parent: bool = False
+    """It descends from a program that listens too, and is still running."""
 
     @property
     def only_program(self) -> bool:
@@ -62,6 +65,9 @@ def classify(ended: Exit) -> str:
     long_lived = ended.lived_s >= SHORT_LIVED_S
     # Without an exit code, a failure cannot be confirmed.
     crash_if_code_known = UNCERTAIN if ended.code is None else CRASH
+    # A server may run another one for a task, such as a state transfer, and then stop it.
+    if ended.has_server_parent and ended.listened and ended.code in _STOPPED:
+        return UNCERTAIN if ended.code is None and long_lived else HELPER
     # Past its start-up, a server should not exit at all, and no process should die of a signal such as
     # SIGSEGV.
     if long_lived and (ended.listened or ended.code in _FATAL):

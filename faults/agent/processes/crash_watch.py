@@ -104,6 +104,9 @@ class _Tree:
             alone=only_relatives_run,
             utility=not ended.is_program,
             repeated=ended.command == self.last_failure,
+            has_server_parent=any(
+                other.listens and self.descends(ended, other) for other in running_programs
+            ),
         )
 
 

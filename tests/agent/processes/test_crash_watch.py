@@ -16,6 +16,8 @@ from tests.builders.agent_client import node
     ("ended", "kind"),
     [
         pytest.param(Exit(0, 9, listened=True), CRASH, id="a server exits"),
+        pytest.param(Exit(0, 9, listened=True, has_server_parent=True), HELPER, id="a state transfer ends"),
+        pytest.param(Exit(1, 9, listened=True, has_server_parent=True), CRASH, id="a server's server fails"),
         pytest.param(Exit(None, 9, listened=True), CRASH, id="a server exits on an old kernel"),
         pytest.param(Exit(1, 0.2, known=True, node_listens=True), CRASH, id="a restarted server fails"),
         pytest.param(Exit(1, 9), CRASH, id="the only program fails"),

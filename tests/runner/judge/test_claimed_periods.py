@@ -400,3 +400,34 @@ def test_during_a_step_ends_with_it_although_a_later_step_ends_its_effect(fails_
 def test_always_notes_a_run_that_ends_before_progress_has_followed_the_last_heal(until, caveats):
     journal = Journal(World(list(N)), until=until).split(10, 20, SIDES)
     assert len(results(journal, expect("always", {"progress": "height"}))[0].caveats) == caveats
+
+
+@pytest.mark.parametrize("condition", [{"never_back": "x"}, {"unchanged": "x"}])
+@pytest.mark.parametrize(("later", "expected"), [(4, "violated"), (9, "held")])
+def test_the_poll_that_waited_for_a_paused_node_counts_after_the_pause(condition, later, expected):
+    def facts(t, node):
+        if node == "n1" and t > 10:
+            return "timeout" if t < 14 else {**chain(t), "x": later}
+        return {**chain(t), "x": 9}
+
+    journal = Journal(World(list(N), facts), until=30)
+    journal.step("nap", "pause", 10.1, 14.2, targets=["n1"], claims=("paused",))
+    journal.model(10.1, {"status": {"n1": {"is": "paused"}}}).model(14.2, {})
+    journal.add("paused", 10.11, node="n1", pids=[7], leaked_s=0.01)
+    journal.add("resumed", 14.21, node="n1", pids=[7], leaked_s=0.01)
+    assert verdict(journal, condition, phase="after", of="nap", within="5s") == expected
+
+
+@pytest.mark.parametrize(("behind", "expected"), [(1, "held"), (8, "violated")])
+def test_a_fast_counter_agrees_although_the_polls_are_not_simultaneous(behind, expected):
+    def facts(t, node):
+        return {"height": int(10 * t) - behind * (node == "n1")}
+
+    assert verdict(split(facts), {"agree": "height"}) == expected
+
+
+def test_a_block_from_before_the_heal_does_not_date_the_recovery():
+    world = World(list(N), lambda t, node: chain(t + 0.95 if not 20 < t < 22.4 else 21))
+    journal = Journal(world, until=35).split(10, 20.1, SIDES)
+    [found] = results(journal, expect("after", {"progress": "height"}, of="split", within="8s"))
+    assert found.recovery_s == pytest.approx(2.4, abs=0.1)

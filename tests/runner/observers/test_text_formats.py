@@ -73,3 +73,10 @@ def test_named_regex_groups_in_a_log_line_become_facts():
     read = log(r"height=(?P<height>\d+)(?: hash=(?P<hash>\w+))?").reading
     assert read("committed height=41 hash=ab").facts == {"height": 41, "hash": "ab"}
     assert read("committed height=42").facts == {"height": 42}
+
+
+@pytest.mark.parametrize("text", ["state: 4\nhost: a:1", "state\t4\nhost\ta:1", "state\t= 4\nhost\t: a:1"])
+def test_a_number_in_key_value_lines_compares_as_a_number(text):
+    facts = {"bare": "state == 4", "quoted": "state != `4`", "text": "state == '4'", "host": "host"}
+    found = command("status", facts, {}).read(text).facts
+    assert found == {"bare": True, "quoted": False, "text": True, "host": "a:1"}
