@@ -27,6 +27,7 @@ def wall_clock_hint(window: Window, index: JournalIndex, nodes: Mapping[str, Nod
         if "clock" in occurrence.claims and occurrence.start < window.frame.closes
         for node in occurrence.targets
         if node in nodes and nodes[node].verdict != "held"
+        if all(crash.node != node for crash in index.processes.crashes)
         if not (window.phase == "after" and _is_only_set_back(index, occurrence.start, node))
     }
     if not skewed:

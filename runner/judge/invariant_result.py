@@ -136,7 +136,7 @@ def _resolve_cumulative(window: Window, track: Track) -> Resolution:
             return unknown(f"the run ended early: {finding.reason}", "repeat the run and let it finish")
         if track.awaits_witness and unobserved:
             return unobserved
-        failed_at = None if track.awaits_witness else track.first_violated
+        failed_at = track.first_violated if track.is_irreversible else None
         first = SampleResult(failed_at or min(frame.closes, window.end), finding)
         result = Resolution(
             Answer.VIOLATED,

@@ -8,6 +8,7 @@ from itertools import takewhile
 from runner.judge import doubts
 from runner.judge import sample_results as rules
 from runner.judge.evaluator import Evaluation
+from runner.judge.expressions import is_safety
 from runner.judge.other_faults import EDGE_S
 from runner.judge.sample_results import EPSILON, POLL_MORE, Resolution, SampleResult, unknown
 from runner.judge.window import Frame, Track, Window
@@ -77,6 +78,9 @@ def _recovered(window: Window, track: Track, evaluation: Evaluation) -> Resoluti
     start = max([evaluation.recovery.start or 0.0, *(t for t in first_checks if t <= second_sample)])
     timing = _timing_caveats(window, evaluation, start) if track is window.joint_track else []
     caveats = (*last_pass.caveats, *timing)
+    step_s = window.frame.opens - window.frame.safe_from
+    if step_s > window.frame.sample_s and track.is_irreversible and not is_safety(track.that):
+        caveats += (f"the {step_s:.1f} s of the step itself were not checked; 'always' would check them",)
     text = f"holds from {_when(window.frame, start)}"
     return Resolution(
         Answer.HELD, text, start=start, distance=0.0, coverage=last_pass.coverage, caveats=caveats

@@ -22,6 +22,7 @@ from runner.judge.expressions import (
     is_clean,
     is_cumulative,
     is_irreversible,
+    is_safety,
     predicates,
     progress_due,
     progress_limits,
@@ -166,7 +167,8 @@ class Window:
     def _track(self, expression: That) -> Track:
         period = self.frame.event_period if counts_events(expression) else None
         cumulative = self.phase in ("during", "always") and is_cumulative(expression)
-        return Track(expression, cumulative, since=period[0] if period else None)
+        since = period and min(period[0], self.frame.safe_from if is_safety(expression) else inf)
+        return Track(expression, cumulative, since=since)
 
     def tracks(self) -> list[Track]:
         """Return the result series of all conditions that must hold, with their conjunction first."""
@@ -280,7 +282,10 @@ class Window:
         if follows_nodes:
             # An unknown result applies to all running nodes. With a 'where', its nodes are not known either.
             nodes_if_unknown = () if any(track.has_where for track in self._sampled) else view.running()
-            by_node = [_per_node(part, view, nodes_if_unknown) for part in findings]
+            by_node = [
+                part if _names_culprits(track, part) else _per_node(part, view, nodes_if_unknown)
+                for track, part in zip(self._sampled, findings, strict=True)
+            ]
         finding = conjunction(applicable(by_node))
         if len(self._sampled) > 1:
             rules.append(self.joint_track.sample_results, t, finding)
@@ -402,6 +407,12 @@ class Window:
             return None
         remedy = "check the runner's load and its connection to the agents, then repeat the run"
         return unknown(f"nothing was observed from {last_sample_at - self.frame.zero:.1f} s on", remedy)
+
+
+def _names_culprits(track: Track, finding: Finding) -> bool:
+    """Return whether a forbidden event, such as a log line, occurred at particular nodes."""
+    is_event = track.is_irreversible and finding.answer is Answer.VIOLATED
+    return is_event and any(answer is Answer.VIOLATED for answer, _ in finding.nodes.values())
 
 
 def _per_node(finding: Finding, view: View, nodes_if_unknown: tuple[str, ...]) -> Finding:

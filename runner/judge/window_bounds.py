@@ -387,7 +387,9 @@ def _after(
     others = other_faults(index.occurrences.values(), own_faults, frame.opens, expectation.despite)
     # Forbidden events, such as crashes, count from the heal on, even before the window opens.
     event_period = _healed_at(index, temporary, frame.opens), frame.closes
-    return replace(frame, event_period=event_period, others=others)
+    last = max((proof.occurrence for proof in temporary), key=lambda one: one.end or 0.0)
+    safe_from = last.start if last.kind == "request" or last.start == last.end else inf
+    return replace(frame, event_period=event_period, others=others, safe_from=safe_from)
 
 
 def _healed_at(index: JournalIndex, proofs: Sequence[Proof], opens: float) -> float:

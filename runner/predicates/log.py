@@ -156,8 +156,13 @@ class Log(NodePredicate, name="log", short="text"):
         The result has two times. The log is searched from the first. A line that is found is certain to count
         only if it cannot have been written before the second.
         """
+        if view.negated and view.phase == "after":  # a stop that has just ended belongs to the recovery
+            own = (stop for stop in view.memory.processes.graceful_stops if stop.node == node)
+            stops = (stop.began for stop in own if stop.began <= since <= stop.end + RESOLUTION_S)
+            began = min((t for t in stops if t >= view.begun - DATING_S), default=since)
+            return began, min(began - (DATING_S if began < since else 0.0), view.opening_for(node))
         if view.negated:
-            return since, min(since, view.opening_for(node)) if view.phase == "after" else since
+            return since, since
         # A reaction cannot precede the start of the fault (``view.begun``).
         reaction_start = max(since - RESOLUTION_S, min(since, view.begun))
         previous_lines = view.memory.logs.lines(node, self.pattern, reaction_start - 1, reaction_start)

@@ -61,11 +61,17 @@ def read_coverage(load: WorkloadHistory, view: View) -> Evidence:
 
 def stale_reads(load: WorkloadHistory, view: View) -> list[StaleRead]:
     """Return the stale reads in the window, except at nodes that had left the network."""
+
+    def is_answered_inside(read: StaleRead) -> bool:
+        """A read is dated by its write, but a paused node answers it only as it resumes."""
+        stopped = view.memory.states.spans(read.reader, State.STOPPED).overlapping(read.t, read.t)
+        resumed = max((end for _, end in stopped), default=-inf) if view.phase == "after" else -inf
+        return read.t <= view.now.t and max(read.t, resumed + view.sample_s / 2) >= view.since
+
     return [
         read
         for read in load.reads.stale
-        if view.since <= read.t <= view.now.t
-        and read.t not in view.memory.states.spans(read.reader, State.ABSENT)
+        if is_answered_inside(read) and read.t not in view.memory.states.spans(read.reader, State.ABSENT)
     ]
 
 

@@ -175,7 +175,7 @@ class Included(ReadBackPredicate, name="included", short="load"):
     scheduled time, at the first node that had the block.
 
     Only blocks of the final chain count, and waiting for confirmations ('behind') is not latency. ``during``
-    and ``always`` evaluate the whole window; ``after`` evaluates the latest writes at each sample. The
+    and ``always`` evaluate the whole window; ``after`` evaluates the writes around each sample. The
     workload's 'find' must read blocks. With the preset ``evm``, every accepted transaction counts.
     """
 
@@ -196,9 +196,17 @@ class Included(ReadBackPredicate, name="included", short="load"):
         included = inclusion(load, self.latency.seconds(view.units))
         start, now = _evaluated_interval(load, view)
         total, in_time, maybe_in_time, unrecorded = included.between(start, now)
+        is_young = _has_just_opened(load, view)
+        if view.phase == "after" and not (total and in_time >= self.share * (total + unrecorded)):
+            # The latest writes show a recovery late. The next ones, which are known too, show it at once.
+            ahead, recent = max(start, now), ceil(recent_s(load, len(load.streams)))
+            sent, timely, _, unheard = included.between(ahead, ahead + recent)
+            if sent == timely > 0 == unheard and (not total or view.now.t <= view.deadline):
+                total, in_time, maybe_in_time, unrecorded = sent, sent, sent, 0
+            is_young |= 0 < view.now.t - view.deadline <= recent
         if not total:
             gap = Gap("nothing was acknowledged", rules.CHECK_SEND)
-            return Evidence(gaps=(gap,), pending=gap if _has_just_opened(load, view) else None)
+            return Evidence(gaps=(gap,), pending=gap if is_young else None)
         text = f"{in_percent(in_time / total)} of {total} writes were included within {self.latency}"
         uncertain = maybe_in_time - in_time
         timed = Coverage("writes timed", total - uncertain, total + unrecorded, minimum=0)
@@ -279,6 +287,8 @@ def _evaluated_interval(load: WorkloadHistory, view: View) -> tuple[int, int]:
     if view.phase in ("during", "always"):
         return window_start, now
     recent_start = now - ceil(recent_s(load, len(load.streams)))
+    if view.now.t > view.deadline:  # writes from before the deadline need not be in time
+        recent_start = max(recent_start, min(now, ceil(view.deadline - load.started_at)))
     return max(window_start, recent_start), now
 
 

@@ -317,9 +317,9 @@ def _phase_problem(phase: str, parsed: ParsedStep, step: Step) -> str | None:
     if phase == "after" and step.lasting == "rest":
         return f"'{parsed.name}' lasts to the end of the run ('for: rest'): 'after' can never be checked"
     if phase == "during" and step.fault.beside:  # it runs outside the agents, as an activity does
-        return f"'{parsed.name}' ({parsed.kind}) has no active period for 'during' to check: use 'after'"
+        return f"'{parsed.name}' ({parsed.kind}) has no active period for 'during': use 'after' or 'always'"
     if phase == "during" and _is_instantaneous(parsed, step):
-        return f"'{parsed.name}' ({parsed.kind}) is instantaneous: use 'after'"
+        return f"'{parsed.name}' ({parsed.kind}) is instantaneous: use 'after' or 'always'"
     return None
 
 

@@ -12,7 +12,7 @@ from faults.agent.monitor.node_registry import WatchedNodes
 from faults.agent.monitor.queries.commands import Commands
 from faults.agent.monitor.queries.model import NodeCommand, QueryResult, read_command
 from faults.agent.workload.keys import Key
-from faults.agent.workload.outcomes import REFUSED, UNKNOWN, UNSENT, ClientFailure, Outcome
+from faults.agent.workload.outcomes import REFUSED, UNKNOWN, UNSENT, ClientFailure, Outcome, RefusingExit
 from faults.agent.workload.request_template import RandomWords, substitute
 
 _MAX_CONCURRENT = 64
@@ -94,7 +94,7 @@ class CommandTransport:
 def _failure_outcome(result: QueryResult) -> Outcome:
     """Classify a failed command: refused (exit code 1), never sent, or with an unknown outcome."""
     if result.code == 1:
-        return REFUSED, result.why
+        return REFUSED, RefusingExit(result.why)
     if result.start_failed:
         return UNSENT, ClientFailure(result.why)
     if result.why == "unreachable":  # the node's namespace could not be entered

@@ -7,7 +7,17 @@ from typing import Any
 
 from faults.agent.workload import number_ranges
 from faults.agent.workload.keys import Key, key_text
-from faults.agent.workload.outcomes import ACKED, REFUSED, TWICE, UNKNOWN, UNSENT, WRONG, Outcome, signature
+from faults.agent.workload.outcomes import (
+    ACKED,
+    REFUSED,
+    TWICE,
+    UNKNOWN,
+    UNSENT,
+    WRONG,
+    Outcome,
+    RefusingExit,
+    signature,
+)
 from faults.agent.workload.transports import Done, Transport, TransportFactory
 
 _NEVER_SENT: Key = (0, number_ranges.MOST)
@@ -22,6 +32,8 @@ class Lookup:
     def __init__(self, name: str, means: TransportFactory) -> None:
         self.name, self._transports = name, means
         self.not_found: set[str] = set()
+        self.exit_means_missing = True
+        """False once a command has reported a missing key with exit code 0."""
 
     def open_transport(self, described: Mapping[str, Any], done: Done) -> Transport:
         """Open a transport for this lookup at one node. Raises Refused.
@@ -30,6 +42,8 @@ class Lookup:
         """
 
         def on_response(key: Key, at: float, outcome: Outcome) -> None:
+            if isinstance(outcome[1], RefusingExit) and not self.exit_means_missing:
+                outcome = UNKNOWN, outcome[1]
             kind, reason = outcome
             is_missing = kind == UNKNOWN and signature(reason) in self.not_found
             done(key, at, (REFUSED, reason) if is_missing else outcome)
@@ -135,6 +149,8 @@ class Control:
         is_definite = kind not in (UNKNOWN, UNSENT)
         if is_definite:
             self._rejects_unsent = kind in (REFUSED, WRONG)
+            if self._rejects_unsent and not isinstance(reason, RefusingExit):
+                self._lookup.exit_means_missing = False
         # An error counts only if the node has just found a written key, which shows that it is healthy.
         elif kind == UNKNOWN and self._just_found:
             self._errors.append(signature(reason))

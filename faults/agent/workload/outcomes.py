@@ -53,6 +53,10 @@ Fill = Callable[[str], str]
 """Substitutes one request's ``$key``, ``$word`` and ``$number`` in a text."""
 
 
+class RefusingExit(str):
+    """The reason of a command's exit code 1, which some clients give for every error."""
+
+
 class ClientFailure(str):
     """The reason for a request that failed in the workload's own program, not at the node."""
 

@@ -296,12 +296,14 @@ def _disturbed_recovery_windows(plan: Plan) -> Iterator[str]:
     for expectation in plan.scenario.expect:
         if expectation.phase != "after":
             continue
+        reported = set()
         for window in occurrence_windows(plan, expectation):
             if window.closes_s is None:
                 continue
             for occurrence in plan.index.within(window.opens_s, window.closes_s):
-                if not _disturbs_recovery(occurrence, expectation, window):
+                if occurrence.step in reported or not _disturbs_recovery(occurrence, expectation, window):
                     continue
+                reported.add(occurrence.step)
                 yield (
                     f"{expectation.name}: the recovery window (within + hold) lasts from {window.opens_s:g}s"
                     f" to {window.closes_s:g}s, and the fault '{occurrence.name}' starts inside it, at"
@@ -374,6 +376,14 @@ def _unsatisfiable(plan: Plan, predicted: Sequence[PlannedPhase]) -> Iterator[st
         for window in occurrence_windows(plan, expectation):
             overlapping = _phases_in(window, predicted)
             occurrence = next(iter(plan.index.by_name(window.occurrence)), None)
+            if (
+                occurrence
+                and expectation.phase == "during"
+                and all(s.units is None for s in occurrence.spans)
+            ):
+                off = [(one.end_s or inf, later.start_s) for one, later in pairwise(occurrence.spans)]
+                off += [(one.end_s or inf, inf) for one in occurrence.spans[-1:]]
+                overlapping = [one for one in overlapping if not any(a <= one.start_s < b for a, b in off)]
             for leaf in _leaves(expectation.that):
                 findings = [_contradicts(plan, leaf, phase, occurrence) for phase in overlapping]
                 reasons = [finding for finding in findings if finding]

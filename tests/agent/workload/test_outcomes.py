@@ -6,7 +6,7 @@ from types import SimpleNamespace
 import pytest
 
 from faults.agent.workload.lookup_controls import Control, Lookup
-from faults.agent.workload.outcomes import DONE, ResponseClassifier
+from faults.agent.workload.outcomes import DONE, RefusingExit, ResponseClassifier
 from faults.agent.workload.read_after_write import Reads
 
 VALUE = {"value": {"place": ["value"], "text": "$word"}}
@@ -93,6 +93,23 @@ def test_lookup_self_test_learns_how_a_node_reports_a_missing_key(written, other
         (0, 5), b"", 0.0
     )
     assert outcomes == [afterwards]
+
+
+@pytest.mark.parametrize(
+    ("unsent", "expected"),
+    [(("wrong", "the value is ''"), "unknown"), (("refused", RefusingExit()), "refused")],
+)
+def test_exit_code_1_is_no_missing_key_if_the_client_reports_that_with_0(unsent, expected):
+    answers, outcomes = {(0, 0): DONE, (0, 5): ("refused", RefusingExit("no quorum"))}, []
+    lookup = lookup_of(lambda node, key: answers.get(key, unsent))
+    control = Control(lookup, {"node": "n1"}, "st0", 5.0, lambda report: None)
+    control.offer((0, 0))
+    for second in range(10):
+        control.advance(float(second))
+    lookup.open_transport({"node": "n2"}, lambda key, at, found: outcomes.append(found[0])).ask(
+        (0, 5), b"", 0
+    )
+    assert outcomes == [expected]
 
 
 @pytest.mark.parametrize("count", [2, 3, 5])

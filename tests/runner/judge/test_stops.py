@@ -254,3 +254,21 @@ def test_during_a_rolling_restart_includes_its_last_stop(code, verdict):
     journal.extra.remove(second)
     first |= {"targets": ["n1", "n2"], "end": 14.0, "spans": [[10.0, 10.0, ["n1"]], [14.0, 14.0, ["n2"]]]}
     assert result(journal, expect("during", "no_crash", of="restart-n1")) == verdict
+
+
+def test_after_a_restart_sees_a_rollback_from_its_stop():
+    def facts(t, node):
+        return {**chain(t), "x": 1 if node == "n4" and t > SIGNALLED + 0.4 else 2}
+
+    after = {"of": "restart-n2", "within": "5s"}
+    checks = expect("after", {"never_back": "x"}, **after), expect("after", {"unchanged": "x"}, **after)
+    rollback, change = judged(restarted(3.0, facts=facts), *checks).expectations
+    assert (rollback.verdict, change.verdict, len(change.caveats)) == ("violated", "held", 1)
+
+
+def test_a_forbidden_line_in_a_stop_counts_after_it_and_only_against_its_node():
+    journal = restarted(3.0).add("log", 11.0, node="n2", pattern="ERROR", text="ERROR", **{"from": 10.9})
+    [found] = judged(
+        journal, expect("after", {"not": {"log": "ERROR"}}, of="restart-n2", within="5s")
+    ).expectations
+    assert [node for node, own in found.nodes.items() if own.verdict == "violated"] == ["n2"]

@@ -486,6 +486,15 @@ def test_no_stale_read_predicate_is_unknown_if_reads_stop_long_before_the_run_en
     assert (answer, "nothing was read back since 14.0 s" in reason) == ("unknown", True), reason
 
 
+def test_a_stale_read_at_a_paused_node_counts_after_the_pause():
+    journal = reading(28).step("nap", "pause", 27, 30, targets=["n1"], claims=("paused",))
+    journal.model(27, {"status": {"n1": {"is": "paused"}}}).model(30, {})
+    journal.add("paused", 27.01, node="n1", pids=[7], leaked_s=0.01)
+    journal.add("resumed", 30.01, node="n1", pids=[7], leaked_s=0.01)
+    found = run(None, expect("after", "no_stale_read", of="nap", within="3s"), journal=journal)
+    assert found["after nap"].verdict == "violated"
+
+
 def test_stale_read_violates_only_the_windows_in_which_it_occurred():
     found = run(
         None,
@@ -507,6 +516,14 @@ def test_no_stale_read_predicate_is_unknown_without_reads():
     assert always(sent(), "no_stale_read")[0] == "unknown"
     [found] = run(None, expect("always", "no_stale_read"), journal=reading()).values()
     assert found.verdict == "held"
+
+
+@pytest.mark.parametrize(("late_until", "verdict"), [(25, "held"), (26.4, "held"), (30, "violated")])
+def test_included_recovers_with_the_first_timely_writes(late_until, verdict):
+    load = chain(stored=lambda reader, node, number, due: due + (8 if 20 < due < late_until else 0.01))
+    journal = load.write(Journal(World(list(N)), until=40.0).split(15, 25, SIDES))
+    check = expect("after", {"included": {"latency": "3s"}}, of="split", within="2s")
+    assert judge(scenario(check), journal.events()).expectations[0].verdict == verdict
 
 
 def test_included_predicate_is_violated_if_writes_never_reach_the_chain():
