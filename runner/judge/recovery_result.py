@@ -72,11 +72,12 @@ def _unproved(window: Window, track: Track, recovery: Recovery) -> Resolution | 
 
 def _recovered(window: Window, track: Track, evaluation: Evaluation) -> Resolution:
     last_pass = next(sample.finding for sample in reversed(track.all_results) if sample.answer is Answer.HELD)
-    # The first sample may still leave out the fault's targets.
-    first_checks = (results.periods()[0][0] for results in window.nodes.values())
-    second_sample = window.frame.opens + 2 * window.frame.sample_s
-    start = max([evaluation.recovery.start or 0.0, *(t for t in first_checks if t <= second_sample)])
+    start = evaluation.recovery.start or 0.0
     timing = _timing_caveats(window, evaluation, start) if track is window.joint_track else []
+    # The first sample may still leave out the fault's targets.
+    first_checks = {results.periods()[0][0] for results in window.nodes.values()}
+    early_passes = (one.t for one in track.sample_results[:2] if one.answer is Answer.HELD)
+    start = max([start, *first_checks.intersection(early_passes)])
     caveats = (*last_pass.caveats, *timing)
     step_s = window.frame.opens - window.frame.safe_from
     if step_s > window.frame.sample_s and track.is_irreversible and not is_safety(track.that):

@@ -431,3 +431,14 @@ def test_a_block_from_before_the_heal_does_not_date_the_recovery():
     journal = Journal(world, until=35).split(10, 20.1, SIDES)
     [found] = results(journal, expect("after", {"progress": "height"}, of="split", within="8s"))
     assert found.recovery_s == pytest.approx(2.4, abs=0.1)
+
+
+def test_a_recovery_is_not_dated_by_a_sample_that_left_out_the_resumed_node():
+    journal = Journal(World(list(N)), until=30).step(
+        "nap", "pause", 10, 13.9, targets=["n1"], claims=("paused",)
+    )
+    journal.model(10, {"status": {"n1": {"is": "paused"}}}).model(13.9, {})
+    journal.add("paused", 10.01, node="n1", pids=[7], leaked_s=0.01)
+    journal.add("resumed", 13.91, node="n1", pids=[7], leaked_s=0.01)
+    [found] = results(journal, expect("after", "up", of="nap", within="5s"))
+    assert (found.recovery_s, found.caveats) == (found.nodes["n1"].recovery_s, ())
