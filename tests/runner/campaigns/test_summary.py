@@ -15,6 +15,7 @@ from runner.campaigns.model import GateTrial, Result
 from runner.campaigns.run_discovery import find
 from runner.campaigns.summary import summarize
 from runner.cli.summary import summary
+from runner.reports.trials_table import notes
 from tests import released
 from tests.runner.campaigns.builders import gate, put
 
@@ -169,6 +170,14 @@ def test_copies_of_a_run_count_once(run, tmp_path):
     assert "copy of" in find([tmp_path]).unread[str(copy)]
     put(copy / "verdict.json", '"verdict": "held"', '"verdict": "violated"')
     assert groups(tmp_path) == [({}, 1, 0)]
+
+
+def test_a_sweep_that_stopped_after_one_combination_names_it(run, tmp_path):
+    run("only")
+    summary = summarize(find([tmp_path]))
+    summary["groups"][0]["values"] = {"loss": "5%"}
+    assert not any("loss=5%" in note for note in notes(summary))
+    assert any("loss=5%" in note for note in notes({**summary, "ended_by": "interrupted"}))
 
 
 def test_trials_ended_early_by_the_brief_option_cause_a_warning(run, tmp_path):
