@@ -607,7 +607,8 @@ class FreshFinal(NodePredicate, name="fresh_final"):
         """
         has_same_unit = self._counts_like_head(view)
         height_facts = ("height", "head", self.fact) if has_same_unit else ("height", "head")
-        start_height = view.memory.highest(height_facts, self._start(view))
+        start = self._start(view)
+        start_height = view.memory.highest(height_facts, start)
         if start_height is None:
             return Evidence(
                 gaps=(Gap("no height was known when the window opened", "map height in 'observe'"),)
@@ -627,7 +628,7 @@ class FreshFinal(NodePredicate, name="fresh_final"):
                 # The hash shows that the block is fresh. Continue with the height that it had as a head.
                 finalized = max(head_height, finalized) if has_same_unit else head_height
             elif not has_same_unit:
-                nodes[node] = self._not_fresh(view, node, finalized)
+                nodes[node] = self._not_fresh(view, node, finalized, start)
                 continue
             shortfall = max(shortfall, start_height + 1 - finalized)
             outcome = Observed.MATCH if finalized > start_height else Observed.MISMATCH
@@ -650,7 +651,7 @@ class FreshFinal(NodePredicate, name="fresh_final"):
         declared_units = units - {""}
         return len(declared_units) < 2
 
-    def _not_fresh(self, view: View, node: str, finalized: float) -> NodeEvidence:
+    def _not_fresh(self, view: View, node: str, finalized: float, start: float) -> NodeEvidence:
         """Decide between a mismatch and a gap for a node whose finalized block is not known to be fresh.
 
         This is used if ``fact`` has another unit than ``head``, and the block's hash matches no head that is
@@ -665,7 +666,7 @@ class FreshFinal(NodePredicate, name="fresh_final"):
         if node in finalized_ledger.tip:
             _, finalized_hash = finalized_ledger.tip[node]
             was_reported_as_head = any(finalized_hash in hashes for hashes in heads.reports.values())
-        finalized_before = view.memory.highest((self.fact,), self._start(view))
+        finalized_before = view.memory.highest((self.fact,), start)
         if was_reported_as_head or (finalized_before is not None and finalized <= finalized_before):
             return Observed.MISMATCH, f"{self.fact} is at {finalized:.15g}, a block from before the window"
         return Observed.GAP, f"has a {self.fact} block that no node reported as its head"

@@ -6,11 +6,12 @@ import re
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
+from runner.predicates.time_series import COUNTER_SUFFIX
+
 if TYPE_CHECKING:
     from runner.predicates.time_series import Series
     from runner.predicates.view import View
 
-COUNTER_SUFFIX = "_total"
 PACE_FACTOR = 3.0
 """How much faster or slower than before a restart a counter may rise."""
 _POSITION = re.compile(

@@ -26,7 +26,7 @@ from runner.predicates.quorum_period import FaultQuorum, QuorumPeriod
 from runner.predicates.reorgs import Reorgs
 from runner.predicates.sample_changes import Change, PointGroup, SampleChanges
 from runner.predicates.snapshot import GraphBaseline, Point, Snapshot
-from runner.predicates.time_series import Column, Series
+from runner.predicates.time_series import COUNTER_SUFFIX, Column, Series
 from runner.predicates.visibility import Visibility
 from runner.workload.history import WorkloadHistories
 
@@ -327,7 +327,7 @@ class FactHistory:
         Only a value from a regular sample (``sampled``) updates the fact's block interval estimate.
         """
         if fact not in self._columns:
-            self._columns[fact] = Column(is_counter=fact.endswith("_total"))
+            self._columns[fact] = Column(is_counter=fact.endswith(COUNTER_SUFFIX))
             self.interval_estimators[fact] = IntervalEstimator(disturbed=t > self.first_fault)
         estimator = self.interval_estimators[fact]
         if sampled and (estimator.top is None or value > estimator.top):

@@ -20,12 +20,12 @@ from faults.bounds import (
 from faults.fields import Bound, Relative
 from runner.predicates import relative_bounds
 from runner.predicates.builtin_facts import FINALITY_LAG, RESOURCE_FACTS, UNITS
-from runner.predicates.counters import COUNTER_SUFFIX
 from runner.predicates.evidence import NodeEvidence, Observed
 from runner.predicates.observations import is_measured
 from runner.predicates.reorgs import Depth, deepest
 from runner.predicates.snapshot import NodeView
 from runner.predicates.time_alignment import polled_at
+from runner.predicates.time_series import COUNTER_SUFFIX
 
 if TYPE_CHECKING:
     from runner.predicates.view import View

@@ -13,7 +13,7 @@ from pydantic import Field, model_validator
 from faults.fields import DurationField, problem
 from runner.predicates import observations, slot_timing
 from runner.predicates.block_interval import INTERVALS, KEPT, SPREADS
-from runner.predicates.counters import COUNTER_SUFFIX, counters, is_position, new_values
+from runner.predicates.counters import counters, is_position, new_values
 from runner.predicates.evidence import Evidence, Needs, NodeEvidence, Observed, observed
 from runner.predicates.fact_history import FactHistory
 from runner.predicates.node_predicate import FactField, NodePredicate
@@ -21,6 +21,7 @@ from runner.predicates.node_states import Duty, State
 from runner.predicates.predicate import RequiredRise
 from runner.predicates.share import PercentField, names, parse_share
 from runner.predicates.spans import Spans
+from runner.predicates.time_series import COUNTER_SUFFIX
 from runner.predicates.visibility import resolution_s
 from runner.records.progress_limit import ProgressLimit
 

@@ -9,6 +9,7 @@ from math import inf
 from typing import Generic, TypeVar
 
 Value = TypeVar("Value")
+COUNTER_SUFFIX = "_total"
 
 
 @dataclass

@@ -68,8 +68,10 @@ class Unchanged(NodePredicate, name="unchanged", short="fact"):
     def _moves_by_itself(self, view: View, node: str) -> bool:
         """Return whether the fact kept changing without a fault, as a chain's head does."""
         memory = view.memory
+        if memory.interval(self.fact) is not None:
+            return True
         steady = {value for t, value in memory.values(self.fact, node, view.zero) if t <= memory.first_fault}
-        return len(steady) > 1 or memory.interval(self.fact) is not None
+        return len(steady) > 1
 
     def _first_change(self, view: View, node: str) -> NodeEvidence:
         """Check whether the fact kept its baseline value at one node, and describe the first change if not.

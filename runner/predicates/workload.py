@@ -201,7 +201,8 @@ class Included(ReadBackPredicate, name="included", short="load"):
             # The latest writes show a recovery late. The next ones, which are known too, show it at once.
             ahead, recent = max(start, now), ceil(recent_s(load, len(load.streams)))
             sent, timely, _, unheard = included.between(ahead, ahead + recent)
-            if sent == timely > 0 == unheard and (not total or view.now.t <= view.deadline):
+            all_timely = sent > 0 and timely == sent and not unheard
+            if all_timely and (not total or view.now.t <= view.deadline):
                 total, in_time, maybe_in_time, unrecorded = sent, sent, sent, 0
             is_young |= 0 < view.now.t - view.deadline <= recent
         if not total:
