@@ -18,7 +18,7 @@ class CrashPoint(Fault, Targets, kind="crash_point", short="of"):
     """Crashes each target once, at a chosen ``fsync``, ``rename`` or log line, and restarts it immediately.
 
     The fault is unverified if a target does not reach that point during the step. It requires
-    ``driver: local``. ``after`` counts from the step's end, not from the crash, so keep the step short.
+    ``driver: local``. The deadline of ``after`` counts from the last restart.
 
     A crash at a system call (not at a ``log`` line) needs Linux 5.9. The targets then run under a seccomp
     filter from their start: each sync call and ``rename`` waits for the agent, even outside the step. ``call:

@@ -9,6 +9,7 @@ from math import inf
 
 from runner.judge.claims.claim import instantaneous_claims
 from runner.judge.claims.result import TOLERANCE_S
+from runner.judge.claims.storage import last_crash_restart
 from runner.judge.fault_verification import Proof
 from runner.judge.frame import Frame
 from runner.judge.other_faults import EDGE_S as EDGE_S
@@ -178,10 +179,8 @@ def _check_recovery_frame(
     called_at = index.checks[expectation.name]
     # Build the window as if it opened no earlier than the call, which gives it the right end.
     frame = _recovery_frame(expectation, index, fault_name, fault_began_at, max(called_at, opens), units)
-    _, watched_until = frame.spans[0]
-    spans = ((opens, watched_until),)
     others = other_faults(index.occurrences.values(), ended_faults, opens, expectation.despite)
-    return replace(frame, opens=opens, deadline=opens + within_s, spans=spans, origin=origin, others=others)
+    return replace(_opened_at(frame, opens, origin), deadline=opens + within_s, others=others)
 
 
 def _counts_from_call(origin: str | None, within_s: float) -> bool:
@@ -383,6 +382,9 @@ def _after(
     fault_began_at = min(proof.occurrence.start for proof in temporary)
     last_end = max(end for end in ends if end is not None)
     frame = _recovery_frame(expectation, index, fault_name, fault_began_at, opens=last_end, units=units)
+    started_at = max(_last_start(index, proof) for proof in temporary)
+    if started_at < last_end - TOLERANCE_S:  # the network is still watched for as long as planned
+        frame = _opened_at(frame, started_at, f"the last start in {fault_name}")
     own_faults = {proof.occurrence.name for proof in temporary}
     others = other_faults(index.occurrences.values(), own_faults, frame.opens, expectation.despite)
     # Forbidden events, such as crashes, count from the heal on, even before the window opens.
@@ -390,6 +392,24 @@ def _after(
     last = max((proof.occurrence for proof in temporary), key=lambda one: one.end or 0.0)
     safe_from = last.start if last.kind == "request" or last.start == last.end else inf
     return replace(frame, event_period=event_period, others=others, safe_from=safe_from)
+
+
+def _last_start(index: JournalIndex, proof: Proof) -> float:
+    """Return when a fault that has ended last started a node. A crash point or churn can then idle."""
+    occurrence, end = proof.occurrence, ended(index, proof)
+    assert end is not None and occurrence.end is not None
+    last = max(inf if one.end is None else one.end for one in occurrence.intervals)
+    if last < occurrence.end - TOLERANCE_S and occurrence.claims & {"started", "restarted"}:
+        change = index.model_timeline.near(last)
+        return max([change.done if change else last, *_completion_times(index, proof, occurrence.end)])
+    return min(end, last_crash_restart(index, occurrence))
+
+
+def _opened_at(frame: Frame, opens: float, origin: str) -> Frame:
+    """Move the opening and the deadline of a recovery window to an earlier time, but not its end."""
+    ((_, watched_until),) = frame.spans
+    deadline = opens + (frame.deadline - frame.opens)
+    return replace(frame, opens=opens, deadline=deadline, spans=((opens, watched_until),), origin=origin)
 
 
 def _healed_at(index: JournalIndex, proofs: Sequence[Proof], opens: float) -> float:

@@ -44,13 +44,13 @@ def examine_fact(view: View, node: str, bound: Bound) -> tuple[NodeEvidence, flo
     view = view.of_layer(node)
     if not isinstance(bound.value, Relative):
         return _examine_fact(view, node, bound)
-    count = _count(view, node, bound.fact)
+    amount = _amount(view, node, bound.fact)
     return examine_relative(
         view,
         bound,
         baseline_of(view, node, bound),
         lambda limit: (
-            _examine_fact(view, node, limit) if count is None else examine_value(view, limit, count)
+            _examine_fact(view, node, limit) if amount is None else examine_value(view, limit, amount)
         ),
     )
 
@@ -85,13 +85,16 @@ def baseline_of(view: View, node: str, bound: Bound) -> float | None:
 
     def read(past: View) -> dict[str, Any]:
         nodes = [n for n, state in past.now.nodes.items() if state.answers or is_measured(past, fact)]
-        return {n: _count(past, n, fact) or value_of(past, n, fact) for n in nodes}
+        return {n: _amount(past, n, fact) or value_of(past, n, fact) for n in nodes}
 
     return relative_bounds.baselines(view.of_layer(node), bound, read).get(node)
 
 
-def _count(view: View, node: str, fact: str) -> float | None:
-    """Return the value of a ``…_total`` counter, continued across the restarts that have reset it."""
+def _amount(view: View, node: str, fact: str) -> float | None:
+    """Return the number in a text such as "900kB", or a ``…_total`` counter continued across its resets."""
+    text = view.fact(node, fact)
+    if isinstance(text, str) and (number := threshold(Bound(fact, ">", text), view.units)) and number.unit:
+        return number.value
     totals = view.memory.totals(fact).get(node) if fact.endswith(COUNTER_SUFFIX) else None
     return totals.at(view.now.t) if totals else None
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from math import inf
 from typing import ClassVar
 
 from runner.predicates.evidence import Evidence, NodeEvidence, Observed
@@ -48,7 +49,7 @@ class Unchanged(NodePredicate, name="unchanged", short="fact"):
             just_before_window = window_start - resolution_s(view.sample_s)
             earliest_restart = max(fault_start_with_margin, just_before_window)
             restarts = [t for t in memory.restarts.get(node, ()) if earliest_restart <= t <= window_start]
-            if restarts:
+            if restarts and not _is_in_earlier_batch(view, node):
                 return restarts[0]
             if (opening := view.opening_for(node)) < window_start:
                 return opening
@@ -102,3 +103,9 @@ class Unchanged(NodePredicate, name="unchanged", short="fact"):
                 )
                 return Observed.GAP, text
         return Observed.MATCH, f"{self.fact} stayed at {baseline}"
+
+
+def _is_in_earlier_batch(view: View, node: str) -> bool:
+    """Return whether the node was back before the window's last restart was commanded."""
+    own = (start.responded for start in view.memory.states.starts(node) if start.commanded <= view.since)
+    return max(own, default=inf) < view.last_start_command

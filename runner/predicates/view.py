@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from functools import cached_property
+from math import inf
 from typing import Any
 
 from faults.bounds import is_point, separator_hint
@@ -50,6 +51,12 @@ class View(Instant):
         for start, _ in stopped.overlapping(self.since - self.sample_s / 2, self.since):
             return min(self.since, max(start + self.sample_s, self.since - resolution_s(self.sample_s)))
         return self.since
+
+    @cached_property
+    def last_start_command(self) -> float:
+        """When a fault last commanded the start of any node before the window opened."""
+        starts = (start for node in self.roster.names for start in self.memory.states.starts(node))
+        return max((start.commanded for start in starts if start.commanded <= self.since), default=-inf)
 
     def within(self, layer: str, without: frozenset[str] = frozenset()) -> View:
         """Return the view of a layer's nodes and their history (of all nodes, for an unknown layer).

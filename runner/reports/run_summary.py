@@ -181,7 +181,7 @@ def coverage_text(row: Mapping[str, Any]) -> str:
     )
     halts = (
         f"a halt of up to {format_duration(limit['longest_halt_s'])} would pass "
-        f"({limit['fact']} rises every {format_duration(limit['interval_s'])})"
+        f"({limit['fact']} was seen to rise every {format_duration(limit['interval_s'])})"
         for limit in row.get("progress_limits", ())
     )
     return "; ".join([*counts, *halts])

@@ -158,6 +158,14 @@ def _crashes(
             yield node, float(event["t"]), min(starts, default=inf)
 
 
+def last_crash_restart(index: JournalIndex, occurrence: Occurrence) -> float:
+    """Return when the last target of a crash point ran again; inf for a pause, or without a crash."""
+    if "crash_pause" in occurrence.claims or not occurrence.claims & {"crash_point", "log_crash"}:
+        return inf
+    crashes = (crash for interval in occurrence.intervals for crash in _crashes(index, occurrence, interval))
+    return max((restarted_at for _, _, restarted_at in crashes), default=inf)
+
+
 def _prove_crash(index: JournalIndex, occurrence: Occurrence, interval: Interval) -> ClaimResult:
     """Verify that every target reached the crash point and, unless it pauses, exited and was restarted."""
     result = _prove_rule("crash_point", index, occurrence, interval)

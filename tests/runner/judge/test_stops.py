@@ -272,3 +272,15 @@ def test_a_forbidden_line_in_a_stop_counts_after_it_and_only_against_its_node():
         journal, expect("after", {"not": {"log": "ERROR"}}, of="restart-n2", within="5s")
     ).expectations
     assert [node for node, own in found.nodes.items() if own.verdict == "violated"] == ["n2"]
+
+
+@pytest.mark.parametrize(("node", "verdict"), [("n1", "held"), ("n2", "violated")])
+def test_unchanged_after_a_quick_roll_compares_only_the_last_batch_across_its_restart(node, verdict):
+    def facts(t, one):
+        return {**chain(t), "x": 2 if one == node and t > {"n1": 10.2, "n2": 11.6}[node] else 1}
+
+    journal = restarted(0.1, start=11.4, journal=restarted(0.1, node="n1", facts=facts))
+    first, second = (event for event in journal.extra if event["event"] == "step")
+    journal.extra.remove(second)
+    first |= {"targets": ["n1", "n2"], "end": 11.4, "spans": [[10.0, 10.0, ["n1"]], [11.4, 11.4, ["n2"]]]}
+    assert result(journal, expect("after", {"unchanged": "x"}, of="restart-n1", within="5s")) == verdict

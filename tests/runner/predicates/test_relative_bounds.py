@@ -235,3 +235,8 @@ def test_check_refuses_a_bound_that_can_never_be_compared(condition, phase):
 def test_released_names_and_texts_keep_their_meaning():
     assert loaded("memory", define={"memory": "threads < 9"}).scenario
     assert not any(isinstance(parse_bound(text).value, Relative) for text in ("a == before", "a < 'before'"))
+
+
+@pytest.mark.parametrize(("after", "verdict"), [("1.2MB", "held"), ("1.5GB", "violated")])
+def test_a_size_that_is_reported_as_text_has_a_baseline(after, verdict):
+    assert result(split(step("900kB", after)), "x <= 200% of before").verdict == verdict

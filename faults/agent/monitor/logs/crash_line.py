@@ -10,7 +10,8 @@ from faults.agent.excerpt import excerpt
 from faults.agent.monitor.logs import container_logs
 
 FATAL = re.compile(
-    r"\bpanic(?::|ked at)|\b[Ff]atal(?: error)?:|\b(?:PANIC|FATAL|FTL|CRIT(?:ICAL)?)\b"
+    r"\bpanic(?::|ked at)|\b[Ff]atal(?: error)?:(?! ?(?:0|false)\b)"
+    r"|\b(?:PANIC|FATAL|FTL|CRIT(?:ICAL)?)\b"
     r'|level"?[:=] ?"?(?:fatal|panic|crit)|[Aa]ssertion .{0,200}failed|ASSERTION FAILED|Segmentation fault'
     r"|crashed by signal|terminate called|^Exception in thread|^[\w.]*(?:Error|Exception)(?::|$)"
     r'|CONSENSUS FAILURE|"s":"F"'

@@ -16,6 +16,7 @@ from faults.agent.monitor.logs.log_excerpt import LogExcerpt
         ("d: a.cpp:3: Assertion `tip' failed.", "d: a.cpp:3: Assertion `tip' failed."),
         ("2026-01-01T00:00:00Z stderr F \x1b[31mFATAL\x1b[0m disk\n", "FATAL disk"),
         ("INFO all is well\n", ""),
+        ("[Warning] caught an error: code 7, fatal: 0\n", ""),
     ],
 )
 def test_the_crash_line_is_extracted_from_the_log_written_since_the_last_start(tmp_path, log, expected):
