@@ -66,7 +66,7 @@ class Request(Fault, Targets, kind="request", momentary=True):
     timeout: DurationField = Duration(10)
     """Response timeout, at most 60s."""
     may_fail: bool = False
-    """Whether to accept an error response, or no response from a node that hits a crash point meanwhile."""
+    """Whether to accept an error response, or no response from a node that crashes meanwhile."""
     grpc: str | None = None
     """Unary or server-streaming gRPC method: ``package.Service/Method``. Requires the ``grpc`` extra."""
     descriptors: str | None = None

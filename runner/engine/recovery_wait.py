@@ -4,18 +4,28 @@ from __future__ import annotations
 
 from itertools import takewhile
 from math import inf
+from typing import NamedTuple
 
 from runner.judge.live import LATER_S, LiveJudge
+from runner.judge.live_recovery import LiveRecovery
 from runner.plan.model import Plan
 
 LATE_WINDOW_S = 5.0
 """Observation after a missed deadline. The judge opens the window later if nodes are slow to restart."""
 
 
-def earlier_faults(plan: Plan, step: str) -> tuple[float, float] | None:
-    """Return the first start and last end of the steps listed before ``step``; None if not all known.
+class FaultTimes(NamedTuple):
+    """The first start, the last action and the last end of some steps, in timeline seconds."""
 
-    A fault without an end counts with its start. Without such steps, both times are 0.
+    began_s: float
+    acted_s: float
+    ended_s: float
+
+
+def earlier_faults(plan: Plan, step: str, watch: LiveJudge) -> FaultTimes | None:
+    """Return the times of the steps listed before ``step``; None if not all are known.
+
+    A fault without an end counts with its start. Without such steps, all times are 0.
     """
     earlier_steps = set(takewhile(lambda name: name != step, plan.steps))
     occurrences = [occurrence for occurrence in plan.occurrences if occurrence.step in earlier_steps]
@@ -25,27 +35,30 @@ def earlier_faults(plan: Plan, step: str) -> tuple[float, float] | None:
         occurrence.pending or occurrence.awaited for occurrence in occurrences
     ):
         return None
-    ends = (
-        occurrence.start_s if occurrence.end_s is None else occurrence.end_s for occurrence in occurrences
+    ends = {one.name: one.start_s if one.end_s is None else one.end_s for one in occurrences}
+    return FaultTimes(
+        min((one.start_s for one in occurrences), default=0.0),
+        max((min(end_s, watch.idle_from_s(name)) for name, end_s in ends.items()), default=0.0),
+        max(ends.values(), default=0.0),
     )
-    return min((occurrence.start_s for occurrence in occurrences), default=0.0), max(ends, default=0.0)
 
 
 class RecoveryWait:
-    """Follows the ``after: faults`` expectations from ``ended_s`` on. Times are timeline seconds."""
+    """Follows the ``after: faults`` expectations, from the faults' last action and from their end."""
 
-    def __init__(self, plan: Plan, watch: LiveJudge, began_s: float, ended_s: float) -> None:
-        """Start following the recovery from faults that were active from ``began_s`` to ``ended_s``."""
+    def __init__(self, plan: Plan, watch: LiveJudge, times: FaultTimes) -> None:
         self._timeline_start = watch.history.zero or 0.0
         self.unmet = ""
         """Why a condition did not hold at the latest sample; empty if all did."""
-        self._watch, self._expectations, self._began_s = watch, plan.scenario.expect, began_s
-        self._follow_from(ended_s)
+        self._watch, self._expectations, self._began_s = watch, plan.scenario.expect, times.began_s
+        self._ended_s = times.ended_s
+        self._recoveries = self._follow_from(times.ended_s)
+        if times.acted_s < times.ended_s - LATER_S:
+            self._recoveries += self._follow_from(times.acted_s)
 
-    def _follow_from(self, ended_s: float) -> None:
-        self._ended_s = ended_s
-        self._recoveries = [
-            self._watch.follow_recovery(expectation, self._began_s, ended_s)
+    def _follow_from(self, opens_s: float) -> list[LiveRecovery]:
+        return [
+            self._watch.follow_recovery(expectation, self._began_s, opens_s)
             for expectation in self._expectations
             if (expectation.phase, expectation.of) == ("after", "faults")
         ]
@@ -57,13 +70,15 @@ class RecoveryWait:
         missed its deadline, and ``(False, "")`` while the wait goes on. ``now`` is in timeline seconds. This
         also updates ``unmet``, the reason for the wait.
         """
+        if now < self._ended_s:
+            return False, ""
         zero = self._timeline_start
         stopped_s = self._watch.stops_end(zero + now, zero + self._began_s, zero + self._ended_s) - zero
         if stopped_s == inf:
             self.unmet = "a node is still stopping"
             return False, ""
         if stopped_s > self._ended_s + LATER_S:
-            self._follow_from(stopped_s)
+            self._ended_s, self._recoveries = stopped_s, self._follow_from(stopped_s)
         waiting = [recovery for recovery in self._recoveries if not recovery.has_recovered]
         failing = [recovery for recovery in waiting if recovery.state.start is None]
         self.unmet = failing[0].last.reason if failing else ""

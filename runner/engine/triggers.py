@@ -270,12 +270,9 @@ class Triggers:
         """
         if step in self._recoveries:
             return
-        fault_period = earlier_faults(plan, step)
-        if fault_period is None:
-            return
-        first_start_s, last_end_s = fault_period
-        if now >= last_end_s:
-            self._recoveries[step] = RecoveryWait(plan, self._watch, first_start_s, last_end_s)
+        times = earlier_faults(plan, step, self._watch)
+        if times and now >= times.acted_s:
+            self._recoveries[step] = RecoveryWait(plan, self._watch, times)
 
     def _await_recovery(self, step: str, now: float) -> str:
         """Check whether the network has recovered from the steps listed before ``step``, and journal that.

@@ -247,6 +247,7 @@ def _evaluate_windows(
 def _new_history(scenario: Scenario, index: JournalIndex) -> History:
     history = History(index, required_facts(scenario), groups=declarations(scenario.network))
     history.memory.random_facts = random_facts(scenario)
+    history.memory.is_deployment = scenario.network.deploy is not None
     return history
 
 

@@ -158,6 +158,18 @@ class LiveJudge:
         self._awaited_recoveries.append(recovery)
         return recovery
 
+    def idle_from_s(self, name: str) -> float:
+        """Return the timeline time from which a fault only waits for its step's end; inf if unknown."""
+        occurrence = self.history.occurrences.get(name)
+        if occurrence is None or occurrence.end is None:
+            return inf
+        idle_from = occurrence.end if occurrence.flaps else occurrence.last_planned_start
+        if occurrence.restarts_at_crash_point:
+            restarts = (self.history.memory.restarts.get(node, ()) for node in occurrence.targets)
+            firsts = (min((t for t in own if t > occurrence.start), default=inf) for own in restarts)
+            idle_from = max(firsts, default=inf)
+        return idle_from - (self.history.zero or 0.0)
+
     def starting(self) -> list[str]:
         """Return the nodes that have not responded since a fault or restart ended."""
         snapshot = self.history.snapshot

@@ -59,7 +59,7 @@ def other_faults(
     everything = list(occurrences)
     own = [fault for fault in everything if fault.name in own_faults]
     planned_end = max((fault.end for fault in own if fault.end is not None), default=opens)
-    own_end = min(opens, planned_end) - EDGE_S  # a fault that begins just as these end is a later one
+    own_end = min(opens, planned_end - EDGE_S)  # a fault that begins just as these end is a later one
     others, excusing, disturbing = [], [], []
     for fault in everything:
         periods = [(part.start, inf if part.end is None else part.end) for part in fault.intervals]

@@ -5,11 +5,12 @@ Each member of a list has its own track of results, so that no member can vanish
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from math import inf
 
+from faults.fields import Targets, has_selector
 from runner.judge import forced_stops
 from runner.judge import sample_results as rules
 from runner.judge.evaluator import Evaluation
@@ -43,7 +44,7 @@ from runner.predicates.spans import Spans
 from runner.predicates.view import View
 from runner.predicates.visibility import exceeds_resolution
 from runner.records.progress_limit import ProgressLimit
-from runner.scenario.model import Expectation, That
+from runner.scenario.model import Expectation, Named, That
 
 
 @dataclass(eq=False)
@@ -96,6 +97,14 @@ class Track:
         """The results in the window and after it."""
         last_inside = self.sample_results[-1].t if self.sample_results else -inf
         return self.sample_results + [sample for sample in self.later if sample.t > last_inside]
+
+    def concerned(self, view: View, nodes: Collection[str]) -> Collection[str]:
+        """Return those of ``nodes`` that a single predicate names as its targets; all if it names none."""
+        subject = self.that.predicate if isinstance(self.that, Named) else None
+        if not isinstance(subject, Targets) or not has_selector(subject) or self.has_where:
+            return nodes
+        targets = set(view.targets(subject))
+        return [node for node in nodes if node in targets]
 
     def needs_sample(self, view: View) -> bool:
         """Return whether a cumulative condition needs this sample: for ``where``, or to date a failure."""
@@ -283,7 +292,7 @@ class Window:
             # An unknown result applies to all running nodes. With a 'where', its nodes are not known either.
             nodes_if_unknown = () if any(track.has_where for track in self._sampled) else view.running()
             by_node = [
-                part if _names_culprits(track, part) else _per_node(part, view, nodes_if_unknown)
+                part if _names_culprits(track, part) else _per_node(track, part, view, nodes_if_unknown)
                 for track, part in zip(self._sampled, findings, strict=True)
             ]
         finding = conjunction(applicable(by_node))
@@ -415,9 +424,12 @@ def _names_culprits(track: Track, finding: Finding) -> bool:
     return is_event and any(answer is Answer.VIOLATED for answer, _ in finding.nodes.values())
 
 
-def _per_node(finding: Finding, view: View, nodes_if_unknown: tuple[str, ...]) -> Finding:
+def _per_node(track: Track, finding: Finding, view: View, nodes_if_unknown: tuple[str, ...]) -> Finding:
     """Give each node the result of a collective condition, such as "one leader", to time its recovery."""
     if finding.per_node or finding.overall or (finding.neutral and not finding.early):
         return finding
-    nodes = finding.nodes or (nodes_if_unknown if finding.answer is Answer.UNKNOWN else view.running())
+    nodes: Collection[str] = finding.nodes
+    if not nodes:
+        nodes = nodes_if_unknown if finding.answer is Answer.UNKNOWN else view.running()
+        nodes = track.concerned(view, nodes)
     return finding._replace(nodes=dict.fromkeys(nodes, (finding.answer, finding.reason)))

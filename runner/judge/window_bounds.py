@@ -382,9 +382,11 @@ def _after(
     fault_began_at = min(proof.occurrence.start for proof in temporary)
     last_end = max(end for end in ends if end is not None)
     frame = _recovery_frame(expectation, index, fault_name, fault_began_at, opens=last_end, units=units)
-    started_at = max(_last_start(index, proof) for proof in temporary)
+    started_at = max(
+        min(_last_start(index, one), end or 0.0) for one, end in zip(temporary, ends, strict=True)
+    )
     if started_at < last_end - TOLERANCE_S:  # the network is still watched for as long as planned
-        frame = _opened_at(frame, started_at, f"the last start in {fault_name}")
+        frame = _opened_at(frame, started_at, "the last start of a node")
     own_faults = {proof.occurrence.name for proof in temporary}
     others = other_faults(index.occurrences.values(), own_faults, frame.opens, expectation.despite)
     # Forbidden events, such as crashes, count from the heal on, even before the window opens.
@@ -395,14 +397,12 @@ def _after(
 
 
 def _last_start(index: JournalIndex, proof: Proof) -> float:
-    """Return when a fault that has ended last started a node. A crash point or churn can then idle."""
-    occurrence, end = proof.occurrence, ended(index, proof)
-    assert end is not None and occurrence.end is not None
-    last = max(inf if one.end is None else one.end for one in occurrence.intervals)
-    if last < occurrence.end - TOLERANCE_S and occurrence.claims & {"started", "restarted"}:
+    """Return when a crash point or churn last started a node, after which it idles; else inf."""
+    last, end = proof.occurrence.last_planned_start, proof.occurrence.end or 0.0
+    if last < end - TOLERANCE_S:
         change = index.model_timeline.near(last)
-        return max([change.done if change else last, *_completion_times(index, proof, occurrence.end)])
-    return min(end, last_crash_restart(index, occurrence))
+        return max([change.done if change else last, *_completion_times(index, proof, end)])
+    return last_crash_restart(index, proof.occurrence)
 
 
 def _opened_at(frame: Frame, opens: float, origin: str) -> Frame:

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import re
+from bisect import bisect_right
 from collections.abc import Mapping
+from math import inf
 from typing import TYPE_CHECKING
 
 from runner.predicates.time_series import COUNTER_SUFFIX
@@ -35,6 +37,22 @@ def counters(view: View, fact: str) -> dict[str, Series[float]]:
     totals = view.memory.totals(fact)
     fallen = (node for node in series if highs[node] is not series[node])
     return {node: totals[node] for node in fallen if _counts_from_zero(view, fact, node, highs[node])}
+
+
+def hidden_count(view: View, node: str, fact: str) -> float:
+    """Return what a ``…_total`` lacks if it was reset at restarts after which it was higher than before."""
+    series = view.memory.series(fact).get(node) if fact.endswith(COUNTER_SUFFIX) else None
+    if series is None:
+        return 0.0
+    hidden, restarts = 0.0, view.memory.restarts.get(node, ())
+    for index in {bisect_right(series.times, t) for t in restarts if t > view.memory.first_fault}:
+        old = series.before(series.times[index - 1]) if index else None
+        reports = zip(series.times[index : index + 2], series.values[index : index + 2], strict=True)
+        t, new = next((report for report in reports if report[1] is not None), (inf, 0.0))
+        started = max(restart for restart in restarts if restart < t)
+        is_first_report = t <= view.now.t and t <= view.first_inside(node, fact, started) + view.sample_s / 2
+        hidden += old if old and new and new > old and is_first_report else 0.0
+    return hidden
 
 
 def new_values(view: View, fact: str) -> Mapping[str, Series[float]]:

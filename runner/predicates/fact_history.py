@@ -131,6 +131,8 @@ class FactHistory:
         """Fact → its longest normal pause between rises, if the whole journal shows irregular rises."""
         self.random_facts: frozenset[str] = frozenset()
         """The facts that are declared to rise at random intervals."""
+        self.is_deployment = False
+        """Whether the run deployed its nodes, so that their earliest exits belong to it."""
         self.has_final_audit = False
         """Whether the journal's version has a final audit."""
         self.audited: set[str] = set()

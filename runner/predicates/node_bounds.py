@@ -20,6 +20,7 @@ from faults.bounds import (
 from faults.fields import Bound, Relative
 from runner.predicates import relative_bounds
 from runner.predicates.builtin_facts import FINALITY_LAG, RESOURCE_FACTS, UNITS
+from runner.predicates.counters import hidden_count
 from runner.predicates.evidence import NodeEvidence, Observed
 from runner.predicates.observations import is_measured
 from runner.predicates.reorgs import Depth, deepest
@@ -44,15 +45,20 @@ def examine_fact(view: View, node: str, bound: Bound) -> tuple[NodeEvidence, flo
     view = view.of_layer(node)
     if not isinstance(bound.value, Relative):
         return _examine_fact(view, node, bound)
-    amount = _amount(view, node, bound.fact)
-    return examine_relative(
-        view,
-        bound,
-        baseline_of(view, node, bound),
-        lambda limit: (
-            _examine_fact(view, node, limit) if amount is None else examine_value(view, limit, amount)
-        ),
-    )
+    return examine_relative(view, bound, baseline_of(view, node, bound), partial(_examine_amount, view, node))
+
+
+def _examine_amount(view: View, node: str, limit: Bound) -> tuple[NodeEvidence, float]:
+    amount = _amount(view, node, limit.fact)
+    if amount is None:
+        return _examine_fact(view, node, limit)
+    if_reset = amount + hidden_count(view, node, limit.fact)
+    if view.memory.decreases.get(limit.fact):  # the counter is known to start from 0
+        amount = if_reset
+    elif _varies(view, limit, amount, if_reset):
+        text = f"{limit.fact} is {format_amount(amount)}, or {format_amount(if_reset)} if a restart reset it"
+        return (Observed.GAP, f"{text}; if none does, drop '{COUNTER_SUFFIX}' from its name"), 0.0
+    return examine_value(view, limit, amount)
 
 
 def examine_relative(

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from itertools import pairwise
 from math import inf
 from typing import ClassVar
 
@@ -74,6 +75,32 @@ class Unchanged(NodePredicate, name="unchanged", short="fact"):
         steady = {value for t, value in memory.values(self.fact, node, view.zero) if t <= memory.first_fault}
         return len(steady) > 1
 
+    def _change_by_restart(self, view: View, node: str) -> str:
+        """Describe a lasting change across a restart before the window, unless running nodes changed too.
+
+        So a new node id counts in every batch of a roll, but the election that a batch causes does not.
+        """
+        restarts = [t for t in view.memory.restarts.get(node, ()) if view.begun <= t <= view.since]
+        for restart, following in pairwise([*restarts, view.since]):
+            first, *later = view.memory.values(self.fact, node, restart)
+            if first[0] > restart or not later or later[0][0] > following:
+                continue
+            (_, old), (seen_at, new) = first, later[0]
+            is_lasting = new != old and all(value == new for t, value in later if t <= following)
+            stopped_at = max((t for t, _ in view.memory.down.get(node, ()) if t <= restart), default=restart)
+            if is_lasting and not self._changed_at_running_node(view, stopped_at, seen_at):
+                return f"{self.fact} changed from {old} to {new} at {view.at(seen_at)}, across a restart"
+        return ""
+
+    def _changed_at_running_node(self, view: View, start: float, end: float) -> bool:
+        margin_s = resolution_s(view.sample_s) + view.memory.visibility.poll_interval_s(self.fact)
+        start, end = start - view.sample_s, end + margin_s
+        return any(
+            len({value for t, value in view.memory.values(self.fact, node, start) if t <= end}) > 1
+            for node in view.roster.members
+            if not any(start - margin_s <= t <= end for t in view.memory.restarts.get(node, ()))
+        )
+
     def _first_change(self, view: View, node: str) -> NodeEvidence:
         """Check whether the fact kept its baseline value at one node, and describe the first change if not.
 
@@ -94,6 +121,8 @@ class Unchanged(NodePredicate, name="unchanged", short="fact"):
             if decrease.node == node and decrease.t > baseline_time:
                 return Observed.MISMATCH, f"{self.fact} {decrease.text} at {view.at(decrease.t)}"
         window_start = view.since
+        if view.phase == "after" and (text := self._change_by_restart(view, node)):
+            return Observed.MISMATCH, text
         is_at_opening = view.phase == "during" and baseline_time <= window_start + view.sample_s
         if baseline_time > window_start and not (is_at_opening and self._moves_by_itself(view, node)):
             _, value_at_opening = view.memory.values(self.fact, node, window_start)[0]

@@ -18,6 +18,7 @@ from runner.predicates.share import PercentField, names
 from runner.records.cause import Cause
 from runner.workload.inclusion import inclusion
 from runner.workload.losses import affected_writes, count, duplicates, may_be_more, missing
+from runner.workload.read_back import Inclusion
 
 if TYPE_CHECKING:
     from runner.predicates.view import View
@@ -202,7 +203,7 @@ class Included(ReadBackPredicate, name="included", short="load"):
             ahead, recent = max(start, now), ceil(recent_s(load, len(load.streams)))
             sent, timely, _, unheard = included.between(ahead, ahead + recent)
             all_timely = sent > 0 and timely == sent and not unheard
-            if all_timely and (not total or view.now.t <= view.deadline):
+            if all_timely and (not total or view.now.t <= view.deadline or _missed(included, load, view)):
                 total, in_time, maybe_in_time, unrecorded = sent, sent, sent, 0
             is_young |= 0 < view.now.t - view.deadline <= recent
         if not total:
@@ -276,6 +277,13 @@ class NoStaleRead(WorkloadPredicate, name="no_stale_read", short="load"):
         if not total and _has_just_opened(load, view):
             return Evidence(pending=Gap("no write has been read yet", rules.sending_remedy(load)))
         return replace(evidence, summary=f"none of {total} reads was stale", distance=0.0, unit="readings")
+
+
+def _missed(included: Inclusion, load: WorkloadHistory, view: View) -> bool:
+    """Return whether writes were late in every second until after the deadline, so that it is missed."""
+    seconds = range(max(0, ceil(view.since - load.started_at)), ceil(view.deadline - load.started_at) + 1)
+    counts = (included.between(second, second + 1) for second in seconds)
+    return view.now.t - load.started_at >= seconds.stop and all(maybe < sent for sent, _, maybe, _ in counts)
 
 
 def _evaluated_interval(load: WorkloadHistory, view: View) -> tuple[int, int]:

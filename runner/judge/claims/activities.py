@@ -16,7 +16,7 @@ from runner.records.verdict import Evidence
 def activity_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -> ClaimResult:
     """Verify one activity. A failed activity has an unknown effect, so it is inconclusive.
 
-    A request that failed only because its nodes hit a crash point counts as succeeded.
+    A request that failed only because its nodes crashed counts as succeeded.
     """
     event = index.activities.get(occurrence.name)
     if event is None:
@@ -27,7 +27,7 @@ def activity_claim(index: JournalIndex, occurrence: Occurrence, interval: Interv
     summary = describe_activity(event)
     succeeded = status == "succeeded"
     if _interrupted(index, event, start):
-        succeeded, summary = True, f"a crash point interrupted the request ({event['why']})"
+        succeeded, summary = True, f"a crash interrupted the request ({event['why']})"
     effective = True if succeeded else None  # None means unknown
     evidence = (
         Evidence(what="activity", expected="ends without an error", seen=summary, at_s=end, agrees=effective),
@@ -48,7 +48,7 @@ def activity_claim(index: JournalIndex, occurrence: Occurrence, interval: Interv
 
 
 def _interrupted(index: JournalIndex, event: ActivityEvent, start: float) -> bool:
-    """Check whether every node that left a ``may_fail`` request unanswered hit a crash point during it.
+    """Check whether every node that left a ``may_fail`` request unanswered crashed during it.
 
     ``unanswered`` lists the nodes that did not respond. The result is False if there are none.
     """
@@ -59,6 +59,7 @@ def _interrupted(index: JournalIndex, event: ActivityEvent, start: float) -> boo
         for storage_event in index.storage
         if storage_event["what"] == "crash_point" and start <= storage_event["t"] <= end
     }
+    crashed |= {crash.node for crash in index.processes.crashes if start <= crash.t <= end}
     return bool(unanswered) and crashed.issuperset(unanswered)
 
 

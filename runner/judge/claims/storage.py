@@ -160,7 +160,7 @@ def _crashes(
 
 def last_crash_restart(index: JournalIndex, occurrence: Occurrence) -> float:
     """Return when the last target of a crash point ran again; inf for a pause, or without a crash."""
-    if "crash_pause" in occurrence.claims or not occurrence.claims & {"crash_point", "log_crash"}:
+    if not occurrence.restarts_at_crash_point:
         return inf
     crashes = (crash for interval in occurrence.intervals for crash in _crashes(index, occurrence, interval))
     return max((restarted_at for _, _, restarted_at in crashes), default=inf)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass
+from math import inf
 from typing import Any
 
 from runner.records.events.run import StepEvent
@@ -47,6 +48,17 @@ class Occurrence:
         """Whether some effect outlasts the step, even if a later step ends it, as a second upgrade does."""
         end = self.end
         return end is not None and any(one.end is None or one.end > end + 1e-6 for one in self.intervals)
+
+    @property
+    def last_planned_start(self) -> float:
+        """When it is due to start or restart a node for the last time; inf if that is not its last action."""
+        ends = (inf if one.end is None else one.end for one in self.intervals)
+        return max(ends) if self.claims & {"started", "restarted"} else inf
+
+    @property
+    def restarts_at_crash_point(self) -> bool:
+        """Whether it restarts each target at a time that is not planned."""
+        return "crash_pause" not in self.claims and bool(self.claims & {"crash_point", "log_crash"})
 
     @property
     def involved_nodes(self) -> frozenset[str]:

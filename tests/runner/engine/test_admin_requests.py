@@ -89,6 +89,16 @@ def test_missing_response_is_excused_only_if_a_crash_point_triggers_during_the_r
     assert activity_claim(index, step, step.intervals[0]).effective is verified
 
 
+def test_a_node_that_crashes_in_a_request_shows_that_it_got_it():
+    result = result_of(Request(http="/", may_fail=True), {"n1": {"why": "reset"}})
+    index = JournalIndex(activities={"x": {"from": 5.0, "t": 6.0, **result}})
+    index.processes.record(
+        {"event": "exited", "t": 5.9, "node": "n1", "pid": 7, "code": 2, "expected": False}
+    )
+    step = occurrence_of({"step": "x", "trial": "x", "start": 5.0})
+    assert activity_claim(index, step, step.intervals[0]).effective
+
+
 @pytest.mark.parametrize(
     ("written", "message"),
     [

@@ -154,6 +154,15 @@ def test_step_scheduled_after_recovery_waits_for_the_condition_and_its_hold_peri
         assert 22 <= run.when("model")[2] < 22 + 2 * SEEN_WITHIN_S
 
 
+@pytest.mark.parametrize(("height", "why"), [(12, "plan"), (19, "abort")])
+def test_the_wait_for_a_recovery_counts_from_the_last_flap(monkeypatch, tmp_path, height, why):
+    flap = {**SPLIT, "at": "1s", "for": "16s", "flap": {"every": "8s", "for": "2s"}}
+    expect = [{"after": "faults", "within": "4s", "hold": "1s", "that": f"height >= {height}"}]
+    with simulated_run(monkeypatch, tmp_path, timeline=[flap, IN_TURN[1]], expect=expect) as run:
+        assert run.end()[0] == why
+        assert run.when("trigger")[0] >= run.when("steady")[0] + 17
+
+
 def test_run_aborts_before_the_next_step_if_the_network_does_not_recover_in_time(monkeypatch, tmp_path):
     expect = [{"after": "faults", "within": "4s", "hold": "1s", "that": "height >= 17"}]
     with simulated_run(monkeypatch, tmp_path, timeline=IN_TURN, expect=expect) as run:

@@ -3,7 +3,8 @@
 import pytest
 
 from runner.judge.judge import judge
-from tests.builders.journals import Journal, World, chain, expect, names, scenario
+from runner.judge.live import LiveJudge
+from tests.builders.journals import ZERO, Journal, World, chain, expect, names, scenario
 
 STARTED, STEP_END = 12.0, 30.0
 
@@ -42,3 +43,21 @@ def test_the_deadline_and_the_recovery_time_count_from_the_last_start(step):
 @pytest.mark.parametrize("step", [crash_point, join])
 def test_the_network_is_still_watched_after_the_end_of_the_step(step):
     assert recovery(step, lambda t: t > STEP_END + 3).verdict == "violated"
+
+
+def test_the_request_that_triggers_a_crash_point_excuses_no_relapse():
+    def triggered(journal):
+        journal.step("ask", "request", STARTED - 0.25, STARTED + 0.1, targets=["n1"], claims=("activity",))
+        ended = {"trial": "ask", "status": "succeeded", "from": STARTED - 0.25}
+        return crash_point(journal.add("activity", STARTED + 0.1, **ended))
+
+    assert recovery(triggered, lambda t: STARTED + 6 < t < STARTED + 10).verdict == "violated"
+
+
+@pytest.mark.parametrize("step", [crash_point, join])
+def test_a_live_run_knows_from_when_the_step_idles(step):
+    live = LiveJudge(scenario())
+    for event in step(Journal(World(names(3)), until=50)).events():
+        if event["t"] < STARTED + 1:
+            live.feed(event)
+    assert live.idle_from_s("step") == pytest.approx(STARTED - ZERO, abs=0.2)

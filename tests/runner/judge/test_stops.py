@@ -1,8 +1,11 @@
 """How a graceful stop's end is judged, and what a forced stop excuses."""
 
+from dataclasses import replace
+
 import pytest
 
 from runner.judge.judge import index_of, judge
+from runner.networks.deploy.config import Deploy
 from runner.predicates.node_states import State
 from runner.records.verdict import Verdict
 from runner.reports.run_summary import summary
@@ -274,13 +277,30 @@ def test_a_forbidden_line_in_a_stop_counts_after_it_and_only_against_its_node():
     assert [node for node, own in found.nodes.items() if own.verdict == "violated"] == ["n2"]
 
 
-@pytest.mark.parametrize(("node", "verdict"), [("n1", "held"), ("n2", "violated")])
-def test_unchanged_after_a_quick_roll_compares_only_the_last_batch_across_its_restart(node, verdict):
-    def facts(t, one):
-        return {**chain(t), "x": 2 if one == node and t > {"n1": 10.2, "n2": 11.6}[node] else 1}
+@pytest.mark.parametrize("second_at", [11.4, 20.0])
+@pytest.mark.parametrize(
+    ("changed", "until", "verdict"),
+    [({"n1"}, 99, "violated"), ({"n1"}, 10.7, "held"), ({"n1", "n2", "n3", "n4"}, 99, "held")],
+    ids=["node id", "transient", "election"],
+)
+def test_unchanged_after_a_roll_sees_what_an_earlier_restart_changed_at_its_node(
+    second_at, changed, until, verdict
+):
+    def facts(t, node):
+        return {**chain(t), "x": 2 if node in changed and 10.2 < t < until else 1}
 
-    journal = restarted(0.1, start=11.4, journal=restarted(0.1, node="n1", facts=facts))
+    journal = restarted(0.1, start=second_at, journal=restarted(0.1, node="n1", facts=facts))
     first, second = (event for event in journal.extra if event["event"] == "step")
     journal.extra.remove(second)
-    first |= {"targets": ["n1", "n2"], "end": 11.4, "spans": [[10.0, 10.0, ["n1"]], [11.4, 11.4, ["n2"]]]}
+    spans = [[10.0, 10.0, ["n1"]], [second_at, second_at, ["n2"]]]
+    first |= {"targets": ["n1", "n2"], "end": second_at, "spans": spans}
     assert result(journal, expect("after", {"unchanged": "x"}, of="restart-n1", within="5s")) == verdict
+
+
+@pytest.mark.parametrize(("deploy", "verdict"), [(None, "held"), (Deploy(compose="c.yaml"), "unknown")])
+def test_a_deployed_node_that_exited_before_the_steady_state_is_not_free_of_crashes(deploy, verdict):
+    journal = Journal(World(names(4)), until=20.0)
+    journal.add("crashed", 1.2, node="n2", pid=None, code=3, program="", certain=True)
+    checked = scenario(NO_CRASH)
+    checked = replace(checked, network=replace(checked.network, deploy=deploy))
+    assert judge(checked, journal.events()).expectations[0].verdict == verdict

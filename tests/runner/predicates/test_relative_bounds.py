@@ -114,6 +114,18 @@ def test_a_total_includes_what_a_new_process_counted_before_its_first_poll():
     assert [result(run, f"errors_total <= before + {n}").verdict for n in (14, 15)] == ["violated", "held"]
 
 
+@pytest.mark.parametrize(
+    ("at_n1", "allowed", "verdict"),
+    [(10, 15, "violated"), (10, 25, "unknown"), (10, 30, "held"), (0, 25, "violated")],
+)
+def test_a_total_that_rose_across_a_restart_may_have_been_reset(at_n1, allowed, verdict):
+    def errors(t, node):
+        return {"n1": at_n1, "n2": 30}.get(node, 10) if t > END else 10
+
+    run = journal(errors, fact="errors_total").kill(START, END, ["n1", "n2"], "split")
+    assert result(run, f"errors_total <= before + {allowed}").verdict == verdict
+
+
 def test_a_run_without_faults_is_compared_with_the_steady_state():
     run = journal(lambda t, node: max(10, t))
     assert (

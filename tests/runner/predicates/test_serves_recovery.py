@@ -211,3 +211,8 @@ def test_the_window_stays_open_until_a_restarted_node_has_had_enough_requests():
     expectation = expect("after", {"serves": {"each": True}}, of="crash", within="3s", hold="3s")
     [result] = judge(scenario(expectation), journal.events()).expectations
     assert (result.verdict, result.recovery_s < 3) == ("held", True)
+
+
+def test_a_failure_at_the_only_target_blames_no_other_node():
+    found = recovery(outage_until(99), rate=30.0, that={"serves": {"of": "n2"}})
+    assert {node: own.verdict for node, own in found.nodes.items()} == {"n2": "violated"}

@@ -526,6 +526,15 @@ def test_included_recovers_with_the_first_timely_writes(late_until, verdict):
     assert judge(scenario(check), journal.events()).expectations[0].verdict == verdict
 
 
+def test_included_dates_a_late_recovery_by_the_first_timely_writes():
+    load = chain(stored=lambda reader, node, number, due: due + (4 if 20 < due < 31 else 0.01))
+    journal = load.write(Journal(World(list(N)), until=40.0).split(15, 25, SIDES))
+    check = expect("after", {"included": {"latency": "1500ms"}}, of="split", within="2s")
+    assert judge(scenario(check), journal.events()).expectations[0].late_recovery_s == pytest.approx(
+        6, abs=0.6
+    )
+
+
 def test_included_predicate_is_violated_if_writes_never_reach_the_chain():
     load = chain(stored=lambda reader, node, number, due: None if node == "n2" else due + 0.5)
     answer, reason = always(load, {"included": {"latency": "3s"}})
