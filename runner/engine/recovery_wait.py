@@ -9,6 +9,7 @@ from typing import NamedTuple
 from runner.judge.live import LATER_S, LiveJudge
 from runner.judge.live_recovery import LiveRecovery
 from runner.plan.model import Plan
+from runner.predicates.finding import Answer
 
 LATE_WINDOW_S = 5.0
 """Observation after a missed deadline. The judge opens the window later if nodes are slow to restart."""
@@ -88,7 +89,8 @@ class RecoveryWait:
             if not recovery.is_closed(self._timeline_start + now - LATE_WINDOW_S):
                 continue
             if not recovery.state.has_lasted:
-                return False, f"'{recovery.expectation.name}' was not met in time ({recovery.last.reason})"
+                why = "" if recovery.last.answer is Answer.HELD else f" ({recovery.last.reason})"
+                return False, f"'{recovery.expectation.name}' was not met in time{why}"
             # The expectation was met in time. It was failing when its window closed, but too briefly to undo
             # that, so stop waiting for it.
             self._recoveries.remove(recovery)
