@@ -50,8 +50,8 @@ def hidden_count(view: View, node: str, fact: str) -> float:
         reports = zip(series.times[index : index + 2], series.values[index : index + 2], strict=True)
         t, new = next((report for report in reports if report[1] is not None), (inf, 0.0))
         started = max(restart for restart in restarts if restart < t)
-        is_first_report = t <= view.now.t and t <= view.first_inside(node, fact, started) + view.sample_s / 2
-        hidden += old if old and new and new > old and is_first_report else 0.0
+        if old and new and new > old and view.is_first_report(node, fact, started, t):
+            hidden += old
     return hidden
 
 

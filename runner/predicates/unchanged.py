@@ -82,10 +82,10 @@ class Unchanged(NodePredicate, name="unchanged", short="fact"):
         """
         restarts = [t for t in view.memory.restarts.get(node, ()) if view.begun <= t <= view.since]
         for restart, following in pairwise([*restarts, view.since]):
-            first, *later = view.memory.values(self.fact, node, restart)
-            if first[0] > restart or not later or later[0][0] > following:
+            (old_at, old), *later = view.memory.values(self.fact, node, restart)
+            seen_at, new = later[0] if later and old_at <= restart else (inf, old)
+            if seen_at > following or not view.is_first_report(node, self.fact, restart, seen_at):
                 continue
-            (_, old), (seen_at, new) = first, later[0]
             is_lasting = new != old and all(value == new for t, value in later if t <= following)
             stopped_at = max((t for t, _ in view.memory.down.get(node, ()) if t <= restart), default=restart)
             if is_lasting and not self._changed_at_running_node(view, stopped_at, seen_at):

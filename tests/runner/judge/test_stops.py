@@ -304,3 +304,9 @@ def test_a_deployed_node_that_exited_before_the_steady_state_is_not_free_of_cras
     checked = scenario(NO_CRASH)
     checked = replace(checked, network=replace(checked.network, deploy=deploy))
     assert judge(checked, journal.events()).expectations[0].verdict == verdict
+
+
+def test_unchanged_does_not_ascribe_a_later_change_to_a_restart():
+    journal = restarted(facts=lambda t, node: {**chain(t), "x": 2 if node == "n2" and t > 20 else 1})
+    journal.split(18, 25, [["n1", "n2"], ["n3", "n4"]])
+    assert result(journal, expect("after", {"unchanged": "x"}, of="faults", within="5s")) == "held"
