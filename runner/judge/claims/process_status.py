@@ -324,7 +324,7 @@ def _vanished(index: JournalIndex, node: str, t: float, state: str, claim: Proce
         if event.get("node") == node and event["t"] <= t + TOLERANCE_S:
             if event["event"] in ("exited", "down"):
                 was_reported_gone = True
-            elif event["event"] == "started" and event["t"] <= t - TOLERANCE_S:
+            elif event["event"] == "started" and event["t"] <= t - LATE_S:  # sampling follows later
                 was_reported_gone = False
     return not was_reported_gone
 

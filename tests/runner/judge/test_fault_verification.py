@@ -363,6 +363,22 @@ def test_pause_is_verified_by_paused_and_resumed_events():
     assert found.effective is False
 
 
+@pytest.mark.parametrize(("seen_again", "effective"), [(15.7, True), (18.0, False)])
+def test_a_paused_node_that_its_supervisor_replaces_may_be_sampled_late(seen_again, effective):
+    def state(t, node):
+        return (
+            "running" if node != "n1" or not 10 < t <= 20 else "none" if 14.6 < t < seen_again else "stopped"
+        )
+
+    made = Journal(World(list(N), process_state=state), until=30.0)
+    made.step("nap", "pause", 10, 20, targets=["n1"], claims=("paused",))
+    made.model(10.0, {"status": {"n1": {"is": "paused"}}}).model(20.0, {})
+    made.add("paused", 10.02, node="n1", pids=[4], leaked_s=0.02).add("resumed", 20.02, node="n1", pids=[5])
+    made.add("exited", 14.6, node="n1", pid=4, code=None, expected=False)
+    made.add("started", 15.0, node="n1", pid=5, why="supervisor").add("paused", 15.0, node="n1", pids=[5])
+    assert fault(made, "nap")[0].effective is effective
+
+
 def clocked(offset_ns, *, restored=True, checks=(), condition=None):
     journal = healthy_journal().step("ahead", "clock", 10, 20, targets=["n1"], claims=("clock",))
     state = condition or {"offset_s": 30.0, "drifts": [], "strobes": [], "frozen_since": None}

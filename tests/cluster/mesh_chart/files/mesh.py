@@ -1,6 +1,7 @@
 """A node of a full mesh: ``mesh.py NAME PEER=HOST,…``. /status counts the peers heard in the last 2 s."""
 
 import json
+import os
 import signal
 import socket
 import sys
@@ -37,7 +38,7 @@ class Status(BaseHTTPRequestHandler):
         self.wfile.write(json.dumps({"heard": heard}).encode())
 
 
-signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))
+signal.signal(signal.SIGTERM, lambda *_: os._exit(0))  # daemon threads can crash an orderly exit of Python
 Thread(target=ThreadingHTTPServer(("", 7001), Status).serve_forever, daemon=True).start()
 for peer, host in PEERS.items():
     if peer > NAME:
