@@ -4,31 +4,22 @@ from __future__ import annotations
 
 from itertools import takewhile
 from math import inf
-from typing import NamedTuple
 
 from runner.judge.live import LATER_S, LiveJudge
 from runner.judge.live_recovery import LiveRecovery
-from runner.plan.model import Plan
+from runner.plan.model import Plan, PlannedOccurrence
 from runner.predicates.finding import Answer
 
 LATE_WINDOW_S = 5.0
 """Observation after a missed deadline. The judge opens the window later if nodes are slow to restart."""
 
 
-class FaultTimes(NamedTuple):
-    """The first start, the last action and the last end of some steps, in timeline seconds."""
+def earlier_faults(plan: Plan, step: str) -> tuple[float, float] | None:
+    """Return the first start and last end of the steps listed before ``step``; None if not all known.
 
-    began_s: float
-    acted_s: float
-    ended_s: float
-
-
-def earlier_faults(plan: Plan, step: str, watch: LiveJudge) -> FaultTimes | None:
-    """Return the times of the steps listed before ``step``; None if not all are known.
-
-    A fault without an end counts with its start. Without such steps, all times are 0.
+    A fault without an end counts with its start. Without such steps, both times are 0.
     """
-    earlier_steps = set(takewhile(lambda name: name != step, plan.steps))
+    earlier_steps = _steps_before(plan, step)
     occurrences = [occurrence for occurrence in plan.occurrences if occurrence.step in earlier_steps]
     # The times are unknown while a step has occurrences yet to be scheduled (``open_steps``), a rolling fault
     # has batches left (``pending``), or an activity has yet to finish (``awaited``).
@@ -36,26 +27,39 @@ def earlier_faults(plan: Plan, step: str, watch: LiveJudge) -> FaultTimes | None
         occurrence.pending or occurrence.awaited for occurrence in occurrences
     ):
         return None
-    ends = {one.name: one.start_s if one.end_s is None else one.end_s for one in occurrences}
-    return FaultTimes(
-        min((one.start_s for one in occurrences), default=0.0),
-        max((min(end_s, watch.idle_from_s(name)) for name, end_s in ends.items()), default=0.0),
-        max(ends.values(), default=0.0),
-    )
+    first_start_s = min((occurrence.start_s for occurrence in occurrences), default=0.0)
+    return first_start_s, max(map(_end_s, occurrences), default=0.0)
+
+
+def last_action_s(plan: Plan, step: str, watch: LiveJudge) -> float:
+    """Return the time from which the steps listed before ``step`` only wait for their ends."""
+    earlier_steps = _steps_before(plan, step)
+    earlier = (occurrence for occurrence in plan.occurrences if occurrence.step in earlier_steps)
+    return max((min(_end_s(one), watch.idle_from_s(one.name)) for one in earlier), default=0.0)
+
+
+def _steps_before(plan: Plan, step: str) -> set[str]:
+    return set(takewhile(lambda name: name != step, plan.steps))
+
+
+def _end_s(occurrence: PlannedOccurrence) -> float:
+    return occurrence.start_s if occurrence.end_s is None else occurrence.end_s
 
 
 class RecoveryWait:
     """Follows the ``after: faults`` expectations, from the faults' last action and from their end."""
 
-    def __init__(self, plan: Plan, watch: LiveJudge, times: FaultTimes) -> None:
+    def __init__(
+        self, plan: Plan, watch: LiveJudge, began_s: float, ended_s: float, acted_s: float = inf
+    ) -> None:
         self._timeline_start = watch.history.zero or 0.0
         self.unmet = ""
         """Why a condition did not hold at the latest sample; empty if all did."""
-        self._watch, self._expectations, self._began_s = watch, plan.scenario.expect, times.began_s
-        self._ended_s = times.ended_s
-        self._recoveries = self._follow_from(times.ended_s)
-        if times.acted_s < times.ended_s - LATER_S:
-            self._recoveries += self._follow_from(times.acted_s)
+        self._watch, self._expectations, self._began_s = watch, plan.scenario.expect, began_s
+        self._ended_s = ended_s
+        self._recoveries = self._follow_from(ended_s)
+        if acted_s < ended_s - LATER_S:
+            self._recoveries += self._follow_from(acted_s)
 
     def _follow_from(self, opens_s: float) -> list[LiveRecovery]:
         return [

@@ -13,7 +13,7 @@ from faults.node_pool import ChoiceError
 from runner.engine.clock import RunClock
 from runner.engine.genesis import WAIT_S, Genesis
 from runner.engine.planned_halts import HaltWait
-from runner.engine.recovery_wait import RecoveryWait, earlier_faults
+from runner.engine.recovery_wait import RecoveryWait, earlier_faults, last_action_s
 from runner.engine.scheduler import LEAD_S
 from runner.engine.wait_notices import WaitNotices
 from runner.judge.expressions import restrict_to
@@ -270,9 +270,9 @@ class Triggers:
         """
         if step in self._recoveries:
             return
-        times = earlier_faults(plan, step, self._watch)
-        if times and now >= times.acted_s:
-            self._recoveries[step] = RecoveryWait(plan, self._watch, times)
+        fault_period = earlier_faults(plan, step)
+        if fault_period and now >= (acted_s := last_action_s(plan, step, self._watch)):
+            self._recoveries[step] = RecoveryWait(plan, self._watch, *fault_period, acted_s)
 
     def _await_recovery(self, step: str, now: float) -> str:
         """Check whether the network has recovered from the steps listed before ``step``, and journal that.
