@@ -13,6 +13,7 @@ from runner.observers.json_path import KeyValueLines
 from runner.observers.observer import InvalidResponse, Observer, Reading
 
 _PAIR = re.compile(r"\s*([^:=\t]+?)\s*(?:[:=]|\t(?!\s*[:=]))\s*(.*?)\s*\Z")
+_QUOTED = re.compile(r"""\A(?:"([^"]*)"|'([^']*)')\Z""")
 
 
 def command(name: str, facts: Mapping[str, Any], request: Mapping[str, Any]) -> Observer:
@@ -41,4 +42,4 @@ def parse_output(text: str) -> Any:
         return json.loads(text)
     except (ValueError, RecursionError):
         pairs = (_PAIR.match(line) for line in text.splitlines())
-        return KeyValueLines({pair[1]: pair[2] for pair in pairs if pair is not None}, whole=text)
+        return KeyValueLines({pair[1]: _QUOTED.sub(r"\1\2", pair[2]) for pair in pairs if pair}, whole=text)

@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 import re
-from bisect import bisect_right
 from collections.abc import Mapping
-from math import inf
+from itertools import pairwise
 from typing import TYPE_CHECKING
 
 from runner.predicates.time_series import COUNTER_SUFFIX
@@ -40,18 +39,19 @@ def counters(view: View, fact: str) -> dict[str, Series[float]]:
 
 
 def hidden_count(view: View, node: str, fact: str) -> float:
-    """Return what a ``…_total`` lacks if it was reset at restarts after which it was higher than before."""
+    """Return what a ``…_total`` lacks if it was reset at the restarts across which it did not fall."""
     series = view.memory.series(fact).get(node) if fact.endswith(COUNTER_SUFFIX) else None
     if series is None:
         return 0.0
-    hidden, restarts = 0.0, view.memory.restarts.get(node, ())
-    for index in {bisect_right(series.times, t) for t in restarts if t > view.memory.first_fault}:
-        old = series.before(series.times[index - 1]) if index else None
-        reports = zip(series.times[index : index + 2], series.values[index : index + 2], strict=True)
-        t, new = next((report for report in reports if report[1] is not None), (inf, 0.0))
-        started = max(restart for restart in restarts if restart < t)
-        if old and new and new > old and view.is_first_report(node, fact, started, t):
-            hidden += old
+    restarts = [t for t in view.memory.restarts.get(node, ()) if t > view.memory.first_fault]
+    falls = [fall.t for fall in view.memory.decreases.get(fact, ()) if fall.node == node]
+    hidden = 0.0
+    for started, following in pairwise([*restarts, view.now.t]):
+        stopped_at, seen_at = view.memory.stop_before(node, started), view.first_inside(node, fact, started)
+        is_reported = seen_at <= following and series.at(seen_at) is not None
+        if is_reported and not any(stopped_at <= t <= seen_at for t in falls):
+            # The new process may answer a poll that is dated just before its start.
+            hidden += series.before(started - view.sample_s) or 0.0
     return hidden
 
 

@@ -425,6 +425,10 @@ class FactHistory:
         pairs.take(values, self.series(per))
         return pairs.ledger
 
+    def stop_before(self, node: str, restart: float) -> float:
+        """Return when the node went down for a restart."""
+        return max((t for t, _ in self.down.get(node, ()) if t <= restart), default=restart)
+
     def was_down(self, node: str, since: float) -> bool:
         """Check whether the node was down, paused or starting at some time after ``since``."""
         return any(end is None or end > since for _, end in self.down.get(node, ()))

@@ -76,7 +76,7 @@ class Unchanged(NodePredicate, name="unchanged", short="fact"):
         return len(steady) > 1
 
     def _change_by_restart(self, view: View, node: str) -> str:
-        """Describe a lasting change across a restart before the window, unless running nodes changed too.
+        """Describe a lasting change across a restart before the window, unless running nodes share it.
 
         So a new node id counts in every batch of a roll, but the election that a batch causes does not.
         """
@@ -84,19 +84,21 @@ class Unchanged(NodePredicate, name="unchanged", short="fact"):
         for restart, following in pairwise([*restarts, view.since]):
             (old_at, old), *later = view.memory.values(self.fact, node, restart)
             seen_at, new = later[0] if later and old_at <= restart else (inf, old)
-            if seen_at > following or not view.is_first_report(node, self.fact, restart, seen_at):
+            first_report_by = view.first_inside(node, self.fact, restart) + view.sample_s / 2
+            if seen_at > min(following, view.now.t, first_report_by):
                 continue
             is_lasting = new != old and all(value == new for t, value in later if t <= following)
-            stopped_at = max((t for t, _ in view.memory.down.get(node, ()) if t <= restart), default=restart)
-            if is_lasting and not self._changed_at_running_node(view, stopped_at, seen_at):
+            stopped_at = view.memory.stop_before(node, restart)
+            if is_lasting and not self._changed_at_running_node(view, new, stopped_at, seen_at):
                 return f"{self.fact} changed from {old} to {new} at {view.at(seen_at)}, across a restart"
         return ""
 
-    def _changed_at_running_node(self, view: View, start: float, end: float) -> bool:
+    def _changed_at_running_node(self, view: View, value: object, start: float, end: float) -> bool:
+        """Return whether a running node changed to this value, as a term does, or from it, as a role does."""
         margin_s = resolution_s(view.sample_s) + view.memory.visibility.poll_interval_s(self.fact)
         start, end = start - view.sample_s, end + margin_s
         return any(
-            len({value for t, value in view.memory.values(self.fact, node, start) if t <= end}) > 1
+            {seen for t, seen in view.memory.values(self.fact, node, start) if t <= end} > {value}
             for node in view.roster.members
             if not any(start - margin_s <= t <= end for t in view.memory.restarts.get(node, ()))
         )

@@ -42,10 +42,6 @@ class View(Instant):
         """Return when a node's value of a fact first came from a poll that was sent after ``since``."""
         return max(self.memory.visibility.first_current(node, fact, since), since + self.sample_s)
 
-    def is_first_report(self, node: str, fact: str, started: float, t: float) -> bool:
-        """Return whether a value that was seen at ``t`` is the first from a process that had ``started``."""
-        return t <= min(self.now.t, self.first_inside(node, fact, started) + self.sample_s / 2)
-
     def opening_for(self, node: str) -> float:
         """Return the earliest date of a node's response or log line that belongs to the window.
 

@@ -280,14 +280,18 @@ def test_a_forbidden_line_in_a_stop_counts_after_it_and_only_against_its_node():
 @pytest.mark.parametrize("second_at", [11.4, 20.0])
 @pytest.mark.parametrize(
     ("changed", "until", "verdict"),
-    [({"n1"}, 99, "violated"), ({"n1"}, 10.7, "held"), ({"n1", "n2", "n3", "n4"}, 99, "held")],
-    ids=["node id", "transient", "election"],
+    [
+        pytest.param({"n1": 2}, 99, "violated", id="node id"),
+        pytest.param({"n1": 2, "n3": 3}, 99, "violated", id="node id and an unrelated change"),
+        pytest.param({"n1": 2}, 10.7, "held", id="transient"),
+        pytest.param(dict.fromkeys(names(4), 2), 99, "held", id="election"),
+    ],
 )
 def test_unchanged_after_a_roll_sees_what_an_earlier_restart_changed_at_its_node(
     second_at, changed, until, verdict
 ):
     def facts(t, node):
-        return {**chain(t), "x": 2 if node in changed and 10.2 < t < until else 1}
+        return {**chain(t), "x": changed.get(node, 1) if 10.2 < t < until else 1}
 
     journal = restarted(0.1, start=second_at, journal=restarted(0.1, node="n1", facts=facts))
     first, second = (event for event in journal.extra if event["event"] == "step")

@@ -69,6 +69,14 @@ def test_command_output_is_parsed_as_json_key_value_lines_or_a_scalar():
         parse_output(" \n")
 
 
+@pytest.mark.parametrize(
+    ("line", "value"),
+    [('k="abc"', "abc"), ("k: 'a b'", "a b"), ('k="12"', 12), ('k="a", "b"', '"a", "b"'), ('k=5"', '5"')],
+)
+def test_quotes_around_a_value_in_command_output_are_dropped(line, value):
+    assert command("c", {"k": "k"}, {}).reading(line).facts == {"k": value}
+
+
 def test_named_regex_groups_in_a_log_line_become_facts():
     read = log(r"height=(?P<height>\d+)(?: hash=(?P<hash>\w+))?").reading
     assert read("committed height=41 hash=ab").facts == {"height": 41, "hash": "ab"}

@@ -126,6 +126,12 @@ def test_a_total_that_rose_across_a_restart_may_have_been_reset(at_n1, allowed, 
     assert result(run, f"errors_total <= before + {allowed}").verdict == verdict
 
 
+@pytest.mark.parametrize(("allowed", "verdict"), [(0, "unknown"), (1, "held")])
+def test_a_total_that_is_equal_after_a_restart_may_have_been_reset(allowed, verdict):
+    run = journal(lambda t, node: 1, fact="errors_total").kill(START, END, ["n2"], "split")
+    assert result(run, f"errors_total <= before + {allowed}").verdict == verdict
+
+
 def test_a_run_without_faults_is_compared_with_the_steady_state():
     run = journal(lambda t, node: max(10, t))
     assert (
