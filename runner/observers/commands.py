@@ -13,7 +13,7 @@ from runner.observers.json_path import KeyValueLines
 from runner.observers.observer import InvalidResponse, Observer, Reading
 
 _PAIR = re.compile(r"\s*([^:=\t]+?)\s*(?:[:=]|\t(?!\s*[:=]))\s*(.*?)\s*\Z")
-_QUOTED = re.compile(r"""\A(?:"([^"]*)"|'([^']*)')\Z""")
+_QUOTED = re.compile(r"""\A(?:"([^"]*)"|'([^']*)')[,;]?(?:\s*#.*)?\Z""")
 
 
 def command(name: str, facts: Mapping[str, Any], request: Mapping[str, Any]) -> Observer:

@@ -2,14 +2,25 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from itertools import pairwise
 from math import inf
-from typing import ClassVar
+from typing import ClassVar, NamedTuple
 
 from runner.predicates.evidence import Evidence, NodeEvidence, Observed
 from runner.predicates.node_predicate import FactField, NodePredicate
 from runner.predicates.view import View
 from runner.predicates.visibility import resolution_s
+
+
+class _RestartChange(NamedTuple):
+    """A lasting change of a fact across a restart."""
+
+    t: float
+    old: object
+    new: object
+    is_shared: bool
+    """Whether a running node changed to the node's value, as a term does, or from it, as a role does."""
 
 
 class Unchanged(NodePredicate, name="unchanged", short="fact"):
@@ -75,33 +86,38 @@ class Unchanged(NodePredicate, name="unchanged", short="fact"):
         steady = {value for t, value in memory.values(self.fact, node, view.zero) if t <= memory.first_fault}
         return len(steady) > 1
 
-    def _change_by_restart(self, view: View, node: str) -> str:
-        """Describe a lasting change across a restart before the window, unless running nodes share it.
-
-        So a new node id counts in every batch of a roll, but the election that a batch causes does not.
-        """
-        restarts = [t for t in view.memory.restarts.get(node, ()) if view.begun <= t <= view.since]
-        for restart, following in pairwise([*restarts, view.since]):
-            (old_at, old), *later = view.memory.values(self.fact, node, restart)
-            seen_at, new = later[0] if later and old_at <= restart else (inf, old)
-            first_report_by = view.first_inside(node, self.fact, restart) + view.sample_s / 2
-            if seen_at > min(following, view.now.t, first_report_by):
+    def _changes_by_restart(self, view: View, node: str) -> Iterator[_RestartChange]:
+        """Yield the changes across the node's stops between the fault's start and the window."""
+        memory = view.memory
+        restarts = [
+            t
+            for t in memory.restarts.get(node, ())
+            if view.begun <= t <= view.now.t and memory.stop_before(node, t) <= view.since
+        ]
+        for restart, following in pairwise([*restarts, inf]):
+            reported_by = min(view.now.t, view.first_inside(node, self.fact, restart) + view.sample_s / 2)
+            until = min(following, max(view.since, reported_by))
+            (old_at, old), *later = memory.values(self.fact, node, restart)
+            reports = [(t, value) for t, value in later if t <= until]
+            if old_at > restart or not reports:
                 continue
-            is_lasting = new != old and all(value == new for t, value in later if t <= following)
-            stopped_at = view.memory.stop_before(node, restart)
-            if is_lasting and not self._changed_at_running_node(view, new, stopped_at, seen_at):
-                return f"{self.fact} changed from {old} to {new} at {view.at(seen_at)}, across a restart"
-        return ""
+            (first_at, first), (t, new) = reports[0], reports[-1]  # the first may be a placeholder
+            if first_at <= reported_by and old not in (first, new):
+                shared = self._changing_values(view, memory.stop_before(node, restart), t)
+                yield _RestartChange(t, old, new, any(value in shared for _, value in reports))
 
-    def _changed_at_running_node(self, view: View, value: object, start: float, end: float) -> bool:
-        """Return whether a running node changed to this value, as a term does, or from it, as a role does."""
-        margin_s = resolution_s(view.sample_s) + view.memory.visibility.poll_interval_s(self.fact)
-        start, end = start - view.sample_s, end + margin_s
-        return any(
-            {seen for t, seen in view.memory.values(self.fact, node, start) if t <= end} > {value}
-            for node in view.roster.members
-            if not any(start - margin_s <= t <= end for t in view.memory.restarts.get(node, ()))
-        )
+    def _changing_values(self, view: View, start: float, end: float) -> set[object]:
+        """Return the values that nodes changed to or from before the window, while they kept running."""
+        memory, values = view.memory, set[object]()
+        margin_s = resolution_s(view.sample_s) + memory.visibility.poll_interval_s(self.fact)
+        for node in view.roster.members:
+            downs = (t for t, up_at in memory.down.get(node, ()) if up_at is None or up_at > start)
+            restarts = (t for t in memory.restarts.get(node, ()) if t >= start)
+            until = min(view.since, end + margin_s, *downs, *restarts)
+            seen = {value for t, value in memory.values(self.fact, node, start - view.sample_s) if t <= until}
+            if len(seen) > 1:
+                values |= seen
+        return values
 
     def _first_change(self, view: View, node: str) -> NodeEvidence:
         """Check whether the fact kept its baseline value at one node, and describe the first change if not.
@@ -110,10 +126,12 @@ class Unchanged(NodePredicate, name="unchanged", short="fact"):
         after the window opened. If the node's last report before the window differs from it, the value
         changed either just before or just after the opening. That is a gap.
         """
-        baseline_time = self._baseline_time(view, node)
-        values = view.memory.values(self.fact, node, baseline_time)
-        if not values:
+        if not view.memory.values(self.fact, node, inf):
             return view.lacks(node, self.fact)
+        changes = list(self._changes_by_restart(view, node)) if view.phase == "after" else []
+        caught_up_at = max((change.t for change in changes if change.is_shared), default=-inf)
+        baseline_time = max(self._baseline_time(view, node), caught_up_at)
+        values = view.memory.values(self.fact, node, baseline_time)
         _, baseline = values[0]
         for t, value in values:
             if value != baseline:
@@ -122,9 +140,10 @@ class Unchanged(NodePredicate, name="unchanged", short="fact"):
         for decrease in view.memory.decreases.get(self.fact, ()):
             if decrease.node == node and decrease.t > baseline_time:
                 return Observed.MISMATCH, f"{self.fact} {decrease.text} at {view.at(decrease.t)}"
-        window_start = view.since
-        if view.phase == "after" and (text := self._change_by_restart(view, node)):
+        if own := next((change for change in changes if not change.is_shared), None):
+            text = f"{self.fact} changed from {own.old} to {own.new} at {view.at(own.t)}, across a restart"
             return Observed.MISMATCH, text
+        window_start = max(view.since, caught_up_at)
         is_at_opening = view.phase == "during" and baseline_time <= window_start + view.sample_s
         if baseline_time > window_start and not (is_at_opening and self._moves_by_itself(view, node)):
             _, value_at_opening = view.memory.values(self.fact, node, window_start)[0]

@@ -310,6 +310,67 @@ def test_a_deployed_node_that_exited_before_the_steady_state_is_not_free_of_cras
     assert judge(checked, journal.events()).expectations[0].verdict == verdict
 
 
+def rolled(value, *starts):
+    """Return the result of ``unchanged`` after a roll from n1 onwards, in which each stop takes 1 s."""
+    journal, targets = None, names(len(starts))
+    for node, start in zip(targets, starts, strict=True):
+        journal = restarted(
+            node=node, start=start, journal=journal, facts=lambda t, one: {**chain(t), "x": value(t, one)}
+        )
+    first, *others = (event for event in journal.extra if event["event"] == "step")
+    for event in others:
+        journal.extra.remove(event)
+    spans = [[start, start, [node]] for node, start in zip(targets, starts, strict=True)]
+    first |= {"targets": targets, "end": starts[-1], "spans": spans}
+    return result(journal, expect("after", {"unchanged": "x"}, of="restart-n1", within="5s"))
+
+
+@pytest.mark.parametrize(("settles_at", "verdict"), [("new", "violated"), ("n1", "held")])
+def test_unchanged_looks_past_a_placeholder_of_a_starting_node(settles_at, verdict):
+    def node_id(t, node):
+        return node if node != "n1" or t < 11.2 else "none" if t < 13 else settles_at
+
+    assert rolled(node_id, 10, 20) == verdict
+
+
+@pytest.mark.parametrize("starts", [(10,), (7.5, 10), (4, 7.5, 10)])
+@pytest.mark.parametrize(("elected_at", "verdict"), [(10.4, "held"), (12.4, "violated")])
+@pytest.mark.parametrize("fact", ["leader", "role"])
+def test_unchanged_lets_the_last_restarted_node_learn_of_an_earlier_election(
+    fact, starts, elected_at, verdict
+):
+    *earlier, last = names(len(starts))
+
+    def value(t, node):
+        leader = last if t < (11.2 if node == last else elected_at) else [*earlier, "n4"][0]
+        return leader if fact == "leader" else "leader" if node == leader else "follower"
+
+    assert rolled(value, *starts) == verdict
+
+
+@pytest.mark.parametrize(("changed", "verdict"), [(names(4), "held"), (["n1"], "violated")])
+def test_unchanged_after_a_kill_excuses_only_a_change_that_running_nodes_shared(changed, verdict):
+    def facts(t, node):
+        return {**chain(t), "x": 2 if node in changed and t > (14.2 if node == "n1" else 11) else 1}
+
+    journal = Journal(World(names(4), facts), until=40.0).kill(10, 14, ["n1"])
+    assert result(journal, expect("after", {"unchanged": "x"}, of="crash", within="5s")) == verdict
+
+
+def test_unchanged_lets_a_restarted_node_follow_several_elections_of_a_roll():
+    def term(t, node):
+        return 3 if t > (21.2 if node == "n4" else 20.4) else 2 if t > (5.2 if node == "n1" else 4.4) else 1
+
+    assert rolled(term, 4, 9, 14, 20) == "held"
+
+
+def test_nodes_that_restart_together_do_not_excuse_each_other_under_unchanged():
+    def cluster_id(t, node):
+        return "old" if node in ("n3", "n4") or t < 11.2 else "none" if t < 13 else "new"
+
+    assert rolled(cluster_id, 10, 10, 20) == "violated"
+
+
 def test_unchanged_does_not_ascribe_a_later_change_to_a_restart():
     journal = restarted(facts=lambda t, node: {**chain(t), "x": 2 if node == "n2" and t > 20 else 1})
     journal.split(18, 25, [["n1", "n2"], ["n3", "n4"]])

@@ -71,7 +71,12 @@ def test_command_output_is_parsed_as_json_key_value_lines_or_a_scalar():
 
 @pytest.mark.parametrize(
     ("line", "value"),
-    [('k="abc"', "abc"), ("k: 'a b'", "a b"), ('k="12"', 12), ('k="a", "b"', '"a", "b"'), ('k=5"', '5"')],
+    [
+        *((line, "a b") for line in ('k="a b"', "k: 'a b'", 'k: "a b",', 'k = "a b"; # note')),
+        ('k="12"', 12),
+        ('k="a", "b"', '"a", "b"'),
+        ('k=5"', '5"'),
+    ],
 )
 def test_quotes_around_a_value_in_command_output_are_dropped(line, value):
     assert command("c", {"k": "k"}, {}).reading(line).facts == {"k": value}
