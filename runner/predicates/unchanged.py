@@ -95,7 +95,7 @@ class Unchanged(NodePredicate, name="unchanged", short="fact"):
             if view.begun <= t <= view.now.t and memory.stop_before(node, t) <= view.since
         ]
         for restart, following in pairwise([*restarts, inf]):
-            reported_by = min(view.now.t, view.first_inside(node, self.fact, restart) + view.sample_s / 2)
+            reported_by = self._reported_by(view, node, restart)
             until = min(following, max(view.since, reported_by))
             (old_at, old), *later = memory.values(self.fact, node, restart)
             reports = [(t, value) for t, value in later if t <= until]
@@ -103,21 +103,27 @@ class Unchanged(NodePredicate, name="unchanged", short="fact"):
                 continue
             (first_at, first), (t, new) = reports[0], reports[-1]  # the first may be a placeholder
             if first_at <= reported_by and old not in (first, new):
-                shared = self._changing_values(view, memory.stop_before(node, restart), t)
-                yield _RestartChange(t, old, new, any(value in shared for _, value in reports))
+                running = self._running_changes(view, memory.stop_before(node, restart), t)
+                own = {value for _, value in reports}
+                # A value that running nodes only left may be their placeholder, so it excuses no later one.
+                is_shared = any(new == left or reached in own for left, reached in running)
+                yield _RestartChange(t, old, new, is_shared)
 
-    def _changing_values(self, view: View, start: float, end: float) -> set[object]:
-        """Return the values that nodes changed to or from before the window, while they kept running."""
-        memory, values = view.memory, set[object]()
+    def _reported_by(self, view: View, node: str, restart: float) -> float:
+        return min(view.now.t, view.first_inside(node, self.fact, restart) + view.sample_s / 2)
+
+    def _running_changes(self, view: View, start: float, end: float) -> Iterator[tuple[object, object]]:
+        """Yield the old and new value of each change before the window at a node that kept running."""
+        memory = view.memory
         margin_s = resolution_s(view.sample_s) + memory.visibility.poll_interval_s(self.fact)
         for node in view.roster.members:
+            restarts = memory.restarts.get(node, ())
+            back_at = max((self._reported_by(view, node, t) for t in restarts if t < start), default=-inf)
             downs = (t for t, up_at in memory.down.get(node, ()) if up_at is None or up_at > start)
-            restarts = (t for t in memory.restarts.get(node, ()) if t >= start)
-            until = min(view.since, end + margin_s, *downs, *restarts)
-            seen = {value for t, value in memory.values(self.fact, node, start - view.sample_s) if t <= until}
-            if len(seen) > 1:
-                values |= seen
-        return values
+            until = min(view.since, end + margin_s, *downs, *(t for t in restarts if t >= start))
+            reports = memory.values(self.fact, node, max(start - view.sample_s, back_at))
+            values = (value for t, value in reports if t <= until)
+            yield from ((old, new) for old, new in pairwise(values) if old != new)
 
     def _first_change(self, view: View, node: str) -> NodeEvidence:
         """Check whether the fact kept its baseline value at one node, and describe the first change if not.
@@ -126,12 +132,14 @@ class Unchanged(NodePredicate, name="unchanged", short="fact"):
         after the window opened. If the node's last report before the window differs from it, the value
         changed either just before or just after the opening. That is a gap.
         """
-        if not view.memory.values(self.fact, node, inf):
+        baseline_time = self._baseline_time(view, node)
+        values = view.memory.values(self.fact, node, baseline_time)
+        if not values:
             return view.lacks(node, self.fact)
         changes = list(self._changes_by_restart(view, node)) if view.phase == "after" else []
         caught_up_at = max((change.t for change in changes if change.is_shared), default=-inf)
-        baseline_time = max(self._baseline_time(view, node), caught_up_at)
-        values = view.memory.values(self.fact, node, baseline_time)
+        if caught_up_at > baseline_time:
+            baseline_time, values = caught_up_at, view.memory.values(self.fact, node, caught_up_at)
         _, baseline = values[0]
         for t, value in values:
             if value != baseline:

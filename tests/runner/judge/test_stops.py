@@ -333,6 +333,17 @@ def test_unchanged_looks_past_a_placeholder_of_a_starting_node(settles_at, verdi
     assert rolled(node_id, 10, 20) == verdict
 
 
+@pytest.mark.parametrize(("settles_at", "verdict"), [("new", "violated"), ("n2", "held")])
+@pytest.mark.parametrize("second_at", [11.1, 11.3, 12])
+def test_a_placeholder_that_another_starting_node_shares_excuses_no_change(second_at, settles_at, verdict):
+    def node_id(t, node):
+        if (node == "n1" and 11.2 < t < 13) or (node == "n2" and second_at + 1 < t < 15):
+            return "none"
+        return settles_at if node == "n2" and t >= 15 else node
+
+    assert rolled(node_id, 10, second_at, 20) == verdict
+
+
 @pytest.mark.parametrize("starts", [(10,), (7.5, 10), (4, 7.5, 10)])
 @pytest.mark.parametrize(("elected_at", "verdict"), [(10.4, "held"), (12.4, "violated")])
 @pytest.mark.parametrize("fact", ["leader", "role"])
