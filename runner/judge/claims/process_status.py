@@ -419,7 +419,14 @@ def _verify_heal(
     last_due_at = max(
         max(float(due_times[node] or end), index.processes.stop_end(node, -inf, end)) for node in not_resumed
     )
-    if index.observed_until - last_due_at < _HEAL_REPORT_S:
+    # The final heal does not wait for a slow start command. The teardown does, and lists what it left behind.
+    is_left_to_teardown = (
+        claim == "down"
+        and last_due_at >= index.healing - TOLERANCE_S
+        and index.healed is not None
+        and not index.left_behind
+    )
+    if is_left_to_teardown or index.observed_until - last_due_at < _HEAL_REPORT_S:
         return None, None, problem  # the run may have ended before the report
     return False, None, problem
 

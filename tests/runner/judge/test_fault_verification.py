@@ -351,6 +351,15 @@ def test_kill_is_reported_as_not_healed_if_the_node_never_restarts():
     assert verdict.exit_code == 5
 
 
+@pytest.mark.parametrize(("left", "healed"), [([], None), (["n1 could not be started again"], False)])
+def test_the_teardown_decides_about_a_start_that_outlasts_the_final_heal(left, healed):
+    journal = healthy_journal().kill(10, 20, ["n1"])
+    journal.extra = [e for e in journal.extra if e["event"] != "started"]
+    journal.add("heal", 20.0, why="interrupt")
+    journal.left = left
+    assert fault(journal, "crash")[0].healed is healed
+
+
 def test_pause_is_verified_by_paused_and_resumed_events():
     def journal():
         made = healthy_journal().step("nap", "pause", 10, 20, targets=["n1"], claims=("paused",))
