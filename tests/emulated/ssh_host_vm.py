@@ -137,9 +137,12 @@ class EmulatedHost:
         data = f"/var/lib/chain/{name}"
         return config_of(name, addresses, genesis=self._genesis, layer_s=LAYER_S, data=data)
 
-    def run(self, command: str, *, within_s: float = 60) -> str:
-        """Run a command on the host and return its output. Raises AssertionError on failure."""
-        argv = ["ssh", "-F", str(self.config), "-oBatchMode=yes", "-oConnectTimeout=10", "chain", command]
+    def run(self, command: str, *, within_s: float = 120) -> str:
+        """Run a command on the host and return its output. Raises AssertionError on failure.
+
+        During a trial, the agent has priority on the only CPU, and a login can take half a minute.
+        """
+        argv = ["ssh", "-F", str(self.config), "-oBatchMode=yes", "chain", command]
         done = subprocess.run(
             argv, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=within_s, check=False
         )
@@ -158,11 +161,13 @@ class EmulatedHost:
         until = time.monotonic() + within_s
         while True:
             try:
+                self.run("true", within_s=15)  # QEMU accepts a connection even while the host is down
                 if len(self.state()["reached"]) == len(self.names) ** 2:
                     return
             except (AssertionError, subprocess.TimeoutExpired):
                 if time.monotonic() > until or self._machine.poll() is not None:
                     raise
+            assert time.monotonic() <= until, f"the nodes do not reach each other{self.last()}"
             time.sleep(1)
 
     def reset(self) -> None:
