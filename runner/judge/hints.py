@@ -68,7 +68,12 @@ def fatal_line_hint(
         return ""
     starts = (event for event in index.lifecycle_events if event["event"] == "started")
     later_processes = {event["node"] for event in starts if window.frame.closes < event["t"] <= index.closed}
-    lines = {line["node"]: line["text"] for line in index.fatal_lines if line["node"] not in later_processes}
+    crashes = {(crash.node, crash.text) for crash in index.processes.crashes}
+    lines = {
+        line["node"]: line["text"]
+        for line in index.fatal_lines
+        if line["node"] not in later_processes and (line["node"], line["text"]) not in crashes
+    }
     failing = [node for node in lines if node in nodes and nodes[node].verdict != "held"]
     # Halted nodes can stall the others.
     quoted = failing or (list(lines) if _needs_rise(window) else [])

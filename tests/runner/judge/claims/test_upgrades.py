@@ -319,6 +319,17 @@ def test_a_stall_quotes_the_fatal_line_of_a_process_that_ran_in_its_window(resta
     assert (result.verdict, "wrong AppHash" in result.reason) == ("violated", is_quoted)
 
 
+def test_the_fatal_line_of_a_crash_is_not_quoted_as_that_of_a_running_node():
+    world = World(list(N), lambda t, node: chain(min(t, 10)))
+    journal = started(upgraded(10.0, world, stays=True), 10.3, "v2")
+    journal.add("crashed", 29.0, node="n2", pid=None, code=2, program="", certain=True, text="panic: old")
+    journal.add("fatal_line", 30.05, node="n2", text="panic: old")
+    after = expect("after", {"progress": "height"}, of="up", within="5s")
+    verdict = judge(scenario(after, steps=("up",)), journal.events())
+    [quote] = [reason for reason in verdict.reasons if "panic: old" in reason]
+    assert quote.startswith("n2 crashed")
+
+
 @pytest.mark.parametrize(
     ("genesis", "epoch_s", "caveats"),
     [(0.0, 40, 1), (0.0, 25, 0), (-35.0, 40, 1), (None, 25, 1), (None, 15, 0)],
