@@ -501,7 +501,7 @@ def _is_in_window(view: View, decrease: Decrease) -> bool:
     """
     fault_start = view.begun
     restarts = view.memory.restarts.get(decrease.node, ()) if view.phase == "after" else ()
-    has_restarted = any(fault_start <= restart <= decrease.t for restart in restarts)
+    has_restarted = any(fault_start <= t and view.memory.before_start(t) < decrease.t for t in restarts)
     return decrease.t >= view.opening_for(decrease.node) or has_restarted
 
 

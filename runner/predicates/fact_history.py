@@ -9,7 +9,7 @@ from bisect import bisect_left, bisect_right
 from collections import defaultdict
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from math import inf
+from math import inf, nextafter
 from typing import Any, TypeVar
 
 from faults.fields import Bound
@@ -162,6 +162,8 @@ class FactHistory:
         self.unfollowed: Mapping[str, str] = {}
         """Nodes whose processes are unobserved because their host has no agent yet, with the reason."""
         self.restarts: dict[str, list[float]] = {}
+        self.overlapping_polls: dict[float, float] = {}
+        """A restart's time → the date of the sample whose responses were still being collected then."""
         self.reorgs = Reorgs(self.restarts)
         self.states = NodeStates()
         self.down: dict[str, list[tuple[float, float | None]]] = {}
@@ -428,6 +430,10 @@ class FactHistory:
     def stop_before(self, node: str, restart: float) -> float:
         """Return when the node went down for a restart."""
         return max((t for t, _ in self.down.get(node, ()) if t <= restart), default=restart)
+
+    def before_start(self, restart: float) -> float:
+        """Return the latest date of a report that cannot have come from the restarted process."""
+        return nextafter(self.overlapping_polls.get(restart, restart), -inf)
 
     def was_down(self, node: str, since: float) -> bool:
         """Check whether the node was down, paused or starting at some time after ``since``."""

@@ -27,7 +27,9 @@ class Unchanged(NodePredicate, name="unchanged", short="fact"):
     """Checks that ``fact`` keeps its value at each target throughout the window, including across restarts.
 
     Use it for a Raft term, a leader or a node id. Facts are compared after ``observe`` has converted them: a
-    list becomes its length, and the string "1.10" becomes the number 1.1.
+    list becomes its length, and the string "1.10" becomes the number 1.1. In ``after``, a restarted node may
+    return with a value that running nodes changed to or from before the window, such as a new term. To forbid
+    that too, use ``always``.
     """
 
     delay_can_violate = True
@@ -62,7 +64,7 @@ class Unchanged(NodePredicate, name="unchanged", short="fact"):
             earliest_restart = max(fault_start_with_margin, just_before_window)
             restarts = [t for t in memory.restarts.get(node, ()) if earliest_restart <= t <= window_start]
             if restarts and not _is_in_earlier_batch(view, node):
-                return restarts[0]
+                return memory.before_start(restarts[0])
             if (opening := view.opening_for(node)) < window_start:
                 return opening
         was_stopped_at_opening = any(
@@ -96,15 +98,15 @@ class Unchanged(NodePredicate, name="unchanged", short="fact"):
         ]
         for restart, following in pairwise([*restarts, inf]):
             reported_by = self._reported_by(view, node, restart)
-            until = min(following, max(view.since, reported_by))
-            (old_at, old), *later = memory.values(self.fact, node, restart)
+            until = min(memory.before_start(following), max(view.since, reported_by))
+            (old_at, old), *later = memory.values(self.fact, node, memory.before_start(restart))
             reports = [(t, value) for t, value in later if t <= until]
-            if old_at > restart or not reports:
+            if old_at > memory.before_start(restart) or not reports:
                 continue
-            (first_at, first), (t, new) = reports[0], reports[-1]  # the first may be a placeholder
-            if first_at <= reported_by and old not in (first, new):
+            (first_at, _), (t, new) = reports[0], reports[-1]  # the first may be a placeholder
+            own = {value for _, value in reports}
+            if first_at <= reported_by and old not in own:
                 running = self._running_changes(view, memory.stop_before(node, restart), t)
-                own = {value for _, value in reports}
                 # A value that running nodes only left may be their placeholder, so it excuses no later one.
                 is_shared = any(new == left or reached in own for left, reached in running)
                 yield _RestartChange(t, old, new, is_shared)
@@ -120,7 +122,8 @@ class Unchanged(NodePredicate, name="unchanged", short="fact"):
             restarts = memory.restarts.get(node, ())
             back_at = max((self._reported_by(view, node, t) for t in restarts if t < start), default=-inf)
             downs = (t for t, up_at in memory.down.get(node, ()) if up_at is None or up_at > start)
-            until = min(view.since, end + margin_s, *downs, *(t for t in restarts if t >= start))
+            starts = (memory.before_start(t) for t in restarts if t >= start)
+            until = min(view.since, end + margin_s, *downs, *starts)
             reports = memory.values(self.fact, node, max(start - view.sample_s, back_at))
             values = (value for t, value in reports if t <= until)
             yield from ((old, new) for old, new in pairwise(values) if old != new)

@@ -183,6 +183,8 @@ class NodeTracker:
         """The last reported responsiveness of each node. Samples contain only changes."""
         self._usual_offsets: dict[str, float] = {}
         """Each node's clock offset at its first response, in seconds."""
+        self._last_poll = (-inf, -inf)
+        self._restarts_since_sample: list[float] = []
 
     # -- events
 
@@ -222,6 +224,16 @@ class NodeTracker:
         self._first_started.setdefault(event["node"], float(event["t"]))
         if event.get("why") != "first":
             self._memory.restarts.setdefault(event["node"], []).append(float(event["t"]))
+            self._restarts_since_sample.append(float(event["t"]))
+
+    def _record_overlapping_polls(self, event: SampleEvent) -> None:
+        """Record the restarts during this sample or the last. Either event can be journaled first."""
+        poll = event["t"], event["t"] + event.get("took_s", 0.0)
+        for restart in self._restarts_since_sample:
+            for sent_at, answered_at in (self._last_poll, poll):
+                if sent_at < restart <= answered_at:
+                    self._memory.overlapping_polls[restart] = sent_at
+        self._last_poll, self._restarts_since_sample = poll, []
 
     def replace(self, event: ReplaceEvent | HaltedEvent | StoppingEvent | StoppedEvent) -> None:
         """Record the replacement of a node's container, a planned halt or a stop."""
@@ -251,6 +263,7 @@ class NodeTracker:
         t, entries, names = float(event["t"]), event.get("nodes") or {}, tuple(names)
         clocks = self._recent_clock_faults(t)
         self._record_logged_values(t, event)
+        self._record_overlapping_polls(event)
         # This runs for every node in every sample, so it avoids Python-level loops over the nodes.
         old = (
             list(map(before.__getitem__, names))

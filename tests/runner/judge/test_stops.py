@@ -375,6 +375,32 @@ def test_unchanged_lets_a_restarted_node_follow_several_elections_of_a_roll():
     assert rolled(term, 4, 9, 14, 20) == "held"
 
 
+def test_unchanged_ignores_a_later_change_at_a_node_that_had_regained_its_value():
+    def replicas(t, node):
+        return 2 if node != "n1" or t < 11.2 or 12 < t < 15 else 0 if t < 15 else 1
+
+    assert rolled(replicas, 10, 20) == "held"
+
+
+@pytest.mark.parametrize("is_start_journaled_first", [True, False])
+@pytest.mark.parametrize("that", [{"unchanged": "x"}, {"never_back": "x"}])
+@pytest.mark.parametrize(("polled_for_s", "verdict"), [(0.4, "violated"), (0.05, "held")])
+def test_a_poll_that_overlaps_a_restart_may_show_the_new_process(
+    polled_for_s, verdict, that, is_start_journaled_first
+):
+    def facts(t, node):
+        return {**chain(t), "x": 1 if node == "n2" and t >= 10 else 2}
+
+    events = restarted(0.02, start=10.15, facts=facts).events()
+    [poll] = (event for event in events if event["event"] == "sample" and event["t"] == 10)
+    poll["took_s"] = polled_for_s
+    if is_start_journaled_first:
+        events.remove(poll)
+        events.insert(next(i for i, event in enumerate(events) if event["t"] > 10.3), poll)
+    expectation = expect("after", that, of="restart-n2", within="5s")
+    assert judge(scenario(expectation), events).expectations[0].verdict == verdict
+
+
 def test_nodes_that_restart_together_do_not_excuse_each_other_under_unchanged():
     def cluster_id(t, node):
         return "old" if node in ("n3", "n4") or t < 11.2 else "none" if t < 13 else "new"
