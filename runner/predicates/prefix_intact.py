@@ -153,8 +153,14 @@ class _Prefixes:
         return max((height for height in heights if height is not None), default=None)
 
     def _anchor_times(self, node: str) -> list[float]:
+        if node not in self._memory.restarts:
+            return self._fault_times[-1:]
         # A restarted node may still have been catching up when the latest fault began.
-        return self._fault_times if node in self._memory.restarts else self._fault_times[-1:]
+        starts = [(self._memory.before_start(restart), restart) for restart in self._memory.restarts[node]]
+        return [
+            next((before for before, restart in starts if before < t <= restart), t)
+            for t in self._fault_times
+        ]
 
     def _reported(self, node: str, t: float) -> float | None:
         if (height := self._memory.number(self._fact, node, t)) is not None:

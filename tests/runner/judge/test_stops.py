@@ -383,13 +383,13 @@ def test_unchanged_ignores_a_later_change_at_a_node_that_had_regained_its_value(
 
 
 @pytest.mark.parametrize("is_start_journaled_first", [True, False])
-@pytest.mark.parametrize("that", [{"unchanged": "x"}, {"never_back": "x"}])
+@pytest.mark.parametrize("that", [{"unchanged": "x"}, {"never_back": "x"}, "prefix_intact"])
 @pytest.mark.parametrize(("polled_for_s", "verdict"), [(0.4, "violated"), (0.05, "held")])
 def test_a_poll_that_overlaps_a_restart_may_show_the_new_process(
     polled_for_s, verdict, that, is_start_journaled_first
 ):
     def facts(t, node):
-        return {**chain(t), "x": 1 if node == "n2" and t >= 10 else 2}
+        return {**chain(6), "x": 1} if node == "n2" and t >= 10 else {**chain(t), "x": 2}
 
     events = restarted(0.02, start=10.15, facts=facts).events()
     [poll] = (event for event in events if event["event"] == "sample" and event["t"] == 10)
