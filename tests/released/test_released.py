@@ -17,7 +17,7 @@ from tests.released.widening import Widening
 pytestmark = pytest.mark.long
 
 HERE = Path(__file__).parent
-RELEASES = ["87fb3c1", "655a1e8", "7b6cc70a", "30c1310d"]
+RELEASES = ["87fb3c1", "655a1e8", "7b6cc70a", "30c1310d", "540d88a0"]
 """Oldest first: other tests use the runs of the first release."""
 
 
@@ -39,7 +39,7 @@ def stored(tmp_path_factory):
 
 
 def test_every_release_has_stored_runs():
-    assert len(RUNS) >= 36 + 22 + 20 + 18
+    assert len(RUNS) >= 36 + 22 + 20 + 18 + 18
     assert set(RELEASES) == {p.parent.name for p in HERE.glob("*/runs.tar.xz")}
     assert set(CORRECTIONS) <= set(RUNS)
 
