@@ -264,3 +264,23 @@ def test_probe_tolerances_are_set_separately_for_each_direction_between_sets_of_
     for wrong in ({}, {"blocks": [], "pairs": [[0, 0, 0, 1]]}, {"blocks": [["a"]], "pairs": [[0, 0, -1, 1]]}):
         with pytest.raises(Refused):
             ProbeTolerances(wrong)
+
+
+def throughput_with_stall(start_s, length_s):
+    """Measure a train of 1 Mbit/s and 1 s, whose packets wait in the socket while the monitor stalls."""
+    end_s = start_s + length_s
+    arrivals = [number / 100 for number in range(101)]
+    flow = Flow(0, "a", "b", train=[(end_s if start_s <= t < end_s else t, 1250) for t in arrivals])
+    return flow.statistics([(start_s, end_s + 0.005)])["rate_bit_s"]
+
+
+@pytest.mark.quick
+@pytest.mark.parametrize("length_s", [0.05, 0.2, 0.4])
+def test_a_stall_of_the_monitor_does_not_change_the_measured_throughput(length_s):
+    rates = [throughput_with_stall(start / 50, length_s) for start in range(50)]
+    assert rates == pytest.approx([1e6] * 50, rel=0.01)
+
+
+@pytest.mark.quick
+def test_a_train_that_was_read_during_a_stall_has_no_throughput():
+    assert throughput_with_stall(0.02, 1.0) is None

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import struct
 import zlib
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -47,12 +47,12 @@ class Flow:
             self.corrupted += data != packet(head, len(data))
 
     def statistics(self, stalls: Iterable[tuple[float, float]]) -> dict[str, Any]:
-        """Return the statistics for the reply, ignoring delays read during ``stalls`` (from, to)."""
-        reliable_delays = sorted(
-            delay
-            for at, delay in self.delays
-            if not any(stall_start <= at <= stall_end for stall_start, stall_end in stalls)
-        )
+        """Return the statistics for the reply, ignoring arrival times read during ``stalls`` (from, to)."""
+
+        def is_timely(read_at: float) -> bool:
+            return not any(start <= read_at <= end for start, end in stalls)
+
+        reliable_delays = sorted(delay for at, delay in self.delays if is_timely(at))
         mostly_stalled = len(reliable_delays) < len(self.delays) / 2
         # ``received_copies`` counts the copies received by sequence number, and ``doubt`` is a warning.
         return {
@@ -65,7 +65,7 @@ class Flow:
                 name: None if mostly_stalled else _rounded(quantile(reliable_delays, fraction))
                 for name, fraction in _QUANTILES.items()
             },
-            "rate_bit_s": _throughput(self.train),
+            "rate_bit_s": _throughput(self.train, is_timely),
             "offered_bit_s": None if self.offered is None else round(self.offered),
             "doubt": "this machine was too busy to read the probe packets in time"
             if mostly_stalled
@@ -102,21 +102,20 @@ def quantile(ordered: list[float], q: float) -> float | None:
     return ordered[min(len(ordered) - 1, int(q * len(ordered)))] if ordered else None
 
 
-def _throughput(train: list[tuple[float, int]]) -> int | None:
+def _throughput(train: list[tuple[float, int]], is_timely: Callable[[float], bool]) -> int | None:
     """Return a packet train's throughput in bit/s, or None if too few packets arrived to measure it.
 
-    ``train`` holds each packet's (arrival time, bytes). Its initial token bucket burst is excluded.
+    ``train`` holds each packet's (arrival time, bytes). Its initial token bucket burst is excluded. A packet
+    that was read late counts, but cannot begin or end the measured period.
     """
-    if not train:
+    timely = [index for index, (arrived_at, _) in enumerate(train) if is_timely(arrived_at)]
+    if not timely:
         return None
-    (first_at, _), (last_at, _) = train[0], train[-1]
+    first_at, last_at = train[0][0], train[timely[-1]][0]
     burst_end = first_at + _BURST_FRACTION * (last_at - first_at)
-    counted = [(arrived_at, size) for arrived_at, size in train if arrived_at >= burst_end]
-    if len(counted) < 5:
-        return None
-    (counted_from, _), (counted_until, _) = counted[0], counted[-1]
-    duration_s = counted_until - counted_from
-    if duration_s <= 0:
+    counted = train[next(index for index in timely if train[index][0] >= burst_end) : timely[-1] + 1]
+    duration_s = last_at - counted[0][0]
+    if len(counted) < 5 or duration_s <= 0:
         return None
     # The first packet only marks the start of the duration, so its bytes do not count.
     return round(8 * sum(size for _, size in counted[1:]) / duration_s)
