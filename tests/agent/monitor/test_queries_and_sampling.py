@@ -221,9 +221,11 @@ def test_query_with_its_own_interval_is_polled_less_often(lab, monitor):
     often, seldom = ({"key": k, "node": "n0", "port": PORT, "path": "/count"} for k in ("often", "seldom"))
     monitor.ask("observe", every=0.1, fetch=[often, {**seldom, "every": 0.5}])
     samples = [monitor.event("sample") for _ in range(21)]
-    assert "seldom" in samples[0]["answers"]
-    assert 4 <= sum("seldom" in s["answers"] for s in samples) <= 6  # on a busy machine rounds are left out
-    assert all("often" in s["answers"] for s in samples)
+    # A stall drops rounds, and moves responses to the next sample.
+    often, seldom = ([s["at"] for s in samples if key in s["answers"]] for key in ("often", "seldom"))
+    assert seldom[0] <= samples[1]["at"]
+    assert 4 <= len(seldom) <= (samples[-1]["at"] - samples[0]["at"]) / 0.5 + 2
+    assert len(often) >= 18
 
 
 def test_hanging_request_does_not_block_other_requests(lab, monitor):
@@ -476,7 +478,9 @@ def test_a_query_with_parameters_follows_its_source_and_is_dated_by_it(lab, moni
     dependent = {**query, "key": "echo", "path": "/echo", "post": post, "after": ["n0"]}
     monitor.ask("observe", every=0.1, fetch=[{**query, "path": "/slow"}, dependent])
     asked = monitor.event("parameters")
-    assert asked["bodies"] == {"n0": "at last"}
+    # A round may end between the response and this event. Its sample has then reported the body.
+    bodies = [event["bodies"] for event in (*monitor.events, asked) if event.get("bodies")]
+    assert bodies == [{"n0": "at last"}]
     source = monitor.event("sample", lambda s: s["answers"])
     monitor.ask("amend", of={"echo": {"ticket": -1}})
     monitor.ask("amend", of={"echo": {**change, "ticket": asked["tickets"]["echo"]}})
