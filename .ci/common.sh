@@ -11,6 +11,10 @@ summary=()
 
 finish() {
   local code=$?
+  if [ -e "$scratch/retried" ]; then
+    echo "== tests that needed their retry"
+    cat "$scratch/retried"
+  fi
   rm -rf "$scratch"
   printf '%s\n' "== stages" "${summary[@]}" "== total: $((SECONDS / 60)) min $((SECONDS % 60)) s"
   exit $((code ? code : failed))
@@ -59,12 +63,6 @@ install_packages() {
   for package in *.deb; do dpkg-deb -x "$package" .; done
 }
 
-set_up() {
-  required install_packages
-  required python3 -m tests.cluster build ../shared/kubernetes/hyperkube.xz  # built from source if the file is absent
-  required python3 -m tests.networks build docker-compose helm cometbft geth gossip-node porcupine
-}
-
 make_venv() {
   "$1" -m venv "$2"
   "$2/bin/pip" install -q -c constraints.txt -e '.[dev]'
@@ -77,27 +75,15 @@ run_tests() {
   "$1/bin/python" -m tests.ci "$code"
 }
 
-checkers() {
-  stage .venv/bin/ruff check .
-  stage .venv/bin/ruff format --check .
-  stage .venv/bin/mypy
-  stage .venv/bin/lint-imports
-  stage .venv/bin/python docs/generate.py --check
+install_all() {
+  make_venv python3 .venv &  # pip and apt each use one core
+  local pip=$!
+  (install_packages)
+  wait "$pip"
 }
 
-# Install the project for the newest supported Python on this machine.
-make_newest_venv() {
-  for python in python3.13 "$HOME"/.pyenv/versions/3.13.*/bin/python python3.12 "$HOME"/.pyenv/versions/3.12.*/bin/python; do
-    if "$python" --version 2>/dev/null; then
-      make_venv "$python" "$scratch/newest"
-      return
-    fi
-  done
-  echo "neither Python 3.13 nor 3.12 is installed: put one on PATH, or install it with pyenv" >&2
-  return 1
-}
-
-# on_newest_python ARGUMENT...: run tests in the environment of make_newest_venv.
-on_newest_python() {
-  run_tests "$scratch/newest" -o cache_dir="$scratch/pytest-cache" "$@"
+set_up() {
+  required install_all
+  required python3 -m tests.cluster build ../shared/kubernetes/hyperkube.xz  # built from source if the file is absent
+  required python3 -m tests.networks build docker-compose helm porcupine
 }

@@ -1,5 +1,6 @@
 """Makes ``tests`` importable, and skips tests that need root or a program that is unavailable."""
 
+import gc
 import os
 import re
 import shutil
@@ -10,11 +11,14 @@ from pathlib import Path
 import pytest
 from hypothesis import settings
 
-from tests.ci import plugin, shipped
+from tests.ci import plugin, shipped, stages
 from tests.cluster.fixture import cluster, lone_cluster, running_cluster  # noqa: F401 - for all tests
+from tests.recorded import store
 
 settings.register_profile("any machine", deadline=None)  # how long an example takes is no assertion
 settings.load_profile("any machine")
+gc.set_threshold(50_000)  # with the default, the collector takes a seventh of the tests' CPU time
+os.environ.pop("PYTHONDONTWRITEBYTECODE", None)  # each of thousands of subprocesses would compile its modules
 
 LONG_FOLDERS = frozenset(
     ["agent", "browser", "chaos", "cluster", "conformance", "docker", "emulated", "networks", "system", "uml"]
@@ -47,10 +51,17 @@ def isolated_secrets() -> Iterator[None]:
         sys.modules["runner.redaction"].REGISTRY.clear()
 
 
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption(
+        "--stage", choices=[*stages.RUN, *stages.FULL], help="run only the tests of this CI stage"
+    )
+    parser.addoption("--record", action="store_true", help="renew tests/recorded from the trials that run")
+
+
 def pytest_configure(config: pytest.Config) -> None:
     """Select the quick tests by default; ``pytest tests`` runs all."""
     config.pluginmanager.register(plugin)
-    chosen = config.option.markexpr or config.option.keyword
+    chosen = config.option.markexpr or config.option.keyword or config.option.stage
     if not chosen and config.args_source is pytest.Config.ArgsSource.TESTPATHS:
         config.option.markexpr = "not long"
 
@@ -70,8 +81,8 @@ def pytest_collection_finish() -> None:
 
 
 @pytest.hookimpl(tryfirst=True)
-def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Set the markers that follow from a test's folder or from the scenario that it runs."""
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    """Set the markers that follow from a test's folder, scenario or other markers, and select the stage."""
     runs_shipped = shipped.matcher(shipped.by_scenario().values())
     for item in items:
         path = item.path.relative_to(HERE)
@@ -81,11 +92,22 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
             item.add_marker("live")
         if runs_shipped.match(item.nodeid):
             item.add_marker("shipped")
+        if item.get_closest_marker("system") and item.get_closest_marker("long") and not stages.is_core(item):
+            item.add_marker("full")
+    if config.option.stage:
+        items[:] = [item for item in items if stages.stage_of(item) == config.option.stage]
 
 
 def pytest_runtest_setup(item: pytest.Item) -> None:
     if os.geteuid() != 0 and item.get_closest_marker("root"):
         pytest.skip("needs root")
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_call(item: pytest.Function) -> Generator[None, None, None]:
+    yield  # raises if the test fails
+    if item.config.option.record and item.get_closest_marker("system") and "tmp_path" in item.funcargs:
+        store.record_test(item.nodeid, item.funcargs["tmp_path"])
 
 
 @pytest.hookimpl(wrapper=True)

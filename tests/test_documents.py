@@ -120,6 +120,7 @@ def documented_commands(page):
             yield found[1].split()
 
 
+COMMAND = typer.main.get_command(app)
 RECIPES = sorted(ROOT.glob("scenarios/gates/*.yml"))
 
 
@@ -127,7 +128,7 @@ RECIPES = sorted(ROOT.glob("scenarios/gates/*.yml"))
 def test_documented_commands_exist(page):
     """Their options and the scenario files that they name must also exist."""
     for arguments in documented_commands(page):
-        command, rest = typer.main.get_command(app), list(arguments)
+        command, rest = COMMAND, list(arguments)
         while hasattr(command, "commands") and rest:
             assert rest[0] in command.commands, arguments
             command = command.commands[rest.pop(0)]

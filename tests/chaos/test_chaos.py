@@ -5,7 +5,6 @@ import pytest
 from tests.chaos.failure_modes import INJURIES
 from tests.chaos.harness import run_many
 from tests.chaos.networks import GROUNDS
-from tests.ci.marks import full_except
 
 pytestmark = [pytest.mark.system, pytest.mark.lab, pytest.mark.root, pytest.mark.timeout(400)]
 TRIES = {"runner": 6, "agent": 6, "everything": 4, "interrupt": 5, "clock": 2}
@@ -14,7 +13,7 @@ KINDS = [(g, i) for i, injury in sorted(INJURIES.items()) for g in sorted(GROUND
 
 @pytest.mark.parametrize(
     ("ground", "injury"),
-    full_except(KINDS, ("local", "everything"), ("attach", "interrupt")),
+    KINDS,
 )
 def test_disrupting_seatrial_during_a_run_leaves_nothing_behind(ground, injury):
     count = TRIES.get(injury, 3)

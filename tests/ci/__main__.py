@@ -40,6 +40,8 @@ def review(path: Path, code: int, *, retry: bool = True) -> list[str]:
         problems.append(f"{len(live)} live tests failed; at most {MAX_RETRIES} are retried")
     elif live:
         print("== retrying live tests once, alone", *live, sep="\n", flush=True)
+        with path.with_name("retried").open("a") as listing:  # printed at the end of the job
+            print(*live, sep="\n", file=listing)
         again = subprocess.run([sys.executable, "-m", "pytest", "-q", "-n0", *live], check=False)
         problems += review(path, again.returncode, retry=False)
     return problems

@@ -1,8 +1,4 @@
-"""Marks for the variants of a test that only ``.ci/full`` runs.
-
-Never give ``full`` to a regression test for a wrong verdict, or to the last whole trial of a driver or a
-shipped network.
-"""
+"""Marks for the variants of a test that only ``.ci/full`` runs. Whole trials (``system``) need none."""
 
 import pytest
 

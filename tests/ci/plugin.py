@@ -11,9 +11,9 @@ from pathlib import Path
 import pytest
 
 from tests.ci import false_pass
+from tests.ci.stages import LIVE_MARKERS
 
 VARIABLE = "SEATRIAL_CI_RECORD"
-LIVE_MARKERS = frozenset(["cluster", "lab", "live", "root", "system", "thirdparty"])
 LIVE_EVENTS = frozenset(["socket.bind", "socket.connect", "os.kill", "os.killpg"])
 """Audit events that show an unmarked test using real sockets or signals."""
 

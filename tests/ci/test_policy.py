@@ -75,6 +75,7 @@ def test_live_tests_are_retried_once(ci, tmp_path):
     done = ci(*marked, unmarked, options=["-n1"])
     assert done.returncode == 0, done.stdout
     assert [file.read_text() for file in tmp_path.glob("live*")] == ["xx"] * (len(FLAKES) + 1)
+    assert len((tmp_path / "retried").read_text().splitlines()) == len(FLAKES) + 1
 
 
 def test_ci_never_retries_a_false_held_verdict_or_a_test_that_uses_no_live_network(ci, tmp_path):

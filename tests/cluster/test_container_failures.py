@@ -14,7 +14,6 @@ import yaml
 from runner.networks import program_lookup
 from runner.networks.deploy.backend import LABEL
 from runner.networks.kubernetes import api_client as api
-from tests.ci.marks import full, full_except
 from tests.cluster.deployments import FAULTY, GOOD, NETWORK, Project, wait_until
 from tests.cluster.test_deploy import RUN, etcd_images, project, pytestmark  # noqa: F401
 
@@ -199,7 +198,7 @@ def wait_for_fault(gate: Gate, phase: str) -> None:
         gate.wait("replace" if phase == "upgrade" else "started", lambda event: event.get("done", True))
 
 
-@pytest.mark.parametrize("phase", ["upgrade", full("restart")])
+@pytest.mark.parametrize("phase", ["upgrade", "restart"])
 def test_gate_passes_if_containers_succeed_on_retry(project: Project, cluster: Cluster, phase: str) -> None:  # noqa: F811
     with Gate(project, cluster, manifests("none"), FAULTS[phase]) as gate:
         wait_for_fault(gate, phase)
@@ -210,13 +209,10 @@ def test_gate_passes_if_containers_succeed_on_retry(project: Project, cluster: C
     )
 
 
+@pytest.mark.core("upgrade-validator")
 @pytest.mark.parametrize(
     ("phase", "name"),
-    full_except(
-        product(["deployment", "fault", "upgrade"], CONTAINERS),
-        ("deployment", "seed"),
-        ("upgrade", "validator"),
-    ),
+    list(product(["deployment", "fault", "upgrade"], CONTAINERS)),
 )
 def test_any_failed_container_prevents_the_launch(
     project: Project,  # noqa: F811
@@ -236,7 +232,6 @@ def test_any_failed_container_prevents_the_launch(
     assert unexcused(verdict) == ({(name, kind, 3)} if kind else set())
 
 
-@pytest.mark.full
 @pytest.mark.parametrize(
     ("signal", "cause"), [("USR1", "failed"), ("", "unfinished")], ids=["fails", "hangs"]
 )
@@ -255,7 +250,6 @@ def test_a_job_that_outlasts_the_run_blocks_the_launch_if_it_then_fails_or_hangs
     ]
 
 
-@pytest.mark.full
 def test_an_allowed_sidecar_failure_does_not_count_as_a_node_crash(
     project: Project,  # noqa: F811
     cluster: Cluster,
@@ -268,7 +262,6 @@ def test_an_allowed_sidecar_failure_does_not_count_as_a_node_crash(
     assert code == 0, verdict["reasons"]
 
 
-@pytest.mark.full
 def test_an_ambiguous_node_container_makes_the_run_inconclusive_and_suggests_find_container(
     project: Project,  # noqa: F811
 ) -> None:
@@ -287,7 +280,6 @@ def test_an_ambiguous_node_container_makes_the_run_inconclusive_and_suggests_fin
     assert [event for event in project.events("container") if event["kind"] != "init"] == []
 
 
-@pytest.mark.full
 def test_a_pod_that_never_starts_makes_the_run_inconclusive(project: Project) -> None:  # noqa: F811
     settings, validator, indexer, seed, _ = manifests("none")
     indexer["spec"]["template"]["spec"]["volumes"] = [{"name": "state", "secret": {"secretName": "absent"}}]

@@ -61,7 +61,6 @@ def project(etcd_images: None, cluster: Cluster, tmp_path: Path) -> Iterator[Pro
         assert made.remaining() == []
 
 
-@pytest.mark.full
 def test_one_trial_records_the_deployed_program_and_its_logs(project: Project) -> None:
     timeline = [{"at": "1s", "for": "4s", "isolate": "etcd-0"}]
     expect = [{"after": "faults", "within": "60s", "that": "connected"}]
@@ -72,7 +71,6 @@ def test_one_trial_records_the_deployed_program_and_its_logs(project: Project) -
     assert "raft" in next(project.folder.glob("runs/*/logs/etcd-2.log")).read_text()
 
 
-@pytest.mark.full
 @pytest.mark.parametrize(("field", "code"), [("stringData", 0), ("data", 3)], ids=["valid", "rejected"])
 def test_no_secret_is_uploaded(project: Project, field: str, code: int) -> None:
     secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "key"}, field: {"key": CANARY}}
@@ -85,6 +83,7 @@ def test_no_secret_is_uploaded(project: Project, field: str, code: int) -> None:
         project.call("verify", str(copy))
 
 
+@pytest.mark.core
 def test_removal_refuses_an_unlabelled_namespace_or_a_different_cluster(
     cluster: Cluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -99,18 +98,15 @@ def test_removal_refuses_an_unlabelled_namespace_or_a_different_cluster(
         assert admin.get(api.NAMESPACES, name)["status"]["phase"] == "Active"
 
 
-@pytest.mark.full
 def test_gate_launches_after_running_six_trials_three_at_a_time(project: Project) -> None:
     project.call(*project.gate(GOOD, 6))
     assert len(list(project.folder.rglob("verdict.json"))) == 6
 
 
-@pytest.mark.full
 def test_gate_fails_if_the_deployed_image_is_faulty(project: Project) -> None:
     assert "headless" in project.call(*project.gate(FAULTY, 1), code=1)
 
 
-@pytest.mark.full
 def test_gate_removes_its_namespaces_on_sigint(project: Project) -> None:
     gate = project.start(*project.gate(GOOD, 3))
     wait_until(lambda: project.admin.list(api.PODS, labels="app=etcd")[0], gate)
@@ -119,7 +115,6 @@ def test_gate_removes_its_namespaces_on_sigint(project: Project) -> None:
     assert gate.returncode == 4, output
 
 
-@pytest.mark.full
 def test_heal_removes_the_namespace_of_a_run_killed_with_sigkill(project: Project) -> None:
     run = project.start(*RUN)
     wait_until(lambda: any(event["state"] for event in project.events("model")), run)
@@ -128,7 +123,6 @@ def test_heal_removes_the_namespace_of_a_run_killed_with_sigkill(project: Projec
     assert project.remaining()[0] in project.call("heal", "runs")
 
 
-@pytest.mark.full
 @pytest.mark.parametrize(
     ("old", "new", "cause"),
     [
@@ -152,6 +146,7 @@ def test_failure_to_deploy_exits_4_and_reports_its_cause(
     assert re.search(cause, project.call(*RUN, *within, code=4))
 
 
+@pytest.mark.core
 def test_a_restarted_container_does_not_hide_a_crash(project: Project) -> None:
     count = "echo >> /data/starts; n=0; while read line; do n=$$((n+1)); done < /data/starts"
     file = project.folder / "statefulset.yaml"
@@ -185,7 +180,6 @@ def add_volume(project: Project, number: int, host: str) -> None:
     project.admin.create(api.Kind("persistentvolumes"), {"metadata": {"name": name}, "spec": spec})
 
 
-@pytest.mark.full
 @needs("helm")
 @pytest.mark.parametrize("last_host", [0, 1], ids=["same-host", "other-host"])
 def test_helm_deployment_supports_late_start_upgrade_wipe_and_setup(project: Project, last_host: int) -> None:
@@ -229,7 +223,6 @@ def test_helm_deployment_supports_late_start_upgrade_wipe_and_setup(project: Pro
     assert len({one["sha256"] for one in project.events("programs")[0]["programs"]}) == 2
 
 
-@pytest.mark.full
 def test_in_cluster_trials_deploy_uploaded_manifests(project: Project) -> None:
     archive = io.BytesIO()
     write_image(archive, RUNNER, fill=lambda layer: image.write_layer(layer, ["kubectl"]))

@@ -19,7 +19,6 @@ from runner.devnet.image import write_image
 from runner.networks.kubernetes import api_client as api
 from runner.networks.kubernetes import kubeconfig, rbac, trial_access
 from tests.builders import chart_repository
-from tests.ci.marks import full
 from tests.cluster.deployments import GOOD, NETWORK, Project, load_image, wait_until
 from tests.cluster.test_deploy import RUN, etcd_images, project  # noqa: F401 - fixtures
 from tests.cluster.test_deploy import pytestmark as deploy_marks
@@ -88,12 +87,12 @@ def test_gate_runs_the_install_and_delete_hooks_of_a_helm_chart(chart: Project) 
     assert not any(form in stored for form in (CANARY.encode(), base64.b64encode(CANARY.encode())))
 
 
-@pytest.mark.parametrize("event", ["pre-install", full("post-install")])
+@pytest.mark.core("pre-install")
+@pytest.mark.parametrize("event", ["pre-install", "post-install"])
 def test_a_failed_hook_fails_the_deployment_although_its_job_is_deleted(chart: Project, event: str) -> None:
     assert "exited with code 3" in chart.call(*RUN, *values(failing=event), code=4)
 
 
-@pytest.mark.full
 @pytest.mark.parametrize(
     ("options", "code", "excuse"),
     [
@@ -150,7 +149,6 @@ def test_a_hook_rendered_only_at_install_time_is_refused_if_it_has_a_fixed_names
     assert chart.admin.find(api.Kind("configmaps"), "stray", chart.agents) is None
 
 
-@pytest.mark.full
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGKILL], ids=["SIGINT", "SIGKILL"])
 def test_nothing_remains_after_a_signal_during_the_installation(chart: Project, number: int) -> None:
     run = chart.start(*RUN, *values(hanging="post-install"))
@@ -166,7 +164,6 @@ def test_nothing_remains_after_a_signal_during_the_installation(chart: Project, 
     assert not list(Path(tempfile.gettempdir()).glob(f"{name}*"))
 
 
-@pytest.mark.full
 def test_a_resumed_gate_installs_the_pinned_chart(
     chart: Project, tmp_path_factory: pytest.TempPathFactory, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -187,7 +184,6 @@ def test_a_resumed_gate_installs_the_pinned_chart(
     chart.call("verify", str(folder))
 
 
-@pytest.mark.full
 def test_in_cluster_trials_install_an_uploaded_chart(chart: Project) -> None:
     archive, name = io.BytesIO(), "localhost/seatrial-helm:1"
     tools = ["kubectl", str(program_installer.find("helm"))]
@@ -200,7 +196,6 @@ def test_in_cluster_trials_install_an_uploaded_chart(chart: Project) -> None:
         time.sleep(0.5)
 
 
-@pytest.mark.full
 @pytest.mark.parametrize(("code", "exit_code"), [(0, 0), (3, 4)])
 def test_job_from_a_manifest_is_judged_by_its_exit_code_even_if_kubernetes_deletes_it_on_completion(
     chart: Project, code: int, exit_code: int

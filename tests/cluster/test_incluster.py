@@ -71,7 +71,6 @@ def nothing_is_left(cluster: Cluster, agents: str) -> None:
         time.sleep(0.2)
 
 
-@pytest.mark.full
 @pytest.mark.usefixtures("runner_image")
 def test_in_cluster_trial_continues_after_its_client_exits(
     cluster: Cluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
@@ -111,7 +110,6 @@ def test_in_cluster_trial_continues_after_its_client_exits(
         nothing_is_left(cluster, agents)
 
 
-@pytest.mark.full
 @pytest.mark.usefixtures("runner_image")
 def test_gate_runs_in_several_pods_and_resumes_after_an_interruption(
     cluster: Cluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
@@ -150,7 +148,6 @@ def test_gate_runs_in_several_pods_and_resumes_after_an_interruption(
         nothing_is_left(cluster, agents)
 
 
-@pytest.mark.full
 @pytest.mark.usefixtures("runner_image")
 def test_trial_of_a_lost_pod_is_repeated_and_a_violation_fails_the_gate(
     cluster: Cluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

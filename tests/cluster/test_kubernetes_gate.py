@@ -19,7 +19,7 @@ from tests.cluster import test_scenarios
 if TYPE_CHECKING:
     from tests.cluster.client import Cluster
 
-pytestmark = [pytest.mark.full, pytest.mark.cluster, pytest.mark.system, pytest.mark.timeout(1200)]
+pytestmark = [pytest.mark.cluster, pytest.mark.system, pytest.mark.timeout(1200)]
 SEATRIAL = [sys.executable, "-m", "runner.cli.main"]
 EXPECTED = """
 expect:

@@ -13,7 +13,6 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from tests.ci.marks import full
 from tests.cluster import layout, lifecycle, test_scenarios
 
 if TYPE_CHECKING:
@@ -37,7 +36,7 @@ def network(lone_cluster: Cluster, tmp_path: Path) -> Iterator[Path]:
         yield file
 
 
-@pytest.mark.parametrize("what", [full("power"), "cable"])
+@pytest.mark.parametrize("what", ["power", "cable"])
 def test_lost_host_makes_the_run_inconclusive_and_is_named_in_the_reason(
     lone_cluster: Cluster, network: Path, tmp_path: Path, what: str
 ) -> None:

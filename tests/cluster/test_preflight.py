@@ -62,6 +62,7 @@ def network(namespace: str, find: dict[str, object], **fields) -> Network:
     return Network("kubernetes", (Group("nodes", (), find=find, **fields),), place={"namespace": namespace})
 
 
+@pytest.mark.full
 def test_discovery_reads_zone_stake_and_host_in_three_api_requests(prepared_cluster):
     cluster, namespace = prepared_cluster
     requests_before = cluster.requests

@@ -16,7 +16,7 @@ from tests.cluster.test_deploy import etcd_images, project  # noqa: F401 - fixtu
 from tests.cluster.test_deploy import pytestmark as deploy_marks
 from tests.networks.conftest import needs
 
-pytestmark = [pytest.mark.full, *deploy_marks, needs("helm")]
+pytestmark = [*deploy_marks, needs("helm")]
 CHART = Path(__file__).with_name("mesh_chart")
 NEW_IMAGE = "localhost/seatrial-mesh:2"
 OBSERVE = {"http": "/status", "ports": {"status": 7001}, "facts": {"heard": "heard"}}

@@ -76,7 +76,6 @@ def events(runs: Path, name: str) -> list[dict[str, Any]]:
     return [e for e in map(json.loads, (x for x in lines if x.endswith("\n"))) if e["event"] == name]
 
 
-@pytest.mark.full
 def test_shipped_kubernetes_scenarios_hold(cluster: Cluster, tmp_path: Path) -> None:
     assert len(OWN) >= 4
     with network(cluster, tmp_path) as file:
@@ -84,6 +83,7 @@ def test_shipped_kubernetes_scenarios_hold(cluster: Cluster, tmp_path: Path) -> 
     assert code == 0, output
 
 
+@pytest.mark.core
 def test_network_that_does_not_reconnect_violates_the_halves_scenario(
     cluster: Cluster, tmp_path: Path
 ) -> None:
@@ -93,7 +93,6 @@ def test_network_that_does_not_reconnect_violates_the_halves_scenario(
     assert "after split" in output
 
 
-@pytest.mark.full
 def test_restart_mode_pod_replaces_only_the_target_pod(cluster: Cluster, tmp_path: Path) -> None:
     with network(cluster, tmp_path, count=4) as file:
         namespace = yaml.safe_load(file.read_text())["namespace"]
@@ -126,7 +125,6 @@ def test_partition_removed_externally_in_one_pod_makes_the_run_inconclusive(
     assert "split" in output
 
 
-@pytest.mark.full
 def test_heal_does_not_disturb_a_running_trial(cluster: Cluster, tmp_path: Path) -> None:
     with network(cluster, tmp_path, count=4) as file:
         trial = begin(cluster, file, SCENARIOS / "halves.yaml")
@@ -148,7 +146,6 @@ def test_heal_does_not_disturb_a_running_trial(cluster: Cluster, tmp_path: Path)
     assert (healed.returncode, trial.returncode) == (0, 0), output
 
 
-@pytest.mark.full
 def test_heal_of_one_dead_run_keeps_the_namespace_lock_of_another_run(
     cluster: Cluster, tmp_path: Path
 ) -> None:

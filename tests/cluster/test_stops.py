@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 
-import pytest
 import yaml
 
 from tests.builders.stopping_nodes import HANDLERS, RULES, TIMEOUT_S, check, command
@@ -13,7 +12,7 @@ from tests.cluster.test_container_failures import workload
 from tests.cluster.test_deploy import etcd_images, project  # noqa: F401
 from tests.cluster.test_deploy import pytestmark as deploy_marks
 
-pytestmark = [*deploy_marks, pytest.mark.full]
+pytestmark = deploy_marks
 
 
 def test_stops_on_kubernetes_use_the_grace_period_of_the_pod(project: Project) -> None:  # noqa: F811

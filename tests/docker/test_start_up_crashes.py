@@ -9,7 +9,7 @@ from tests.builders.etcd_image import GOOD
 from tests.system.compose_trials import MARKS, WITHIN_S
 from tests.system.conftest import docker, trial  # noqa: F401 - fixtures
 
-pytestmark = [pytest.mark.full, *MARKS]
+pytestmark = MARKS
 
 NODE = (
     "echo >> /starts; n=0; while read line; do n=$((n+1)); done < /starts; [ $n = $0 ] && exit 7; sleep 3600"

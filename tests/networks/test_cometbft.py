@@ -27,14 +27,12 @@ def test_scenario_with_partition_crash_and_clock_skew_holds(trial):
     assert ended.code == 0, str(ended)
 
 
-@pytest.mark.full
 @pytest.mark.parametrize("name", ["f", "f-plus-one", "clock", "split", "wiped", "load"])
 def test_shipped_scenario_holds(trial, name):
     ended = trial(SCENARIOS / f"{name}.yaml", "--json").end(180)
     assert ended.code == 0, str(ended)
 
 
-@pytest.mark.full
 @pytest.mark.parametrize("name", ["validators"])
 def test_shipped_operations_scenarios_change_the_voting_power_that_the_nodes_report(trial, name):
     live = trial(SCENARIOS / f"{name}.yaml", "--json", "--allow-exec")
@@ -43,7 +41,6 @@ def test_shipped_operations_scenarios_change_the_voting_power_that_the_nodes_rep
     assert {str(power) for power in reported_facts(live)["power"]} >= {"0", "1", "3"}
 
 
-@pytest.mark.full
 @pytest.mark.parametrize(
     ("validators", "safety"), [("[v4]", "held"), ("[v3,v4]", "violated")], ids=["f", "more"]
 )
@@ -129,7 +126,6 @@ def test_unexpected_exit_of_a_validator_violates_the_agree_up_and_no_crash_predi
     assert "v4 exited unexpectedly" in found["stays"][1]
 
 
-@pytest.mark.full
 def test_killing_f_plus_one_validators_violates_progress_until_healed(judged):
     found = judged(
         (SCENARIOS / "network.yaml").read_text(),
@@ -140,7 +136,6 @@ def test_killing_f_plus_one_validators_violates_progress_until_healed(judged):
     assert (found["goes_on"][0], found["agrees"][0]) == ("violated", "held")
 
 
-@pytest.mark.full
 def test_every_preset_fact_tracks_changes_in_the_network(trial, tmp_path, monkeypatch):
     """A validator restarts with new keys and another version, so that every fact changes."""
     program = program_installer.get("cometbft").resolve()

@@ -4,7 +4,6 @@ import shutil
 
 import pytest
 
-from tests.ci.marks import full_except
 from tests.networks.conftest import needs, verdicts
 from tests.networks.preset_facts import promised, reported_facts
 from tests.system.conftest import ROOT
@@ -19,7 +18,6 @@ pytestmark = [
 SCENARIOS = ROOT / "scenarios" / "etcd"
 
 
-@pytest.mark.full
 def test_leader_scenario_holds_and_changes_every_preset_fact(trial):
     live = trial(SCENARIOS / "leader.yaml", "--json")
     ended = live.end(180)
@@ -29,13 +27,12 @@ def test_leader_scenario_holds_and_changes_every_preset_fact(trial):
     assert "None" in facts["leader_id"]  # for a while the old one knew of none
 
 
-@pytest.mark.parametrize("name", full_except(["halves", "f", "f-plus-one", "clock", "load"], "load"))
+@pytest.mark.parametrize("name", ["halves", "f", "f-plus-one", "clock", "load"])
 def test_shipped_scenario_holds(trial, name):
     ended = trial(SCENARIOS / f"{name}.yaml", "--json").end(180)
     assert ended.code == 0, str(ended)
 
 
-@pytest.mark.full
 @pytest.mark.parametrize("name", ["election"])
 def test_shipped_study_times_each_election(trial, name):
     ended = trial(SCENARIOS / f"{name}.yaml", "--json", "--param", "crashes=2").end(180)
@@ -44,7 +41,6 @@ def test_shipped_study_times_each_election(trial, name):
     assert [one["recovery_s"] > 0 for one in failovers] == [True, True]
 
 
-@pytest.mark.full
 @pytest.mark.parametrize("name", ["membership"])
 def test_shipped_operations_scenarios_hold_unless_the_removed_etcd_member_panics(trial, name):
     live = trial(SCENARIOS / f"{name}.yaml", "--json", "--allow-exec")
@@ -54,7 +50,6 @@ def test_shipped_operations_scenarios_hold_unless_the_removed_etcd_member_panics
     assert [event["stake"] for event in live.events("membership") if event["done"]] == [0, 1]
 
 
-@pytest.mark.full
 @pytest.mark.root
 @pytest.mark.parametrize(("flag", "code"), [("", 0), ("--unsafe-no-fsync", 1)], ids=["default", "no-fsync"])
 def test_power_loss_scenario_holds_unless_fsync_is_disabled(trial, tmp_path, flag, code):
@@ -65,6 +60,7 @@ def test_power_loss_scenario_holds_unless_fsync_is_disabled(trial, tmp_path, fla
     assert ended.code == code, str(ended)
 
 
+@pytest.mark.core
 def test_stale_leader_does_not_satisfy_expectations_after_quorum_loss(trial, tmp_path):
     here = shutil.copytree(SCENARIOS, tmp_path / "etcd")
     (here / "gone.yaml").write_text("""

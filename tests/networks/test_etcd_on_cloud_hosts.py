@@ -10,7 +10,6 @@ from functools import partial
 import pytest
 
 from tests import cloud
-from tests.ci.marks import full
 from tests.external_network import ExternalNetwork, inside
 from tests.networks.conftest import needs
 from tests.sshd import Hosts
@@ -42,7 +41,7 @@ def start_member(stack, name, space, urls, folder):
     (folder / f"{name}.pid").write_text(str(process.pid))
 
 
-@pytest.fixture(params=[full("process"), "container", full("remapped")])
+@pytest.fixture(params=["process", "container", "remapped"])
 def cluster(request):
     """The scenario's network, and a function that tries to write through a member.
 

@@ -73,13 +73,11 @@ def test_verdict_matches_the_node_logs_when_a_signer_is_killed(trial):
     agrees_with_the_logs(trial(SCENARIOS / "f.yaml", "--json"))
 
 
-@pytest.mark.full
 @pytest.mark.parametrize("name", ["halves", "f-plus-one", "clock"])
 def test_shipped_scenario_gives_its_documented_verdict(trial, name):
     agrees_with_the_logs(trial(SCENARIOS / f"{name}.yaml", "--json"))
 
 
-@pytest.mark.full
 def test_accepted_transactions_are_included_once_unless_the_chain_is_stuck(trial):
     live = trial(SCENARIOS / "load.yaml", "--json")
     ended = live.end(290)
@@ -101,7 +99,6 @@ expect: [{after: skew, within: 50s, that: finalized >= 32}]
 """
 
 
-@pytest.mark.full
 def test_every_preset_fact_tracks_changes_in_the_network(trial, tmp_path):
     """Clique never finalizes, so a developer chain, which finalizes every 32 blocks, is run too."""
     path = tmp_path / "developer.yaml"
@@ -114,7 +111,6 @@ def test_every_preset_fact_tracks_changes_in_the_network(trial, tmp_path):
     assert found | {"beacon_parent"} == promised("geth")  # neither chain has beacon nodes
 
 
-@pytest.mark.full
 def test_unlocked_accounts_send_transactions_that_are_included(trial, tmp_path):
     folder = shutil.copytree(SCENARIOS, tmp_path / "geth")
     (folder / "unlocked.yaml").write_text(

@@ -11,7 +11,6 @@ from tests.networks.conftest import verdicts
 from tests.system.conftest import ROOT
 
 pytestmark = [
-    pytest.mark.full,
     pytest.mark.system,
     pytest.mark.lab,
     pytest.mark.thirdparty,

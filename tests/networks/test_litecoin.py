@@ -18,7 +18,6 @@ pytestmark = [
 SCENARIOS = ROOT / "scenarios" / "litecoin"
 
 
-@pytest.mark.full
 def test_disk_loss_scenario_holds_and_changes_the_preset_facts(trial):
     live = trial(SCENARIOS / "f.yaml", "--json")
     ended = live.end(180)
@@ -36,7 +35,6 @@ def test_partition_scenario_holds_and_nodes_report_a_changing_number_of_forks(tr
     assert len(reported_facts(live)["forks"]) > 1
 
 
-@pytest.mark.full
 def test_a_node_without_a_chain_and_peers_is_not_synced(trial, tmp_path):
     here = shutil.copytree(SCENARIOS, tmp_path / "litecoin")
     (here / "lone.yaml").write_text("""
@@ -55,14 +53,12 @@ expect:
     assert reported_facts(live)["synced"] == {"True", "False"}
 
 
-@pytest.mark.full
 @pytest.mark.parametrize("name", ["f-plus-one", "clock", "load"])
 def test_shipped_scenario_holds(trial, name):
     ended = trial(SCENARIOS / f"{name}.yaml", "--json").end(180)
     assert ended.code == 0, str(ended)
 
 
-@pytest.mark.full
 def test_long_partition_violates_agreement_and_the_reorg_depth_limit(trial, tmp_path):
     here = shutil.copytree(SCENARIOS, tmp_path / "litecoin")
     (here / "two.yaml").write_text("""

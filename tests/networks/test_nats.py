@@ -48,7 +48,6 @@ def test_run_is_violated_exactly_when_the_stream_replicas_diverge(trial):
 SEND = 'server.ask(f"load.{key}", rest[0], key)'
 
 
-@pytest.mark.full
 @pytest.mark.parametrize(
     ("seventieth", "message"),
     [

@@ -9,7 +9,6 @@ from tests.networks.conftest import needs
 from tests.system.conftest import ROOT
 
 pytestmark = [
-    pytest.mark.full,
     pytest.mark.system,
     pytest.mark.lab,
     pytest.mark.thirdparty,

@@ -80,7 +80,6 @@ def test_synthetic_recording_shows_a_conflict_a_reorg_and_recovery(played, fake_
     assert re.search(r"n2, n4: head replaced b(\d+) by a\1 at height \1", found["always 2"][1])
 
 
-@pytest.mark.full
 def test_recording_of_real_nodes_shows_a_conflict_a_reorg_and_recovery(played):
     ended = played(RECORDING, layer="3s")
     found = verdicts(ended)

@@ -9,7 +9,7 @@ from tests.builders import grpc_node
 from tests.builders.certificates import make_certificates
 from tests.networks.conftest import needs
 
-pytestmark = [pytest.mark.full, pytest.mark.system, pytest.mark.lab, pytest.mark.timeout(240)]
+pytestmark = [pytest.mark.system, pytest.mark.lab, pytest.mark.timeout(240)]
 TLS = "{ca: ca.pem, cert: client.pem, key: client.key}"
 ETCD_STATUS = """
 file {name: "status.proto" package: "etcdserverpb" syntax: "proto3"

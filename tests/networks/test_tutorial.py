@@ -23,7 +23,6 @@ def blocks(chapter, language):
     return re.findall(rf"^```{language}\n(.+?)^```", chapter, re.S | re.M)
 
 
-@pytest.mark.full
 @pytest.mark.parametrize("number", range(1, len(CHAPTERS) + 1))
 def test_the_commands_of_a_chapter_give_their_documented_exit_codes(number, tmp_path):
     for text in (block for chapter in CHAPTERS[:number] for block in blocks(chapter, "yaml")):

@@ -10,7 +10,6 @@ from runner.records import exit_codes
 from tests.system.conftest import ROOT, seatrial
 
 pytestmark = [
-    pytest.mark.full,
     pytest.mark.system,
     pytest.mark.lab,
     pytest.mark.thirdparty,

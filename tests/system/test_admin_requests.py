@@ -17,6 +17,7 @@ expect: [{always: no_crash}]
 """
 
 
+@pytest.mark.core
 def test_admin_requests_reach_only_their_targets_and_a_failed_request_makes_the_run_inconclusive(
     trial, scenario
 ):

@@ -7,7 +7,7 @@ import pytest
 
 from tests.builders.alertmanager import PAUSE, alertmanager
 
-pytestmark = [pytest.mark.full, pytest.mark.system, pytest.mark.lab]
+pytestmark = [pytest.mark.system, pytest.mark.lab]
 
 SPLIT = """
 limits: {lose_quorum: true}

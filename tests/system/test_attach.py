@@ -88,7 +88,6 @@ def relay_of(live: Trial) -> int:
     return next(p for p in children if b"attach" in Path(f"/proc/{p}/cmdline").read_bytes().split(b"\0"))
 
 
-@pytest.mark.full
 def test_attached_network_is_restored_after_partition_and_clock_skew(network, file, run, state):
     before = network.snapshot()
     ended = run(file(SPLIT))
@@ -117,7 +116,6 @@ def test_faults_heal_on_lease_expiry_after_the_runner_is_killed(network, file, t
     assert all(not f["left"] for f in json.loads(done.out)["folders"].values())
 
 
-@pytest.mark.full
 def test_next_run_heals_leftovers_of_a_killed_runner_before_lease_expiry(network, file, trial, run, state):
     live = trial(file(LONG), "--lease", "10m")
     live.wait_event("model", key="t1")
@@ -129,7 +127,6 @@ def test_next_run_heals_leftovers_of_a_killed_runner_before_lease_expiry(network
     assert len(network.reach()) == 30
 
 
-@pytest.mark.full
 def test_heal_reports_the_reverted_faults_and_the_run_that_left_them(network, file, trial, state):
     live = trial(file(LONG), "--lease", "10m")
     live.wait_event("model", key="t1")
@@ -142,7 +139,6 @@ def test_heal_reports_the_reverted_faults_and_the_run_that_left_them(network, fi
     assert len(network.reach()) == 30
 
 
-@pytest.mark.full
 def test_concurrent_run_is_refused_with_the_name_and_pid_of_the_lock_holder(network, file, trial, state):
     live = trial(file(LONG))
     live.wait_event("steady")
@@ -156,7 +152,6 @@ def test_concurrent_run_is_refused_with_the_name_and_pid_of_the_lock_holder(netw
     assert live.events("healed")[0]["left"] == []
 
 
-@pytest.mark.full
 def test_agent_disconnect_shorter_than_the_lease_does_not_end_the_run(network, file, trial, state):
     live = trial(file(SPLIT), "--json")
     live.wait_event("model", key="t1")
@@ -168,7 +163,6 @@ def test_agent_disconnect_shorter_than_the_lease_does_not_end_the_run(network, f
     assert ended.code == 0, ended
 
 
-@pytest.mark.full
 def test_agent_disconnect_longer_than_the_lease_ends_the_run_with_the_reason(network, file, trial, state):
     before = network.snapshot()
     live = trial(file(LONG), "--lease", "2s", "--json")
@@ -221,7 +215,6 @@ def test_kill_of_a_node_without_a_restart_command_is_rejected(file):
     assert done.code in (0, 2)
 
 
-@pytest.mark.full
 def test_killed_node_is_restarted_with_its_run_command(network, file, run):
     root = Path(__file__).resolve().parents[2]
     command = f"run: [{sys.executable}, -m, runner.devnet.node, --config, '{network.folder}/$name.json']"
@@ -239,7 +232,6 @@ def test_killed_node_is_restarted_with_its_run_command(network, file, run):
     network.start("n2")
 
 
-@pytest.mark.full
 def test_commands_up_exec_inject_and_down_work_on_an_attached_network(network, file, trial, state):
     live = trial(file(""), command="up")
     live.wait_event("kept")
@@ -254,6 +246,7 @@ def test_commands_up_exec_inject_and_down_work_on_an_attached_network(network, f
     assert len(network.reach()) == 30
 
 
+@pytest.mark.core
 def test_bundled_attach_example_holds(run, state):
     root = Path(__file__).resolve().parents[2] / "scenarios" / "attach"
     script = [str(root / "network.sh")]

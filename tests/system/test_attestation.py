@@ -10,7 +10,7 @@ import pytest
 
 from tests.system.conftest import COMMAND, ROOT
 
-pytestmark = [pytest.mark.full, pytest.mark.system, pytest.mark.lab, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.system, pytest.mark.lab, pytest.mark.timeout(300)]
 
 BUILT_IN = """seatrial: 1
 name: split

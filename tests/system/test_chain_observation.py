@@ -26,6 +26,7 @@ expect:
 """
 
 
+@pytest.mark.core
 def test_rewritten_blocks_are_detected_and_a_slow_node_is_still_observed(trial, scenario):
     nodes = mock_node.nodes("fork@n3:restart", "slow=1.6@n1:restart")
     live = trial(scenario(REWRITE, network=nodes), "--json")

@@ -87,6 +87,7 @@ def outputs(runs: list[dict[str, Any]]) -> dict[str, Any]:
     return {run["activity"]["name"]: run["output"] for run in runs}
 
 
+@pytest.mark.core
 def test_exported_scenario_partitions_and_heals_a_live_network(chaos, scenario):
     live = chaos(scenario(SPLIT))
     ended = live.end()
@@ -111,7 +112,6 @@ def test_exported_scenario_partitions_and_heals_a_live_network(chaos, scenario):
     assert (extension["verdict"], extension["run"]) == ("held", str(live.directory))
 
 
-@pytest.mark.full
 def test_dry_run_injects_no_faults(chaos, scenario):
     live = chaos(scenario(SPLIT), "--dry", "actions")
     ended = live.end()
@@ -134,7 +134,6 @@ HANGS = (
 )
 
 
-@pytest.mark.full
 def test_violated_expectation_fails_the_experiment_even_if_the_hypothesis_strategy_is_during_method_only(
     chaos, scenario
 ):
@@ -163,7 +162,6 @@ LONG = "timeline:\n  - {at: 300ms, for: 60s, partition: halves, name: split}\nex
 LONG += "  - {after: split, within: 3s, that: connected}\n"
 
 
-@pytest.mark.full
 @pytest.mark.root
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM, signal.SIGKILL], ids=lambda n: n.name)
 def test_signal_to_the_chaos_command_leaves_nothing_behind(chaos, scenario, number):
@@ -186,7 +184,6 @@ def test_signal_to_the_chaos_command_leaves_nothing_behind(chaos, scenario, numb
     assert end["kept"] is (number != signal.SIGKILL), "Ctrl-C is the toolkit's: its rollbacks have a network"
 
 
-@pytest.mark.full
 def test_abort_fails_the_waiting_action_with_the_abort_reason(chaos, scenario):
     rest = "abort:\n  - {when: components >= 2}\n" + SPLIT.replace("split + 30ms", "40s")
     live = chaos(scenario(rest))
@@ -201,7 +198,6 @@ def test_abort_fails_the_waiting_action_with_the_abort_reason(chaos, scenario):
     assert live.events("model")[-1]["state"] == {}, "it is healed, and what was to come does not"
 
 
-@pytest.mark.full
 @pytest.mark.root
 def test_sigterm_interrupts_the_experiment_while_an_action_waits(chaos, scenario):
     """Chaos Toolkit would treat the signal as a failed action and continue."""
@@ -232,7 +228,6 @@ def action(called: str, func: str, **arguments: Any) -> dict[str, Any]:
     return {"type": "action", "name": called, "provider": {**provider, "arguments": arguments}}
 
 
-@pytest.mark.full
 @pytest.mark.parametrize("path", ["true", "false"])
 def test_chaos_toolkit_control_starts_a_network_and_judges_the_actions_of_the_experiment(
     chaos, scenario, path
@@ -325,7 +320,6 @@ def test_experiment_fails_if_its_fault_cannot_be_injected(chaos, up, documented)
         assert "the action 'split' failed: a step named 'split' already exists" in result["reason"]
 
 
-@pytest.mark.full
 def test_steps_with_the_same_start_time_start_together_even_if_chaos_toolkit_calls_one_action_late(chaos, up):
     """Both steps have the same start time, but Chaos Toolkit calls the second action late."""
     method = [
@@ -367,7 +361,6 @@ def by_hand(up: Trial, *method: dict[str, Any]) -> dict[str, Any]:
     }
 
 
-@pytest.mark.full
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM, signal.SIGKILL], ids=lambda n: n.name)
 def test_signal_cancels_only_the_faults_of_the_interrupted_experiment(chaos, up, number):
     """The experiment's active fault and scheduled steps end. Faults from other clients stay active."""
@@ -393,7 +386,6 @@ def test_signal_cancels_only_the_faults_of_the_interrupted_experiment(chaos, up,
     assert list(up.status()["state"]) == ["status"], "n1 is paused"
 
 
-@pytest.mark.full
 def test_step_that_matches_no_node_fails_without_blocking_later_experiments(chaos, up):
     never = action("never", "kill", name="never", where="height >= 100000", for_="1s")
     for _ in range(2):  # its name is free again
@@ -426,6 +418,7 @@ def test_failed_action_makes_all_later_probes_unknown(chaos, up, wrong, why):
     assert all(one["verdict"] == "unknown" and why in one["reason"] for one in result), result
 
 
+@pytest.mark.core("alone")
 @pytest.mark.parametrize("controls", [[], [{"name": "seatrial", "provider": CONTROL}]], ids=["alone", "told"])
 def test_probes_are_unknown_if_no_fault_was_injected(chaos, up, controls):
     idle = {"type": "action", "name": "idle", "provider": {"type": "process", "path": "true"}}
@@ -441,7 +434,6 @@ def test_probes_are_unknown_if_no_fault_was_injected(chaos, up, controls):
     )
 
 
-@pytest.mark.full
 def test_handwritten_experiment_runs_on_an_existing_network(chaos, up):
     """Without a control, steps start when their actions are called."""
     crash = {"name": "crash", "of": "split.a", "pick": 1, "for_": "1s", "at": "end of split + 500ms"}

@@ -60,7 +60,6 @@ def _scraped(port: int) -> list[str]:
         return []
 
 
-@pytest.mark.full
 @pytest.mark.thirdparty
 def test_third_party_extensions_work_as_steps_and_probes(trial, scenario, prometheus):
     value = "tolerance: {type: jsonpath, path: '$.data.result[0].value[1]', expect: ['%s']}"
@@ -89,7 +88,6 @@ def test_third_party_extensions_work_as_steps_and_probes(trial, scenario, promet
     assert started >= over, "the split did not wait for the end of the activity"
 
 
-@pytest.mark.full
 def test_hanging_activity_is_inconclusive_and_other_steps_stay_on_schedule(trial, scenario, tmp_path):
     mark = tmp_path / "undone"
     live = trial(
@@ -137,6 +135,7 @@ def test_a_probe_that_raises_is_unknown_with_its_reason(run, scenario):
     assert "JSONDecodeError" in expected["reason"]
 
 
+@pytest.mark.core
 def test_probe_that_stops_responding_makes_the_run_inconclusive(run, scenario, tmp_path):
     bad = tmp_path / "bad"
     provider = f"{{type: process, path: sh, arguments: ['-c', 'test ! -e {bad} || sleep 8']}}"
@@ -169,7 +168,6 @@ def test_probes_keep_running_while_the_final_heal_is_verified(run, scenario):
     assert expected["verdict"] == "held", str(ended)
 
 
-@pytest.mark.full
 @pytest.mark.root
 def test_ctrl_c_heals_faults_immediately_then_runs_rollbacks_and_leaves_no_process_behind(
     trial, scenario, tmp_path
@@ -202,6 +200,7 @@ def test_ctrl_c_heals_faults_immediately_then_runs_rollbacks_and_leaves_no_proce
     footprint.assert_gone(2)
 
 
+@pytest.mark.core
 def test_action_that_returns_false_is_unverified(run, scenario):
     declines = "{provider: {type: python, module: os.path, func: exists, arguments: {path: nowhere}}}"
     steps = f"timeline: [{{at: 500ms, activity: {declines}}}]\nexpect: [{{always: no_crash}}]\n"
@@ -209,7 +208,6 @@ def test_action_that_returns_false_is_unverified(run, scenario):
     assert ended.code == 3, str(ended)
 
 
-@pytest.mark.full
 def test_failed_rollback_exits_5_and_later_rollbacks_still_run(run, scenario, tmp_path):
     mark = tmp_path / "undone"
     fails = "{name: fails, provider: {type: python, module: json, func: loads, arguments: {s: nonsense}}}"
@@ -224,7 +222,6 @@ def test_failed_rollback_exits_5_and_later_rollbacks_still_run(run, scenario, tm
     assert mark.exists(), "the next one is run all the same"
 
 
-@pytest.mark.full
 def test_service_started_by_a_rollback_outlives_the_run(run, scenario, tmp_path):
     note = tmp_path / "pid"
     arguments = f"['-c', 'sleep 987 >/dev/null 2>&1 & echo $! >{note}']"
@@ -244,7 +241,6 @@ def test_service_started_by_a_rollback_outlives_the_run(run, scenario, tmp_path)
     os.kill(pid, signal.SIGKILL)
 
 
-@pytest.mark.full
 def test_unrunnable_activity_is_reported_with_its_line_before_startup(trial, scenario):
     live = trial(
         scenario(
@@ -267,7 +263,6 @@ def test_unrunnable_activity_is_reported_with_its_line_before_startup(trial, sce
     assert "starting" not in ended.err
 
 
-@pytest.mark.full
 def test_ctrl_c_during_activity_validation_exits_promptly_and_starts_nothing(trial, scenario, tmp_path):
     (tmp_path / "slow.py").write_text(
         f"import pathlib, time\npathlib.Path({str(tmp_path / 'begun')!r}).touch()\ntime.sleep(25)\n"
@@ -311,7 +306,6 @@ def test_inline_secret_is_not_written_to_the_run_directory(trial, scenario):
     assert "short.yaml: inline secrets (door.pin) are not stored in a run directory" in ended.err
 
 
-@pytest.mark.full
 def test_missing_chaoslib_is_reported_at_the_first_activity(trial, scenario, tmp_path, monkeypatch):
     (tmp_path / "chaoslib.py").write_text("raise ModuleNotFoundError('not there', name='chaoslib')")
     monkeypatch.setenv("PYTHONPATH", str(tmp_path))
@@ -340,7 +334,6 @@ def is_sleep(pid: int) -> bool:
     return command(pid).endswith("sleep\x00300\x00")
 
 
-@pytest.mark.full
 @pytest.mark.parametrize("victim", ["program", "runner"])
 def test_killing_the_worker_or_runner_leaves_no_activity_process(trial, scenario, tmp_path, victim):
     mark = tmp_path / "undone"
@@ -371,7 +364,6 @@ def test_killing_the_worker_or_runner_leaves_no_activity_process(trial, scenario
     assert mark.exists(), "rollbacks are run by another one"
 
 
-@pytest.mark.full
 def test_modules_and_scripts_next_to_the_scenario_run_and_can_reach_nodes(trial, tmp_path):
     project, networks = tmp_path / "project", tmp_path / "networks"
     project.mkdir()

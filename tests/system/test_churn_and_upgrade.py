@@ -28,6 +28,7 @@ def versions(live, node: str) -> list[tuple[str, str]]:
     return [(e["why"], e["version"]) for e in live.events("started") if e["node"] == node]
 
 
+@pytest.mark.core
 def test_rolling_upgrade_and_rollback_are_verified(trial, scenario):
     text = (
         "timeline:\n  - {at: 500ms, for: 3s, upgrade: {of: [s1, s2, s3], to: v2}, roll: 1s, name: up}\n"
@@ -46,7 +47,6 @@ def test_rolling_upgrade_and_rollback_are_verified(trial, scenario):
     ]
 
 
-@pytest.mark.full
 def test_rolling_upgrade_advances_when_the_previous_node_is_up_without_waiting_for_its_rollback(
     trial, scenario
 ):
@@ -62,7 +62,6 @@ def test_rolling_upgrade_advances_when_the_previous_node_is_up_without_waiting_f
     assert first[0] < second[0] < first[1]
 
 
-@pytest.mark.full
 def test_node_restarted_during_an_upgrade_keeps_the_upgraded_version(trial, scenario):
     text = (
         "timeline:\n  - {at: 500ms, for: 4s, upgrade: {of: s1, to: v2}, name: up}\n"
@@ -79,7 +78,6 @@ def test_node_restarted_during_an_upgrade_keeps_the_upgraded_version(trial, scen
     ]  # fmt: skip
 
 
-@pytest.mark.full
 def test_successive_permanent_upgrades_apply_each_version_in_order(trial, scenario):
     text = (
         "timeline:\n  - {at: 500ms, upgrade: {of: [s1, s2], to: v2}, name: up}\n"
@@ -94,6 +92,7 @@ def test_successive_permanent_upgrades_apply_each_version_in_order(trial, scenar
     assert versions(live, "s2")[:2] == [("first", "v1"), ("upgrade", "v2")]
 
 
+@pytest.mark.core
 def test_nodes_that_exit_by_plan_are_upgraded_and_keep_the_new_version(trial, scenario):
     old = '[sh, -c, "until test -e $run/halt; do sleep 0.1; done; echo panic: NEEDED; exit 2"]'
     text = (
@@ -123,7 +122,6 @@ def test_upgrade_to_a_version_that_fails_to_start_is_unverified(run, scenario):
     assert "did not report that s1 was started as v2" in fault(ended, "up")["reason"]
 
 
-@pytest.mark.full
 def test_partial_upgrade_reports_mixed_versions_and_stays_connected(run, scenario):
     text = (
         "timeline:\n  - {at: 1s, for: 6s, upgrade: {of: [n1, n2], to: v2}, name: up}\n"
@@ -138,7 +136,6 @@ def test_partial_upgrade_reports_mixed_versions_and_stays_connected(run, scenari
     assert any(e["what"] == "versions that nodes report" for e in fault(ended, "up")["evidence"])
 
 
-@pytest.mark.full
 def test_departed_node_stays_down_until_a_later_join_reuses_its_slot(trial, scenario):
     text = (
         "timeline:\n  - {at: 500ms, for: 1s, churn: {leave: 2}, name: out}\n"
@@ -158,7 +155,6 @@ def test_departed_node_stays_down_until_a_later_join_reuses_its_slot(trial, scen
         assert (up[0] < 5.5) is (node == joined)
 
 
-@pytest.mark.full
 @pytest.mark.parametrize(("wipe", "remembers"), [("true", False), ("false", True)])
 def test_joining_node_has_an_empty_disk_unless_wipe_is_false(trial, scenario, wipe, remembers):
     text = (
@@ -174,7 +170,6 @@ def test_joining_node_has_an_empty_disk_unless_wipe_is_false(trial, scenario, wi
     assert ("remembers" in log_text) is remembers
 
 
-@pytest.mark.full
 def test_node_joining_during_a_partition_reaches_only_its_own_side(trial, scenario):
     nodes = (
         "[{group: old, names: s, count: 4, run: [sleep, 1000]}, "
@@ -206,7 +201,6 @@ def test_node_joining_during_a_partition_reaches_only_its_own_side(trial, scenar
     assert cuts == [], "who took the place of s3 never reached the other side"
 
 
-@pytest.mark.full
 def test_churn_rate_is_verified_per_node_and_replays_identically(trial, scenario):
     text = "timeline:\n  - {at: 500ms, for: 6s, churn: 30/m, name: churn}\nexpect: [{before: faults, that: up}]\n"
     live = trial(scenario(text, network="{names: s, count: 7, run: [sleep, 1000]}"), "--json")

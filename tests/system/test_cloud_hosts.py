@@ -129,7 +129,6 @@ def udp_traffic(nodes, addresses):
         yield
 
 
-@pytest.mark.full
 @pytest.mark.parametrize("nodes", [ExternalDevnet], indirect=True)
 @pytest.mark.parametrize("through_nat", [True, False])
 def test_udp_through_an_unknown_address_makes_the_run_inconclusive_only_on_a_peer_port(
@@ -168,6 +167,7 @@ def idle_connection(nodes):
             yield
 
 
+@pytest.mark.core("udp-6s-ExternalDevnet")
 @pytest.mark.parametrize("nodes", [ExternalDevnet], indirect=True)
 @pytest.mark.parametrize(("path", "length"), [("tcp", "6s"), ("tcp", "900ms"), ("udp", "6s")])
 def test_a_partition_bypassed_by_a_second_path_through_nat_is_not_verified(
@@ -189,6 +189,7 @@ class LoneDevnet(ExternalDevnet):
         return super()._config(name) | {"peers": {}}
 
 
+@pytest.mark.core("LoneDevnet")
 @pytest.mark.parametrize("nodes", [LoneDevnet], indirect=True)
 def test_a_partition_bypassed_by_short_connections_through_nat_is_not_verified(
     nodes, network, trial, tmp_path
@@ -203,7 +204,6 @@ def test_a_partition_bypassed_by_short_connections_through_nat_is_not_verified(
     assert f"short connections on TCP port {PEERS}" in " ".join(ended.verdict["reasons"]), ended
 
 
-@pytest.mark.full
 def test_pause_and_kill_of_a_plain_process_are_verified(start, nodes, network):
     command = [sys.executable, "-m", "runner.devnet.node", "--config", f"{nodes.folder}/$name.json"]
     network["nodes"] |= {"run": command, "env": {"PYTHONPATH": str(ROOT)}}
@@ -215,7 +215,6 @@ def test_pause_and_kill_of_a_plain_process_are_verified(start, nodes, network):
     assert ended.code == 0, ended
 
 
-@pytest.mark.full
 @pytest.mark.parametrize("nodes", [ExternalDevnet], indirect=True)
 @pytest.mark.parametrize("condition", [{"delay": "200ms", "loss": "20%"}, {"rate": "1mbit"}])
 def test_a_link_fault_is_verified_with_one_node_per_host(start, nodes, condition):
@@ -229,14 +228,12 @@ def doctor(network, folder):
     return seatrial("doctor", "--driver", "ssh", "--network", str(folder / "network.yaml"), within_s=120)
 
 
-@pytest.mark.full
 def test_a_blocked_port_is_verified_behind_a_firewall(start, nodes):
     cloud.add_firewall(nodes, [PEERS, STATUS])
     ended = start([BLOCK], {"after": "hit", "within": "30s", "hold": "1s", "that": "connected"}).end()
     assert ended.code == 0, ended
 
 
-@pytest.mark.full
 def test_a_blocked_port_fault_is_rejected_if_the_firewall_leaves_no_other_port_open(start, nodes):
     cloud.add_firewall(nodes, [PEERS])
     ended = start([BLOCK], {"always": "up"}).end()
@@ -254,7 +251,6 @@ def test_a_partition_that_no_probe_can_verify_is_reported_in_advance(start, node
     assert "step 'hit' cannot be verified: no probe passes" in str(ended)
 
 
-@pytest.mark.full
 def test_heal_uses_the_recorded_hosts_when_discovery_fails(nodes, network, trial, tmp_path):
     inventory, file, scenario = (tmp_path / name for name in ("hosts.ini", "network.yaml", "split.yaml"))
     inventory.write_text("".join(f"{name} ansible_host={nodes.public(name)}\n" for name in nodes.names))
@@ -274,13 +270,13 @@ def test_heal_uses_the_recorded_hosts_when_discovery_fails(nodes, network, trial
     assert seatrial(*heal, within_s=120).code == 2, "the record is gone, so discovery runs again"
 
 
-@pytest.mark.full
 def test_doctor_does_not_log_in_to_hosts_without_nodes(network, nodes, tmp_path):
     network["nodes"] |= {"count": 1, "host": "n1"}
     done = doctor(network, tmp_path)
     assert [f"host {name}" in done.out for name in nodes.names] == [True, False, False], done
 
 
+@pytest.mark.core("True")
 @pytest.mark.parametrize("has_public_addresses", [True, False])
 def test_live_expectation_does_not_hold_until_a_nat_bypass_is_ruled_out(
     nodes, network, tmp_path, has_public_addresses

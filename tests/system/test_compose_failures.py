@@ -12,7 +12,6 @@ from pathlib import Path
 import pytest
 
 from tests.builders.etcd_image import FAULTY, GOOD
-from tests.ci.marks import full, full_except
 from tests.system.compose_trials import MARKS, SERVICE, WITHIN_S, leftovers, write
 from tests.system.conftest import seatrial
 
@@ -107,9 +106,10 @@ def test_gate_approves_the_launch_if_no_container_fails(docker, tmp_path):
     assert leftovers(docker, tmp_path) == []
 
 
+@pytest.mark.core("sidecar-upgrade", "post_start-upgrade")
 @pytest.mark.parametrize(
     ("victim", "phase"),
-    full_except(CASES, ("sidecar", "upgrade"), ("one_shot", "fault"), ("post_start", "upgrade")),
+    CASES,
 )
 def test_a_failure_of_any_container_or_hook_prevents_the_launch(docker, tmp_path, victim, phase):
     result, verdict, journal = gate(tmp_path, victim, phase)
@@ -128,7 +128,6 @@ def test_a_failure_of_any_container_or_hook_prevents_the_launch(docker, tmp_path
     assert leftovers(docker, tmp_path) == []
 
 
-@pytest.mark.full
 def test_an_allowed_container_failure_is_recorded_but_does_not_prevent_the_launch(docker, tmp_path):
     result, verdict, _ = gate(tmp_path, "one_shot", "deployment", may_fail="one_*")
     assert result.code == 0, result
@@ -137,7 +136,6 @@ def test_an_allowed_container_failure_is_recorded_but_does_not_prevent_the_launc
     ]
 
 
-@pytest.mark.full
 @pytest.mark.parametrize(
     ("keys", "after", "code", "expected"),
     [
@@ -162,7 +160,6 @@ def test_a_service_that_outlasts_the_run_makes_it_inconclusive_if_it_fails_or_is
     assert [(one["cause"], one["excuse"]) for one in result.verdict["containers"]] == [expected]
 
 
-@pytest.mark.full
 def test_an_optional_dependency_or_helper_that_fails_is_a_container_failure_not_a_node_crash(
     docker, trial, tmp_path
 ):
@@ -182,7 +179,7 @@ def test_an_optional_dependency_or_helper_that_fails_is_a_container_failure_not_
     assert "no seed" in found[0]["text"]
 
 
-@pytest.mark.parametrize(("code", "names"), [full(0, []), (5, ["one"])], ids=["passes", "fails"])
+@pytest.mark.parametrize(("code", "names"), [(0, []), (5, ["one"])], ids=["passes", "fails"])
 def test_stop_hooks_run_at_the_teardown(docker, trial, tmp_path, code, names):
     hook = {"pre_stop": [{"command": ["sh", "-c", f"exit {code}"]}]}
     other = {"pre_stop": [{"command": ["sh", "-c", ":"]}]}
@@ -193,7 +190,7 @@ def test_stop_hooks_run_at_the_teardown(docker, trial, tmp_path, code, names):
     assert sorted({one["name"] for one in result.verdict.get("containers", ())}) == names
 
 
-@pytest.mark.parametrize(("check", "names"), [full(":", []), ("exit 1", ["db"])], ids=["passes", "fails"])
+@pytest.mark.parametrize(("check", "names"), [(":", []), ("exit 1", ["db"])], ids=["passes", "fails"])
 def test_the_run_waits_for_the_first_result_of_a_container_health_check(
     docker, trial, tmp_path, check, names
 ):

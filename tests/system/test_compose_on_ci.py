@@ -2,13 +2,11 @@
 
 import json
 
-import pytest
-
 from tests.builders.ci_recipes import CANARY, uploaded_gates
 from tests.system.compose_trials import MARKS, SERVICE, WITHIN_S, leftovers, write
 from tests.system.conftest import seatrial
 
-pytestmark = [pytest.mark.full, *MARKS]
+pytestmark = MARKS
 
 ALL = {"hit": "100%", "lose_quorum": True}
 

@@ -53,7 +53,6 @@ def logs_of(running) -> dict[str, list[str]]:
     return {log.stem: log.read_text().splitlines() for log in running.directory.glob("logs/*.log")}
 
 
-@pytest.mark.full
 def test_configs_secrets_hooks_and_sidecars_work_after_an_upgrade_and_a_late_start(docker, trial, tmp_path):
     project = tmp_path / "project"
     project.mkdir()
@@ -95,7 +94,6 @@ def test_configs_secrets_hooks_and_sidecars_work_after_an_upgrade_and_a_late_sta
     assert leftovers(docker, tmp_path) == []
 
 
-@pytest.mark.full
 @pytest.mark.parametrize(("policy", "hooks"), [("no", 2), ("always", 1)])
 def test_hooks_run_again_after_a_kill_unless_the_service_has_a_restart_policy(
     docker, trial, tmp_path, policy, hooks
@@ -108,7 +106,6 @@ def test_hooks_run_again_after_a_kill_unless_the_service_has_a_restart_policy(
     assert logs_of(running)["one-1"].count("hooked") == hooks
 
 
-@pytest.mark.full
 def test_a_replaced_node_keeps_its_references_to_other_services(docker, trial, tmp_path):
     helper = {**HELPER, "command": shell(IDLE)}
     slow_hook = [{"command": shell("sleep 10")}]
@@ -135,7 +132,6 @@ def test_a_replaced_node_keeps_its_references_to_other_services(docker, trial, t
     assert leftovers(docker, tmp_path) == []
 
 
-@pytest.mark.full
 def test_a_partition_applies_to_a_replaced_node_from_its_first_packet(docker, trial, tmp_path):
     services = {
         name: {**SERVICE, "image": IMAGE, "command": ["python3", "-S", "-c", SEND, peer], "entrypoint": []}
@@ -173,6 +169,7 @@ def test_copy_of_a_bind_mount_preserves_file_owner_and_mode_and_can_be_removed(d
     assert not copies.folder.exists()
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("has_pwd", [True, False], ids=["shell", "sudo"])
 def test_a_mount_whose_path_has_a_variable_counts_as_a_trial_input(tmp_path, monkeypatch, has_pwd):
     monkeypatch.setenv("PATH", path())
@@ -189,7 +186,6 @@ def test_a_mount_whose_path_has_a_variable_counts_as_a_trial_input(tmp_path, mon
     assert "build" in difference
 
 
-@pytest.mark.full
 def test_a_sidecar_follows_its_node_through_a_restart_and_a_kill(docker, trial, tmp_path):
     exporter = {**HELPER, "command": shell(f"{NAMESPACE}; {IDLE}"), "network_mode": "service:one"}
     services = {"one": SERVICE, "b": SERVICE, "c": SERVICE, "exporter": {**exporter, "restart": "always"}}

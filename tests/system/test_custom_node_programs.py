@@ -13,7 +13,7 @@ import pytest
 
 from tests.system.conftest import Trial
 
-pytestmark = [pytest.mark.full, pytest.mark.system, pytest.mark.lab]
+pytestmark = [pytest.mark.system, pytest.mark.lab]
 HOUR = 3600.0
 
 needs_etcd = pytest.mark.skipif(

@@ -8,7 +8,7 @@ from tests.builders.prometheus import prometheus
 from tests.system.conftest import ROOT, pause
 from tests.system.external_devnet import ExternalDevnet
 
-pytestmark = [pytest.mark.full, pytest.mark.system, pytest.mark.lab]
+pytestmark = [pytest.mark.system, pytest.mark.lab]
 
 SCENARIO = """
 workload:

@@ -11,7 +11,6 @@ import pytest
 
 from faults.agent.discovery.container_engines import lifecycle_commands
 from tests.builders.etcd_image import FAULTY, GOOD
-from tests.ci.marks import full
 from tests.system.compose_trials import MARKS, NODES, SERVICE, WITHIN_S, deployments, leftovers, write
 from tests.system.conftest import SCENARIOS, seatrial, wait_for
 
@@ -22,7 +21,6 @@ PRINT_MOUNTS = "while read mount; do echo $name $$mount >&2; done < /proc/self/m
 LONG_PAUSE = [{"at": "0s", "for": "10m", "pause": {"pick": 1}}]
 
 
-@pytest.mark.full
 def test_compose_deployment_supports_setup_steps_disk_wipes_upgrades_and_late_node_starts(
     docker, trial, tmp_path
 ):
@@ -66,9 +64,10 @@ def test_compose_deployment_supports_setup_steps_disk_wipes_upgrades_and_late_no
     assert docker("volume", "rm", precious) == precious
 
 
+@pytest.mark.core("fault-SIGKILL")
 @pytest.mark.parametrize(
     ("phase", "how"),
-    [("deploying", "SIGINT"), full("deploying", "SIGKILL"), full("fault", "SIGINT"), ("fault", "SIGKILL")],
+    [("deploying", "SIGINT"), ("deploying", "SIGKILL"), ("fault", "SIGINT"), ("fault", "SIGKILL")],
 )
 def test_nothing_remains_after_a_signal(docker, trial, tmp_path, phase, how):
     (tmp_path / "bound").mkdir()
@@ -120,6 +119,7 @@ def test_a_node_exit_right_after_an_upgrade_counts_as_a_crash(docker, trial, tmp
     assert [event["node"] for event in running.events("exited") if not event["expected"]] == ["one-1"]
 
 
+@pytest.mark.core("always")
 @pytest.mark.parametrize("policy", ["no", "always"])
 def test_a_node_exit_right_after_a_restart_counts_as_a_crash_with_a_custom_up_command(
     docker, trial, tmp_path, policy
@@ -144,6 +144,7 @@ def test_a_node_exit_right_after_a_restart_counts_as_a_crash_with_a_custom_up_co
     assert {event["node"] for event in running.events("exited") if not event["expected"]} == {"one-1"}
 
 
+@pytest.mark.core("upgrade")
 @pytest.mark.parametrize(
     "fault", [{"restart": "one-1"}, {"upgrade": {"of": "one-1", "to": "v2"}}], ids=["restart", "upgrade"]
 )
@@ -161,6 +162,7 @@ def test_a_restart_policy_does_not_hide_a_crash(docker, trial, tmp_path, fault):
     assert {row["program"] for row in running.events("programs")[0]["programs"]} == {GOOD, FAULTY}
 
 
+@pytest.mark.core
 def test_a_crash_during_the_deployment_makes_the_run_inconclusive(docker, trial, tmp_path):
     """The node fails on its first start, and has recovered when Compose returns."""
     script = f"[ -f /anonymous/failed ] || {{ : > /anonymous/failed; exit 7; }}; {SERVICE['command'][2]}"
@@ -174,7 +176,6 @@ def test_a_crash_during_the_deployment_makes_the_run_inconclusive(docker, trial,
     assert [(one["kind"], one["nodes"]) for one in result.verdict["incidents"]] == [("crash", ["one-1"])]
 
 
-@pytest.mark.full
 def test_ctrl_c_while_a_node_is_down_leaves_no_fault(docker, trial, tmp_path):
     services = dict.fromkeys(("one", "two", "three"), SERVICE)
     running = trial(write(tmp_path, {"services": services}, [{"at": "0s", "for": "10m", "kill": "one-1"}]))
@@ -185,7 +186,6 @@ def test_ctrl_c_while_a_node_is_down_leaves_no_fault(docker, trial, tmp_path):
     assert leftovers(docker, tmp_path) == []
 
 
-@pytest.mark.full
 def test_restart_fault_stops_a_container_only_once_under_any_docker_restart_policy(docker, trial, tmp_path):
     services = {
         policy: {**SERVICE, "restart": policy} for policy in ("always", "unless-stopped", "on-failure")
@@ -197,7 +197,6 @@ def test_restart_fault_stops_a_container_only_once_under_any_docker_restart_poli
     assert len(running.events("exited")) == len(timeline)
 
 
-@pytest.mark.full
 def test_ctrl_c_during_a_wipe_leaves_no_undo_record(docker, trial, tmp_path):
     services = {"one": {**SERVICE, "volumes": ["/anonymous"]}, "two": SERVICE}
     timeline = [{"at": "1s", "restart": {"of": "one-1", "wipe": True}}, {"at": "10m", "restart": "two-1"}]
@@ -212,7 +211,6 @@ def test_ctrl_c_during_a_wipe_leaves_no_undo_record(docker, trial, tmp_path):
     assert leftovers(docker, tmp_path) == []
 
 
-@pytest.mark.full
 def test_a_failed_pull_is_reported(docker, trial, tmp_path):
     running = trial(
         write(tmp_path, {"services": {"one": {**SERVICE, "image": "127.0.0.1:1/no"}}}, LONG_PAUSE)
@@ -233,7 +231,6 @@ def test_custom_up_and_down_commands_deploy_and_remove_the_network(docker, trial
     assert leftovers(docker, tmp_path) == []
 
 
-@pytest.mark.full
 @pytest.mark.parametrize(("image", "code"), [(GOOD, 0), (FAULTY, 1)], ids=["good", "faulty"])
 def test_the_shipped_gate_passes_for_a_good_image_and_fails_for_a_faulty_image(docker, tmp_path, image, code):
     gate = shutil.copytree(EXAMPLE, tmp_path / "example") / "gate.yaml"
@@ -246,7 +243,6 @@ def test_the_shipped_gate_passes_for_a_good_image_and_fails_for_a_faulty_image(d
     assert leftovers(docker, tmp_path) == []
 
 
-@pytest.mark.full
 def test_the_down_command_stops_a_container_with_sigkill_only(docker):
     """As PID 1, a Go program exits with code 2 on an early SIGTERM, which would look like a crash."""
     container = docker("run", "--detach", "--restart", "always", GOOD, "sleep", "3600")
@@ -260,7 +256,6 @@ def test_the_down_command_stops_a_container_with_sigkill_only(docker):
         docker("rm", "--force", container)
 
 
-@pytest.mark.full
 @pytest.mark.parametrize("policy", ["no", "always"])
 def test_containers_that_exit_by_plan_are_upgraded(docker, trial, tmp_path, policy):
     halt = "{ until [ -f /shared/halt ]; do sleep 0.2; done; echo NEEDED; exit 2; }"

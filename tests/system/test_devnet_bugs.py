@@ -5,36 +5,18 @@ import shutil
 import pytest
 
 from runner.devnet import bugs
-from tests.ci.marks import full
 from tests.system.conftest import ROOT
 
 pytestmark = [pytest.mark.system, pytest.mark.lab]
 KNOWN = {b["name"]: b for b in bugs.as_json()["bugs"]}
 
 
+@pytest.mark.quick
 def test_devnet_has_at_least_ten_known_bugs():
     assert len(KNOWN) >= 10
 
 
-ALSO_SIMULATED = {
-    "applies-twice",
-    "forgets-peers",
-    "forks-for-ever",
-    "hangs-after-heal",
-    "accepts-before-storing",
-    "backs-off-too-far",
-    "bans-for-ever",
-    "corrupts-its-state",
-    "keeps-skewed-clock",
-    "loses-its-disk",
-    "never-syncs",
-    "refuses-newer",
-    "stalls-when-paused",
-    "trusts-the-boot-node",
-}
-
-
-@pytest.mark.parametrize("name", [full(name) if name in ALSO_SIMULATED else name for name in sorted(KNOWN)])
+@pytest.mark.parametrize("name", sorted(KNOWN))
 def test_known_bug_is_caught_by_its_scenario_with_the_documented_reason(run, name):
     bug = KNOWN[name]
     may_show_late = name in ("loses-its-disk", "forks-for-ever")
@@ -49,7 +31,6 @@ def test_known_bug_is_caught_by_its_scenario_with_the_documented_reason(run, nam
     assert any(bug["reason_has"] in reason for reason in reasons), reasons
 
 
-@pytest.mark.full
 def test_custom_bug_loaded_from_bugs_path_is_caught(run, tmp_path):
     name = "hangs" if "hangs" in KNOWN else sorted(KNOWN)[0]
     module = next(p for p in (ROOT / "runner/devnet/bugs").glob("*.py") if f'"{name}"' in p.read_text())

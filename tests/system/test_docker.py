@@ -99,17 +99,18 @@ def file(network, tmp_path):
     return write
 
 
+@pytest.mark.core
 def test_driver_independent_scenario_holds_on_docker(network, run):
     ended = run(SCENARIOS.parent / "gossip.yaml", "--network", str(network), "--brief")
     assert ended.code == 0, ended
 
 
-@pytest.mark.full
 def test_the_shipped_scenario_holds(network, run):
     ended = run(FOLDER / "crash.yaml", "--network", str(network), "--brief")
     assert ended.code == 0, ended
 
 
+@pytest.mark.core
 def test_container_replaced_during_a_partition_is_partitioned_again(chain, file, trial):
     """The partition is long enough for a busy host. The chain must then recover with the new container."""
     path = file(
@@ -133,7 +134,6 @@ def test_container_replaced_during_a_partition_is_partitioned_again(chain, file,
     assert chain.reach() == chain.all_pairs()
 
 
-@pytest.mark.full
 def test_faults_heal_on_lease_expiry_after_the_runner_is_killed(chain, file, trial):
     """The agent runs on the host. Clock skew is included so that the heal covers more than nftables rules."""
     before = chain.kernel()
@@ -147,7 +147,6 @@ def test_faults_heal_on_lease_expiry_after_the_runner_is_killed(chain, file, tri
     assert chain.reach() == chain.all_pairs()
 
 
-@pytest.mark.full
 def test_containerised_agent_heals_and_exits_after_the_runner_is_killed(chain, network, file, trial):
     """A containerised agent is the option for non-root users and remote Docker engines."""
     network.write_text(f"{network.read_text()}agent: {{image: '{IMAGE}'}}\n")
@@ -164,7 +163,6 @@ def test_containerised_agent_heals_and_exits_after_the_runner_is_killed(chain, n
     wait_for(lambda: [1] if not helpers() else [], 60, "the end of the agent's container")
 
 
-@pytest.mark.full
 def test_killed_container_is_kept_down_and_restarted_despite_its_restart_policy(chain, file, run):
     """Docker would restart a killed container immediately, and then with increasing back-off."""
     ended = run(

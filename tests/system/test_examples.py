@@ -12,7 +12,7 @@ from tests.networks.conftest import needs
 from tests.sshd import Hosts
 from tests.system.conftest import ROOT, seatrial
 
-pytestmark = [pytest.mark.full, pytest.mark.system, pytest.mark.lab]
+pytestmark = [pytest.mark.system, pytest.mark.lab]
 SCENARIOS = ROOT / "scenarios"
 
 

@@ -61,6 +61,7 @@ def test_network_that_fails_to_start_exits_4(trial, scenario, network, cause, fr
     assert (live.directory / "verdict.json").exists()
 
 
+@pytest.mark.core
 def test_unreached_steady_state_exits_3_without_injecting_faults(trial, scenario):
     rest = (
         KILL.replace("s1", "n1")

@@ -9,7 +9,7 @@ import yaml
 from tests.builders import mock_node
 from tests.system.conftest import seatrial
 
-pytestmark = [pytest.mark.full, pytest.mark.system, pytest.mark.lab, pytest.mark.timeout(360)]
+pytestmark = [pytest.mark.system, pytest.mark.lab, pytest.mark.timeout(360)]
 
 
 def test_known_bug_is_found_shrunk_and_confirmed(tmp_path):

@@ -60,6 +60,7 @@ def missing_evidence(ended):
     }
 
 
+@pytest.mark.core
 def test_fault_is_not_verified_if_it_affects_no_traffic_or_misses_its_planned_time(run, scenario, tmp_path):
     (tmp_path / "node.py").write_text(NODE)
     nodes = json.dumps({"count": 6, "run": ["python3", "-S", "node.py", "$name", "$n1.address"]})
@@ -70,6 +71,7 @@ def test_fault_is_not_verified_if_it_affects_no_traffic_or_misses_its_planned_ti
     assert missing_evidence(ended) == {**untouched, "past_epoch": [TIMING]}, str(ended)
 
 
+@pytest.mark.core("peers0-0")
 @pytest.mark.parametrize(("peers", "code"), [(["$n2.address", "$n3.address"], 0), (["$n1.address"], 3)])
 def test_a_twins_fault_is_verified_only_if_the_twin_reaches_the_nodes_on_its_side(
     run, scenario, tmp_path, peers, code

@@ -108,6 +108,7 @@ def links_table(*enter: str) -> str:
     return f"{found[1]} seatrial_links"
 
 
+@pytest.mark.core
 def test_briefly_disabled_partition_and_link_rules_are_detected(trial, scenario):
     live = trial(scenario(LINKS, network=SLEEPERS), "--json")
     live.wait_event("steady")

@@ -93,6 +93,7 @@ def zero_of(live: Trial) -> float:
     return datetime.fromisoformat(event["wall"]).timestamp() - (event["t"] - event["zero"]) - wall
 
 
+@pytest.mark.core
 def test_stream_across_a_partition_stops_and_resumes_after_the_heal(trial, scenario, in_node):
     live = trial(
         scenario(

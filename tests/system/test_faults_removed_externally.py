@@ -102,6 +102,7 @@ def intruder() -> Iterator[list[subprocess.Popen[bytes]]]:
         process.wait()
 
 
+@pytest.mark.core
 def test_externally_reverted_pause_kill_and_clock_skew_are_detected(trial, scenario, intruder):
     live = trial(
         scenario(
@@ -152,6 +153,7 @@ def monitor_pid(live: Trial) -> int:
     return found[0]
 
 
+@pytest.mark.core
 def test_fault_is_unverified_if_the_monitor_process_is_killed(trial, scenario):
     live = trial(
         scenario(

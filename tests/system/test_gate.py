@@ -78,7 +78,6 @@ def test_gate_fails_on_a_bug_while_its_control_trials_hold(gate, tmp_path):
     assert len(set(fault_runs)) == 3
 
 
-@pytest.mark.full
 def test_interrupted_gate_resumes_with_its_completed_trials(gate, tmp_path):
     (tmp_path / "gate.yaml").write_text(GATE.replace("forgets-peers", "").replace("undisturbed: 1", ""))
     started = subprocess.Popen(

@@ -10,7 +10,7 @@ from tests.external_network import ExternalNetwork
 from tests.sshd import Hosts
 from tests.system.conftest import seatrial, wait_for
 
-pytestmark = [pytest.mark.full, pytest.mark.system, pytest.mark.root]
+pytestmark = [pytest.mark.system, pytest.mark.root]
 
 
 def is_paused(network):

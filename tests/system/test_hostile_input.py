@@ -64,6 +64,7 @@ def network(tmp_path):
     return path
 
 
+@pytest.mark.core
 def test_malicious_node_cannot_control_the_terminal_run_code_or_read_secrets(network, tmp_path):
     secret = "s3cr3t-of-a-person"
     done = subprocess.run(

@@ -40,6 +40,7 @@ def in_force(live: Trial) -> Footprint:
     return footprint
 
 
+@pytest.mark.core("runner")
 @pytest.mark.root
 @pytest.mark.parametrize("victim", ["runner", "outer", "agent", "first"])
 def test_sigkill_of_the_runner_or_an_agent_process_leaves_nothing_behind(trial, scenario, victim):
@@ -56,7 +57,6 @@ def test_sigkill_of_the_runner_or_an_agent_process_leaves_nothing_behind(trial, 
         assert "runner exited" in " ".join(judged.verdict["reasons"]), judged.verdict["reasons"]
 
 
-@pytest.mark.full
 @pytest.mark.root
 def test_sigkill_of_both_runner_and_outer_agent_process_leaves_nothing_behind(trial, scenario):
     live = trial(scenario(ALL_AT_ONCE))
@@ -118,6 +118,7 @@ def ended_well(live: Trial, footprint: Footprint, sent: float, *, started: bool)
     assert (live.directory / "junit.xml").exists()
 
 
+@pytest.mark.core("SIGINT")
 @pytest.mark.parametrize("number", SIGNALS, ids=lambda s: s.name)
 def test_signal_during_a_fault_heals_and_exits_cleanly(trial, scenario, number):
     live = trial(scenario(ALL_AT_ONCE), "--json")
@@ -127,7 +128,6 @@ def test_signal_during_a_fault_heals_and_exits_cleanly(trial, scenario, number):
     ended_well(live, footprint, time.monotonic(), started=True)
 
 
-@pytest.mark.full
 def test_sigint_before_the_steady_state_exits_cleanly(trial, scenario):
     rest = (
         "timeline:\n  - {at: 1s, for: 1s, kill: n1}\nexpect:\n  - {before: faults, that: height > 100000}\n"
@@ -139,7 +139,6 @@ def test_sigint_before_the_steady_state_exits_cleanly(trial, scenario):
     ended_well(live, footprint, time.monotonic(), started=False)
 
 
-@pytest.mark.full
 def test_sigterm_during_network_startup_exits_cleanly(trial, scenario):
     """A node that never becomes ready blocks startup; signal handling must not wait for it."""
     network = "{names: s, count: 3, run: [sleep, 100], ready: {port: 99, within: 60s}}"
@@ -152,7 +151,6 @@ def test_sigterm_during_network_startup_exits_cleanly(trial, scenario):
     ended_well(live, footprint, time.monotonic(), started=False)
 
 
-@pytest.mark.full
 def test_sigterm_right_after_creating_the_run_directory_exits_4(trial, scenario):
     live = trial(scenario(ALL_AT_ONCE), "--json")
     assert live.directory
@@ -178,7 +176,6 @@ def test_sigint_in_the_last_window_exits_4_and_keeps_the_fault_evidence(trial, s
     assert ended.verdict["faults"][0]["healed"] is True
 
 
-@pytest.mark.full
 def test_second_sigint_exits_promptly_and_leaves_nothing_behind(trial, scenario):
     live = trial(scenario(ALL_AT_ONCE), "--json")
     footprint = in_force(live)

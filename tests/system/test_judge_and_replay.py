@@ -51,6 +51,7 @@ def choices(run: Path) -> dict[str, tuple]:
     return found
 
 
+@pytest.mark.core
 def test_rejudging_from_the_journal_gives_a_byte_identical_verdict(first, tmp_path):
     _, run = first
     alone = tmp_path / run.name
@@ -105,7 +106,6 @@ def plan(path: Path, *more: str) -> dict:
     return json.loads(ended.out)
 
 
-@pytest.mark.full
 def test_same_seed_gives_the_same_plan_and_a_different_seed_does_not(first):
     path, run = first
     assert plan(path) == plan(path)
@@ -118,7 +118,6 @@ def test_same_seed_gives_the_same_plan_and_a_different_seed_does_not(first):
     assert hit == {name: found[0] for name, found in choices(run).items()}, "and it is what was done"
 
 
-@pytest.mark.full
 def test_missing_seed_is_generated_printed_and_recorded(trial, scenario, tmp_path):
     rest = "timeline:\n  - {at: 500ms, for: 500ms, kill: {pick: 1}, name: crash}\nexpect: [{before: faults, that: up}]\n"
     path = scenario(rest)

@@ -28,6 +28,7 @@ def pieces(verdict: dict, name: str) -> dict[str, bool | None]:
     return {e["what"].split()[0]: e["agrees"] for e in fault(verdict, name)["evidence"]}
 
 
+@pytest.mark.core
 def test_every_link_impairment_is_verified_and_healed(trial, scenario):
     ended = trial(
         scenario(
@@ -49,7 +50,6 @@ def test_every_link_impairment_is_verified_and_healed(trial, scenario):
     assert set(pieces(ended.verdict, "narrow")) == {"rate"}
 
 
-@pytest.mark.full
 def test_partition_is_verified_on_a_slow_and_lossy_network(trial, scenario):
     """Neither heartbeats nor reachability scans confuse packet loss with a partition."""
     ended = trial(
@@ -114,7 +114,6 @@ def test_cpu_quota_on_an_idle_node_is_unverified(trial, scenario):
     assert "was never throttled" in found["reason"]
 
 
-@pytest.mark.full
 def test_link_dns_and_reset_faults_apply_to_an_attached_network(run, tmp_path: Path, monkeypatch):
     monkeypatch.setenv("SEATRIAL_STATE", str(tmp_path / "state"))
     with ExternalDevnet(4) as network:

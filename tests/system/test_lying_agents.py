@@ -139,11 +139,13 @@ def meant(lie: str, lasting: dict[str, str], momentary: dict[str, str]) -> set[s
     return set(lasting) | (set(momentary) if lie in ("idle", "late", "wrong") else set())
 
 
+@pytest.mark.core
 def test_faults_of_an_honest_agent_are_verified(lied_to):
     text = trials(SLEEPERS, honest(LASTING), MOMENTARY)
     believed(lied_to("", text), {**honest(LASTING), **MOMENTARY})
 
 
+@pytest.mark.core("idle")
 @pytest.mark.parametrize("lie", EVERY_LIE)
 def test_false_fault_report_never_yields_held(lied_to, lie):
     disbelieved(lied_to(lie, trials(SLEEPERS, LASTING, MOMENTARY)), meant(lie, LASTING, MOMENTARY))
@@ -177,6 +179,7 @@ def existing_nodes(tmp_path, monkeypatch) -> Iterator[str]:
 ONCE = {"again": "restart: n1", "reset": "reset: {between: [n4, n5]}"}
 
 
+@pytest.mark.core
 def test_faults_of_an_honest_agent_on_attached_nodes_are_verified(lied_to, existing_nodes):
     believed(lied_to("", trials(existing_nodes, honest(FOUND), ONCE)), {**honest(FOUND), **ONCE})
 

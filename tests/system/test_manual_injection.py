@@ -11,7 +11,6 @@ from pathlib import Path
 import pytest
 
 from runner.engine.control.client import request
-from tests.ci.marks import full
 from tests.system.conftest import COMMAND, ROOT, Footprint, Trial, descendants, seatrial, wait_for
 
 pytestmark = [pytest.mark.system, pytest.mark.lab]
@@ -60,7 +59,6 @@ def at_node(
     )
 
 
-@pytest.mark.full
 def test_exec_runs_in_the_network_namespace_of_the_node(up):
     address = up.status()["nodes"]["n2"]["address"]
     program = (
@@ -70,7 +68,6 @@ def test_exec_runs_in_the_network_namespace_of_the_node(up):
     assert (done.returncode, done.stdout.strip()) == (0, address), done
 
 
-@pytest.mark.full
 def test_exec_forwards_exit_code_stdin_stdout_and_stderr(up):
     done = at_node(up, "n1", "sh", "-c", "cat; echo wrong >&2; exit 7", given="line\n" * 3000)
     assert done.returncode == 7
@@ -80,7 +77,6 @@ def test_exec_forwards_exit_code_stdin_stdout_and_stderr(up):
     assert not list(up.directory.glob("exec-*")), "the pipes are removed"
 
 
-@pytest.mark.full
 def test_exec_with_an_unknown_node_or_program_fails_with_a_clear_error(up):
     for arguments in (("n9", "true"), ("n1", "/no/such/program")):
         done = at_node(up, arguments[0], *arguments[1:])
@@ -116,7 +112,6 @@ def test_injected_kill_and_clock_faults_take_effect_and_heal(up):
     up.wait_event("started", 5, node="n3", why="heal")
 
 
-@pytest.mark.full
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [(["kill=n9", "for=1s"], "n9"), (["kill=n1"], "for"), (["explode=n1", "for=1s"], "explode")],
@@ -129,12 +124,10 @@ def test_invalid_inject_exits_2_and_the_network_keeps_running(up, arguments, mes
     assert up.process.poll() is None
 
 
-@pytest.mark.full
 def test_up_command_does_not_run_the_scenario_timeline(up):
     assert all(e["step"].startswith(("injected", "nap", "crash", "later")) for e in up.events("step"))
 
 
-@pytest.mark.full
 def test_injected_step_can_be_scheduled_relative_to_another_injected_step(up):
     for arguments in (
         ["pause=n2", "for=6s", "name=nap"],
@@ -158,7 +151,6 @@ def height(live: Trial) -> int:
     return max(n.get("facts", {}).get("height", 0) for n in live.events("sample")[-1]["nodes"].values())
 
 
-@pytest.mark.full
 def test_injected_step_waits_for_its_trigger_condition(up):
     """``within`` counts from the injection, regardless of how long the network has been up."""
     up.at(6)
@@ -171,7 +163,6 @@ def test_injected_step_waits_for_its_trigger_condition(up):
     up.wait_event("paused", 5, node="n1")
 
 
-@pytest.mark.full
 def test_await_request_returns_once_its_condition_holds(up):
     up.at(6)
     target_height = height(up) + 4
@@ -223,8 +214,9 @@ def test_kept_network_does_not_resume_the_timeline_of_an_aborted_run(trial, scen
     assert not [e for e in live.events("paused") if e["node"] == "n1"]
 
 
+@pytest.mark.core("run-steady")
 @pytest.mark.parametrize("event_name", ["steady", "heal"])
-@pytest.mark.parametrize("command", [full("up"), "run"])
+@pytest.mark.parametrize("command", ["up", "run"])
 def test_fault_injected_while_the_run_ends_lasts_its_full_duration(trial, scenario, command, event_name):
     """With ``up``, the run ends one second after the steady state."""
     rest = "expect: [{before: faults, that: up}]\n"
@@ -243,7 +235,6 @@ def test_fault_injected_while_the_run_ends_lasts_its_full_duration(trial, scenar
     assert 1.9 < free - cuts[0] < 2.5
 
 
-@pytest.mark.full
 def test_a_run_that_held_exits_despite_the_keep_on_violation_option(trial, scenario):
     assert (
         trial(scenario(CRASH + "expect: [{before: faults, that: up}]\n"), "--keep-on-violation").end(20).code
@@ -251,7 +242,6 @@ def test_a_run_that_held_exits_despite_the_keep_on_violation_option(trial, scena
     )
 
 
-@pytest.mark.full
 def test_concurrent_networks_are_isolated_from_each_other(trial, scenario):
     rest = (
         "timeline:\n  - {at: 500ms, for: 2s, partition: halves, name: split}\n"
@@ -264,7 +254,6 @@ def test_concurrent_networks_are_isolated_from_each_other(trial, scenario):
         assert ended.code == 0, str(ended)
 
 
-@pytest.mark.full
 def test_exec_defaults_to_the_newest_live_network(up_in: Path):
     """``--run`` is optional. The test uses a separate working directory."""
     folder = up_in

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-pytestmark = [pytest.mark.full, pytest.mark.system, pytest.mark.lab]
+pytestmark = [pytest.mark.system, pytest.mark.lab]
 
 SERVERS = """
     names: n

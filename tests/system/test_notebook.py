@@ -13,7 +13,7 @@ import pytest
 import seatrial
 from tests.system.conftest import ROOT
 
-pytestmark = [pytest.mark.full, pytest.mark.system, pytest.mark.lab, pytest.mark.timeout(400)]
+pytestmark = [pytest.mark.system, pytest.mark.lab, pytest.mark.timeout(400)]
 
 TOLERANCE_MS = 5
 

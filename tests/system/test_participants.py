@@ -31,6 +31,7 @@ expect: [{always: no_crash}]
 """
 
 
+@pytest.mark.core
 def test_an_isolated_participant_keeps_the_links_between_its_own_clients(trial, scenario, tmp_path):
     (tmp_path / "client.py").write_text(CLIENT)
     live = trial(scenario(STEPS, network=NETWORK.format(tmp_path / "client.py")))

@@ -15,7 +15,6 @@ from runner.judge.blind_spots.analysis import with_blind_spots
 from runner.judge.judge import judge
 from runner.records.journal import Reader
 from runner.scenario import load
-from tests.ci.marks import full
 from tests.system.conftest import ROOT, descendants, started_at, wait_for
 
 pytestmark = [pytest.mark.system, pytest.mark.lab, pytest.mark.timeout(400)]
@@ -31,7 +30,6 @@ def project(tmp_path, monkeypatch):
     Path("halves.yaml").write_text(re.search(r"```yaml\n(.+?)```", PAGE, re.S)[1])
 
 
-@pytest.mark.full
 @pytest.mark.filterwarnings("ignore:.*'brief' ended")
 def test_the_documented_examples_run_in_an_event_loop_outside_the_main_thread():
     names = {}
@@ -52,6 +50,7 @@ def test_the_documented_examples_run_in_an_event_loop_outside_the_main_thread():
     assert again.to_text() == (run.folder / "verdict.json").read_text()
 
 
+@pytest.mark.core
 def test_failures_raise_typed_errors_and_a_caught_violation_stays_in_the_verdict():
     with seatrial.network(NETWORK) as net:
         with pytest.raises(seatrial.InputError, match="did you mean 'partition'"):
@@ -70,9 +69,9 @@ def test_failures_raise_typed_errors_and_a_caught_violation_stays_in_the_verdict
 @pytest.mark.parametrize(
     ("code", "number"),
     [
-        full("seatrial.run('halves.yaml', params={'lasting': '1h'})", signal.SIGINT),
+        ("seatrial.run('halves.yaml', params={'lasting': '1h'})", signal.SIGINT),
         ("with seatrial.network('halves.yaml') as n, n.inject(partition='halves'): input()", signal.SIGINT),
-        full("seatrial.network('halves.yaml').inject(partition='halves'); input()", signal.SIGKILL),
+        ("seatrial.network('halves.yaml').inject(partition='halves'); input()", signal.SIGKILL),
     ],
     ids=["run", "network", "killed"],
 )
@@ -94,7 +93,6 @@ def test_the_network_is_healed_when_the_caller_is_interrupted(code, number):
     assert "interrupted" in seatrial.open_run(journal.parent).reasons[0]
 
 
-@pytest.mark.full
 def test_the_pytest_plug_in_fails_violated_and_inconclusive_runs():
     Path("unchecked.yaml").write_text(f"seatrial: 1\nnetwork: {NETWORK}\n")
     broken = {"seatrial": 1, "network": NETWORK, "expect": [{"always": "height > 100000"}]}

@@ -11,6 +11,7 @@ pytestmark = [pytest.mark.system, pytest.mark.lab]
 STORE = Path(__file__).with_name("register_store.py")
 
 
+@pytest.mark.core("a store per node")
 @pytest.mark.parametrize(
     ("folder", "code"), [("shared", 0), ("$name", 1)], ids=["one store", "a store per node"]
 )

@@ -91,6 +91,7 @@ expect:
 """
 
 
+@pytest.mark.core
 def test_a_trial_uses_plug_ins_written_for_an_earlier_release(tmp_path):
     (tmp_path / "main.py").write_text(PROGRAM)
     (tmp_path / "old.yaml").write_text(SCENARIO)

@@ -49,7 +49,6 @@ def test_permanent_fault_is_healed_after_the_last_expectation_window(trial, scen
     assert live.events("end")[0]["t"] - live.events("steady")[0]["zero"] < 8
 
 
-@pytest.mark.full
 def test_fault_ends_when_its_stop_condition_is_met_or_its_duration_expires(trial, scenario):
     live = trial(
         scenario(
@@ -68,6 +67,7 @@ def test_fault_ends_when_its_stop_condition_is_met_or_its_duration_expires(trial
     assert proved(ended)
 
 
+@pytest.mark.core
 def test_step_starts_on_its_trigger_condition_and_filters_targets_at_start_time(trial, scenario):
     live = trial(
         scenario(
@@ -130,7 +130,6 @@ def test_abort_condition_heals_immediately_and_exits_4(trial, scenario):
     assert fault(ended, "alone")["healed"] is True
 
 
-@pytest.mark.full
 def test_rolling_kill_stops_one_node_at_a_time_on_schedule(trial, scenario):
     live = trial(
         scenario(
@@ -153,7 +152,6 @@ def test_rolling_kill_stops_one_node_at_a_time_on_schedule(trial, scenario):
         assert b <= up["t"] - zero <= b + 0.5
 
 
-@pytest.mark.full
 def test_rolling_restart_that_waits_for_a_condition_between_nodes_restarts_every_node(trial, scenario):
     live = trial(
         scenario(
@@ -169,7 +167,6 @@ def test_rolling_restart_that_waits_for_a_condition_between_nodes_restarts_every
     assert proved(ended)
 
 
-@pytest.mark.full
 def test_rolling_restart_stops_if_the_condition_for_the_next_node_is_not_met_in_time(trial, scenario):
     live = trial(
         scenario(
@@ -185,7 +182,6 @@ def test_rolling_restart_stops_if_the_condition_for_the_next_node_is_not_met_in_
     assert len([e for e in live.events("started") if e["why"] != "first"]) == 1
 
 
-@pytest.mark.full
 def test_gradual_onset_and_heal_reach_the_targets_in_the_given_order(trial, scenario):
     live = trial(
         scenario(
@@ -208,7 +204,6 @@ def test_gradual_onset_and_heal_reach_the_targets_in_the_given_order(trial, scen
     assert proved(ended)
 
 
-@pytest.mark.full
 def test_a_flapping_fault_is_reported_as_one_fault_with_several_intervals(trial, scenario):
     live = trial(
         scenario(
@@ -245,7 +240,6 @@ def test_repeated_step_can_reselect_its_targets_and_each_occurrence_is_judged(tr
     assert ended.code == 0
 
 
-@pytest.mark.full
 def test_standby_nodes_start_only_at_their_start_step(trial, scenario):
     network = (
         "\n    - {group: old, names: o, count: 3, use: devnet, layer: 500ms}"
@@ -267,7 +261,6 @@ def test_standby_nodes_start_only_at_their_start_step(trial, scenario):
     assert fault(ended, "join")["effective"] is True
 
 
-@pytest.mark.full
 def test_supervisor_restarts_crashed_nodes_but_not_a_killed_node(trial, scenario):
     network = '{names: s, count: 3, run: [sh, -c, "sleep 1.5; exit 3"], restarts: always}'
     live = trial(
@@ -286,7 +279,6 @@ def test_supervisor_restarts_crashed_nodes_but_not_a_killed_node(trial, scenario
     assert any("exit code 3" in r for r in ended.verdict["reasons"]), ended.verdict["reasons"]
 
 
-@pytest.mark.full
 def test_kill_with_wipe_deletes_the_node_data(trial, scenario):
     script = "ls $data/seen >/dev/null 2>&1 && echo kept || echo empty; touch $data/seen; exec sleep 1000"
     shell_script = script.replace("$data", "$HOME")
@@ -322,7 +314,6 @@ def test_run_that_exceeds_its_time_limit_heals_and_exits_4(trial, scenario, how)
     assert fault(ended, "alone")["healed"] is True
 
 
-@pytest.mark.full
 def test_nodes_can_use_list_variables_and_the_values_and_files_that_setup_steps_produce(
     trial, tmp_path: Path
 ):
@@ -348,7 +339,6 @@ def test_nodes_can_use_list_variables_and_the_values_and_files_that_setup_steps_
     assert len(log_text) == 4, "and again after the kill"
 
 
-@pytest.mark.full
 def test_leader_filter_targets_the_node_named_by_the_leader_fact(trial, scenario):
     """Each node reports the ID of the node that it considers the leader."""
     answer = 'cd $data && echo "{\\"id\\": \\"id-of-$name\\", \\"leader\\": \\"id-of-s2\\"}" > status'

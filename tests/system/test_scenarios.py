@@ -9,11 +9,12 @@ from tests.system.conftest import SCENARIOS
 
 pytestmark = [pytest.mark.system, pytest.mark.lab]
 
-MARKS = {"first": pytest.mark.quick, "halves": (), "payments": ()}
+MARKS = {"first": pytest.mark.quick}
 NAMES = [*sorted(p.stem for p in SCENARIOS.glob("*.yaml")), "../halves", "../gossip"]
 
 
-@pytest.mark.parametrize("name", [pytest.param(n, marks=MARKS.get(n, pytest.mark.full)) for n in NAMES])
+@pytest.mark.core("eclipse")
+@pytest.mark.parametrize("name", [pytest.param(n, marks=MARKS.get(n, ())) for n in NAMES])
 def test_bundled_scenario_holds_unmodified(run, name):
     to_the_end = [] if name in ("first", "halves") else ["--brief"]
     ended = run(SCENARIOS / f"{name}.yaml", *to_the_end)
@@ -26,7 +27,6 @@ def test_bundled_scenario_holds_unmodified(run, name):
         assert caught >= {"crash", "conflict", "rollback"}  # a host stall can void the other claims
 
 
-@pytest.mark.full
 def test_blind_spots_of_a_large_run_are_analysed_only_on_request(run, scenario, monkeypatch):
     without_budget = "from runner.judge.blind_spots import analysis; analysis.BUDGET = 0"
     main = "import sys; from runner.cli.main import main; main(sys.argv[1:])"

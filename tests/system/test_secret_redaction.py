@@ -73,6 +73,7 @@ def leaked(text):
     return found
 
 
+@pytest.mark.core
 def test_no_output_has_any_part_of_a_credential(scenario, tmp_path, monkeypatch, url):
     for name in VARIABLES:
         monkeypatch.setenv(name, SECRETS[name])

@@ -74,6 +74,7 @@ def split(network, nodes, hosts, trial):
     assert [list(records.rglob("*.jsonl")) for records in hosts.records.values()] == [[], [], []]
 
 
+@pytest.mark.core
 def test_partition_across_ssh_hosts_is_verified_and_healed(split):
     ended = split.end()
     assert ended.code == 0, ended
@@ -83,7 +84,6 @@ def test_partition_across_ssh_hosts_is_verified_and_healed(split):
     assert program["sha256"] == hashlib.sha256(Path(program["program"]).read_bytes()).hexdigest()
 
 
-@pytest.mark.full
 def test_heal_restores_connectivity_after_the_runner_is_killed(split, network, nodes):
     split.process.kill()
     split.end()
@@ -94,7 +94,6 @@ def test_heal_restores_connectivity_after_the_runner_is_killed(split, network, n
     assert judged.verdict["verdict"] == "inconclusive", judged
 
 
-@pytest.mark.full
 def test_fault_is_verified_despite_an_sshd_restart_that_drops_sessions(split, hosts):
     hosts.stop("n2", sessions=True)
     hosts.start("n2")
@@ -104,7 +103,6 @@ def test_fault_is_verified_despite_an_sshd_restart_that_drops_sessions(split, ho
     assert (fault["effective"], fault["healed"]) == (True, True)
 
 
-@pytest.mark.full
 def test_run_holds_if_only_the_sshd_listener_stops(split, hosts):
     """The existing SSH connection suffices for the rest of the run."""
     hosts.stop("n2")
@@ -114,7 +112,6 @@ def test_run_holds_if_only_the_sshd_listener_stops(split, hosts):
     assert ended.verdict["verdict"] == "held", ended
 
 
-@pytest.mark.full
 def test_runner_reconnects_after_ssh_sessions_are_dropped(split, hosts):
     """The agent survives the disconnect."""
     hosts.end_sessions("n2")

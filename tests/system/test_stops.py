@@ -28,6 +28,7 @@ def run_locally(trial, tmp_path, groups, **rules):
     return running, running.end().verdict
 
 
+@pytest.mark.core
 @pytest.mark.lab
 def test_stops_on_the_local_driver(trial, tmp_path):
     groups = [
@@ -38,6 +39,7 @@ def test_stops_on_the_local_driver(trial, tmp_path):
     assert "Graceful stops" in (running.directory / "report.html").read_text()
 
 
+@pytest.mark.core
 @pytest.mark.lab
 def test_a_program_under_a_wrapper_finishes_its_stop_although_the_kill_ends_first(trial, tmp_path):
     groups = [
@@ -59,6 +61,7 @@ def test_a_program_under_a_wrapper_finishes_its_stop_although_the_kill_ends_firs
     assert [(fault["effective"], fault["healed"]) for fault in verdict["faults"]] == [(True, True)]
 
 
+@pytest.mark.core
 @pytest.mark.root
 @pytest.mark.timeout(900)
 @needs("etcd")
@@ -73,7 +76,6 @@ def test_stops_on_docker_use_the_grace_period_of_compose(docker, trial, tmp_path
     check(trial(path, "--json").end(WITHIN_S).verdict)
 
 
-@pytest.mark.full
 @pytest.mark.root
 def test_an_interrupted_run_does_not_leave_an_existing_node_stopping(trial, tmp_path, monkeypatch):
     monkeypatch.setenv("SEATRIAL_STATE", str(tmp_path / "state"))

@@ -40,6 +40,7 @@ def loop_devices(folder: Path) -> list[Path]:
     return found
 
 
+@pytest.mark.core
 def test_storage_fault_is_verified_only_if_the_node_triggers_it(trial, scenario):
     ended = trial(scenario(FAULTS.replace("LENGTH", "5s"), network=NODES), "--json").end()
     found = {f["targets"][0]: (f["effective"], f["healed"]) for f in ended.verdict["faults"]}

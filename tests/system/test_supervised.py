@@ -12,7 +12,6 @@ from pathlib import Path
 
 import pytest
 
-from tests.ci.marks import full
 from tests.external_network import ExternalNetwork
 
 pytestmark = [pytest.mark.system, pytest.mark.root]
@@ -68,12 +67,13 @@ STARTS = {
 }
 
 
+@pytest.mark.core("kill-crashes once")
 @pytest.mark.parametrize(
     ("fault", "start", "verdicts"),
     [
         pytest.param("for: 2s, kill: n1", *STARTS["crashes once"], id="kill-crashes once"),
-        full("for: 2s, kill: n1", *STARTS["starts"], id="kill-starts"),
-        full("restart: n1", *STARTS["crashes once"], id="restart-crashes once"),
+        pytest.param("for: 2s, kill: n1", *STARTS["starts"], id="kill-starts"),
+        pytest.param("restart: n1", *STARTS["crashes once"], id="restart-crashes once"),
         pytest.param("restart: n1", *STARTS["starts"], id="restart-starts"),
     ],
 )

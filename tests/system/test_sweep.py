@@ -18,7 +18,6 @@ expect: [{before: faults, that: connected}, {after: alone, within: 15s, that: co
 """
 
 
-@pytest.mark.full
 def test_sweep_runs_each_value_and_summary_reports_the_same_trials(tmp_path):
     file = tmp_path / "alone.yaml"
     file.write_text(SCENARIO)

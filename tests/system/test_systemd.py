@@ -15,7 +15,6 @@ from pathlib import Path
 
 import pytest
 
-from tests.ci.marks import full
 from tests.system.conftest import COMMAND, ROOT
 
 pytestmark = [pytest.mark.system, pytest.mark.root]
@@ -99,7 +98,7 @@ def _inside(process: subprocess.Popen[bytes]) -> list[str]:
 
 @pytest.mark.parametrize(
     "fault",
-    ["for: 4s, kill: n1", full("for: 12s, kill: n1, flap: {every: 2s, for: 1s}"), full("restart: n1")],
+    ["for: 4s, kill: n1", "for: 12s, kill: n1, flap: {every: 2s, for: 1s}", "restart: n1"],
     ids=["kill", "loop", "restart"],
 )
 def test_killed_unit_is_kept_down_and_then_restarted_by_systemd(systemd, fault, tmp_path):
@@ -122,7 +121,7 @@ def test_killed_unit_is_kept_down_and_then_restarted_by_systemd(systemd, fault, 
 CRASHES = {
     "once": ("Restart=always", "kill: n1, for: 2s", "once", "violated"),
     "once after a restart": ("Restart=always", "restart: n1", "once", "violated"),
-    "never": full("Restart=always", "restart: n1", "never", "held"),
+    "never": ("Restart=always", "restart: n1", "never", "held"),
     "and fails the start command": (
         "Type=exec\nExecStartPost=/bin/sleep 0.3",
         "kill: n1, for: 2s",
@@ -132,6 +131,7 @@ CRASHES = {
 }
 
 
+@pytest.mark.core("once")
 @pytest.mark.parametrize(("settings", "fault", "when", "verdict"), CRASHES.values(), ids=CRASHES)
 def test_a_unit_that_crashes_at_its_start_prevents_a_held_verdict(
     systemd, tmp_path, settings, fault, when, verdict
@@ -155,7 +155,6 @@ def test_a_unit_that_crashes_at_its_start_prevents_a_held_verdict(
     assert json.loads(ended.stdout)["verdict"] == verdict, ended.stdout + ended.stderr
 
 
-@pytest.mark.full
 def test_a_stop_has_the_timeout_of_its_unit_and_reports_a_fatal_signal(systemd, tmp_path):
     start = "/bin/sh -c 'trap \"exit 139\" TERM; sleep 999 & wait'"
     text = f"[Unit]\nDefaultDependencies=no\n[Service]\nExecStart={start}\nTimeoutStopSec=75\n"
@@ -174,7 +173,6 @@ def test_a_stop_has_the_timeout_of_its_unit_and_reports_a_fatal_signal(systemd, 
     assert (stop["timeout_s"], stop["code"], stop["outcome"], ended.returncode) == (75, 139, "crashed", 1)
 
 
-@pytest.mark.full
 def test_a_restart_by_the_watchdog_during_a_pause_is_no_crash(systemd, tmp_path):
     start = "/bin/sh -c 'while :; do systemd-notify WATCHDOG=1; sleep 0.5; done'"
     settings = "WatchdogSec=5\nNotifyAccess=all\nRestart=always\nLimitCORE=0"

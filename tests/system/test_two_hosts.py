@@ -73,6 +73,7 @@ def test_partitions_between_hosts_are_verified_and_healed(network, tmp_path):
     assert differences(before, network.snapshot()) == []
 
 
+@pytest.mark.core
 def test_acknowledged_writes_are_read_back_from_nodes_on_the_other_host(network, tmp_path):
     rest = f"""
 workload:

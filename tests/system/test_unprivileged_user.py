@@ -87,7 +87,6 @@ def end(process: subprocess.Popen[str], within_s: float = 90) -> CommandResult:
     return CommandResult(process.returncode, out, err)
 
 
-@pytest.mark.full
 def test_first_scenario_holds_unprivileged_from_a_read_only_checkout(interpreter, checkout, user_folder):
     before = host_state()
     out = user_folder / "runs"
@@ -101,7 +100,6 @@ def test_first_scenario_holds_unprivileged_from_a_read_only_checkout(interpreter
     assert (next(out.iterdir()) / "verdict.json").stat().st_uid == pwd.getpwnam("nobody").pw_uid
 
 
-@pytest.mark.full
 def test_custom_node_programs_can_be_faulted_by_an_unprivileged_user(interpreter, checkout, user_folder):
     scenario = user_folder / "own.yaml"
     scenario.write_text(
@@ -117,7 +115,6 @@ def test_custom_node_programs_can_be_faulted_by_an_unprivileged_user(interpreter
     assert ended.code == 0, str(ended)
 
 
-@pytest.mark.full
 def test_activities_run_unprivileged_and_import_modules_next_to_the_scenario(
     interpreter, checkout, user_folder
 ):
@@ -143,7 +140,6 @@ def test_unwritable_output_directory_is_an_error_without_a_traceback(interpreter
     assert "runs" in ended.err
 
 
-@pytest.mark.full
 def test_checkout_uses_its_own_agent_instead_of_an_installed_copy(tmp_path):
     shutil.copytree(ROOT / "faults", tmp_path / "faults", ignore=shutil.ignore_patterns("__pycache__"))
     (tmp_path / "faults/agent/local_startup.py").write_text("def boot(*_):\n    print('of this checkout')\n")

@@ -10,7 +10,7 @@ import pytest
 from tests.system.conftest import wait_for
 from tests.system.external_devnet import ExternalDevnet
 
-pytestmark = [pytest.mark.full, pytest.mark.system, pytest.mark.root, pytest.mark.timeout(400)]
+pytestmark = [pytest.mark.system, pytest.mark.root, pytest.mark.timeout(400)]
 
 CUT = """
 timeline:

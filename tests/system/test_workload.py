@@ -20,6 +20,7 @@ expect:
 """
 
 
+@pytest.mark.core("corrupt@n2:restart-another value at n2")
 @pytest.mark.parametrize(
     ("defect", "reason"),
     [("lose:restart", "is missing at n1"), ("corrupt@n2:restart", "another value at n2")],

@@ -1,0 +1,51 @@
+"""Puts each test into exactly one stage: ``pytest tests --stage NAME``.
+
+``python -m tests.ci.stages`` lists the stages that only ``.ci/full`` runs. It needs only Python.
+"""
+
+from tests.ci.shipped import matcher
+
+LIVE_MARKERS = frozenset(["cluster", "lab", "live", "root", "system", "thirdparty"])
+RUN = ("quick", "offline", "live")
+FULL = {
+    "agent": ("agent/", "chaos/", "uml/"),
+    "kubernetes": (
+        "cluster/test_chaos",
+        "cluster/test_incluster",
+        "cluster/test_kubernetes",
+        "cluster/test_lost",
+    ),
+    "kubernetes-deploy": ("cluster/",),
+    "conformance": ("conformance/",),
+    "docker": ("docker/", "system/test_compose", "system/test_deploy", "system/test_docker"),
+    "scenarios": ("system/test_scenarios", "system/test_devnet_bugs", "system/test_examples"),
+    "faults": ("system/*fault*.py", "system/*hosts.py", "system/test_lying", "system/test_ssh"),
+    "system": ("system/",),
+    "known-bugs": ("networks/test_known_bugs",),
+    "networks": ("networks/",),
+    "benchmarks": ("bench/",),
+    "emulators": ("emulated/",),
+    "other": ("",),
+}
+"""Stage → prefixes of test IDs. The first match counts. Split a stage that approaches 45 minutes."""
+
+_MATCHERS = {stage: matcher(prefixes) for stage, prefixes in FULL.items()}
+
+
+def is_core(item):
+    """``core`` without arguments covers all variants of a test; with arguments, those with these IDs."""
+    mark = item.get_closest_marker("core")
+    return mark is not None and (not mark.args or item.callspec.id in mark.args)
+
+
+def stage_of(item):
+    markers = {mark.name for mark in item.iter_markers()}
+    if "long" not in markers:
+        return "quick"
+    if "full" in markers:
+        return next(stage for stage, prefixes in _MATCHERS.items() if prefixes.match(item.nodeid))
+    return "live" if markers & LIVE_MARKERS else "offline"
+
+
+if __name__ == "__main__":
+    print(*FULL)
