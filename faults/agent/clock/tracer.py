@@ -28,7 +28,7 @@ from faults.agent.clock.ptrace_stops import WALL, Tracer, status_field
 from faults.agent.clock.skew_parameters import Line
 from faults.agent.clock.traced_node import TracedNode
 from faults.agent.clock.vdso_patch import Target, available
-from faults.agent.monitor.process_state import AUXILIARY
+from faults.agent.monitor.process_state import has_auxiliary_mark
 
 _ROUNDS = 100
 _TOTAL_RETRIES, _RETRIES_PER_PROCESS, _RETRY_DELAY_S = 60, 12, 0.001
@@ -378,10 +378,8 @@ def _process_message(pid: int, text: str) -> str:
 
 
 def _is_auxiliary(pid: int) -> bool:
-    """Return whether a process's environment marks it as Seatrial's helper, such as an observer's command."""
     try:
-        with open(f"/proc/{pid}/environ", "rb", buffering=0) as file:
-            return AUXILIARY in file.read(1 << 16)
+        return has_auxiliary_mark(pid)
     except OSError:
         return False
 

@@ -22,6 +22,7 @@ RUNNING, STOPPED, NONE = "running", "stopped", "none"
 _RUNTIME_INIT_COMM = f"({RUNTIME_INIT_PREFIX}".encode()
 _READ_FLAGS = os.O_RDONLY | os.O_CLOEXEC
 _MAX_STAT_BYTES = 1024
+_MAX_ENVIRONMENT_BYTES = 1 << 16
 _TICKS_PER_S = os.sysconf("SC_CLK_TCK")
 _SETTLED_S = 2.0
 """A younger process may still have its parent's environment."""
@@ -208,12 +209,7 @@ def _add_process(summary: ProcessSummary, pid: str) -> ProcessSummary:
     """
     if os.getsid(int(pid)) == os.getsid(0):
         return summary
-    fd = os.open(f"/proc/{pid}/stat", _READ_FLAGS)  # in half the time of a file object
-    try:
-        stat = os.read(fd, _MAX_STAT_BYTES)
-    finally:
-        os.close(fd)
-    updated, started = _add_stat(summary, stat)
+    updated, started = _add_stat(summary, read_file(f"/proc/{pid}/stat", _MAX_STAT_BYTES))
     if updated == summary:
         return updated  # the process makes no difference, so save the read of its environment
     return summary if _is_auxiliary(pid, started) else updated
@@ -244,11 +240,34 @@ def _is_auxiliary(pid: str, started: int) -> bool:
     """
     if _non_auxiliary.get(pid) == started:
         return False
-    with open(f"/proc/{pid}/environ", "rb", buffering=0) as file:
-        if AUXILIARY in file.read(1 << 16):
-            return True
+    if has_auxiliary_mark(pid):
+        return True
     # Cache the result only for an older process: a young one may still have its parent's environment.
     age_s = time.clock_gettime(time.CLOCK_BOOTTIME) - started / _TICKS_PER_S
     if age_s > _SETTLED_S:
         _non_auxiliary[pid] = started
     return False
+
+
+def has_auxiliary_mark(pid: int | str) -> bool:
+    """Return whether a process's environment has ``AUXILIARY``. Raises OSError if it exits or has exited."""
+    if environment := read_file(f"/proc/{pid}/environ", _MAX_ENVIRONMENT_BYTES):
+        return AUXILIARY in environment
+    # The environment also reads as empty during ``execve``, and once an exit has released the memory.
+    fields = read_file(f"/proc/{pid}/stat").rpartition(b")")[2].split()
+    parent, memory_bytes = int(fields[1]), int(fields[20])
+    if not memory_bytes:
+        raise ProcessLookupError(pid)
+    try:
+        return AUXILIARY in read_file(f"/proc/{parent}/environ", _MAX_ENVIRONMENT_BYTES)
+    except OSError:  # the parent is outside this PID namespace, or belongs to another user
+        return False
+
+
+def read_file(path: str, size: int = 8192) -> bytes:
+    """Read the start of a file, in half the time of a file object."""
+    fd = os.open(path, _READ_FLAGS)
+    try:
+        return os.read(fd, size)
+    finally:
+        os.close(fd)

@@ -13,7 +13,7 @@ from collections.abc import Collection, Mapping
 from typing import NamedTuple
 
 from faults.agent.monitor.cgroup_pids import RUNTIME_INIT_PREFIX
-from faults.agent.monitor.process_state import AUXILIARY
+from faults.agent.monitor.process_state import has_auxiliary_mark, read_file
 
 INTERVAL_PER_NODE_S = 0.014
 MAX_INTERVAL_S = 1.4
@@ -78,7 +78,7 @@ class ResourceMeter:
         memory_kib = open_files = threads = 0
         for pid in self._members(pids):
             try:
-                if not (match := _STATUS.search(_read_file(f"/proc/{pid}/status"))):  # a zombie
+                if not (match := _STATUS.search(read_file(f"/proc/{pid}/status"))):  # a zombie
                     continue
                 open_files += self._open_files(pid)
             except PermissionError:
@@ -107,8 +107,8 @@ class ResourceMeter:
                 belongs[pid] = self._settled[pid]
                 continue
             try:
-                name, _, stat = _read_file(f"/proc/{pid}/stat").rpartition(b")")
-                is_helper = AUXILIARY in _read_file(f"/proc/{pid}/environ", 1 << 16)
+                name, _, stat = read_file(f"/proc/{pid}/stat").rpartition(b")")
+                is_helper = has_auxiliary_mark(pid)
             except PermissionError:
                 return []
             except OSError:
@@ -124,11 +124,3 @@ class ResourceMeter:
             if is_settled:
                 self._settled[pid] = belongs[pid]
         return [pid for pid, is_member in belongs.items() if is_member]
-
-
-def _read_file(path: str, size: int = 8192) -> bytes:
-    fd = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
-    try:
-        return os.read(fd, size)
-    finally:
-        os.close(fd)

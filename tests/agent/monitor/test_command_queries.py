@@ -141,9 +141,10 @@ def test_invalid_command_queries_are_rejected(monitor, wrong):
     assert monitor.refused("fetch", gets=[{"key": "it", "node": "n0", **wrong}])["kind"] == "refused"
 
 
-def test_query_command_is_not_counted_as_a_process_of_the_node(monitor):
-    """Children that the command starts in a new session are not counted either."""
-    argv = ["sh", "-c", "setsid sleep 60 & sleep 60"]
+@pytest.mark.parametrize("child", ["sleep 60", "sh -c 'while :; do sleep 0; done'"])
+def test_query_command_is_not_counted_as_a_process_of_the_node(monitor, child):
+    """Children in a new session are not counted either, not even while they start or exit."""
+    argv = ["sh", "-c", f"setsid {child} & sleep 60"]
     number = monitor.send("fetch", gets=[{"key": "it", "node": "n0", "command": argv}], timeout=1.0)
     end = time.monotonic() + 0.9
     while time.monotonic() < end:
