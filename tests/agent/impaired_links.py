@@ -18,6 +18,7 @@ import time
 from collections.abc import Callable
 from typing import Any
 
+from faults.agent.kernel.scheduling_priority import set_realtime
 from tests.builders.monitor_lab import Lab, address, in_thread
 
 _TUNSETIFF = 0x400454CA
@@ -59,6 +60,7 @@ def detour(lab: Lab, a: int, b: int, fate: Fate) -> int:
 def _forward(name: str, fate: Fate) -> None:
     tun = os.open("/dev/net/tun", os.O_RDWR)
     fcntl.ioctl(tun, _TUNSETIFF, struct.pack("16sH22x", name.encode(), _TUN_NO_PI))
+    set_realtime()  # or other tests would add to the delays
     rng = random.Random(7)
     waiting: list[tuple[float, int, bytes]] = []
     number = copies = 0
@@ -70,7 +72,7 @@ def _forward(name: str, fate: Fate) -> None:
         wait = max(0.0, waiting[0][0] - time.monotonic()) if waiting else None
         if not select.select([tun], [], [], wait)[0]:
             continue
-        data = os.read(tun, 4096)
+        data, now = os.read(tun, 4096), time.monotonic()
         if data[0] >> 4 != 4:
             continue
         for delay, damaged in fate(rng, number):

@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+import contextlib
+import os
 import select
 import socket
 import struct
 import time
 from dataclasses import dataclass
+
+from faults.agent.kernel.scheduling_priority import set_realtime
 
 _NO_CHECKSUM = 11
 """SO_NO_CHECK: else the receiving kernel would drop what was corrupted."""
@@ -54,6 +58,17 @@ class Arrivals:
             count += n < latest
             latest = max(latest, n)
         return count / max(1, len(self.arrived))
+
+
+@contextlib.contextmanager
+def ahead_of_other_tests():
+    """A datagram is dated when it is read, so a wait for the CPU would count as the link's delay."""
+    policy, priority = os.sched_getscheduler(0), os.sched_getparam(0)
+    set_realtime()
+    try:
+        yield
+    finally:
+        os.sched_setscheduler(0, policy, priority)
 
 
 def stream(

@@ -15,6 +15,7 @@ from runner.engine.run import RunOptions, run_scenario
 from runner.judge.fault_effects import EFFECT
 from runner.networks import local
 from runner.networks.agents import state_directories
+from runner.records.journal import Reader
 from runner.scenario import load
 from tests.system.external_devnet import ExternalDevnet
 
@@ -38,6 +39,7 @@ LASTING = {
     "churn": "churn: {of: s9, leave: 1, join: 1}",
 }
 LASTS_S = 5
+LATE_S = 2.5
 MOMENTARY = {"again": "restart: s2", "join": "start: new"}
 BUSY = r"import time\nwhile True:\n  t = time.monotonic() + 0.03\n  while time.monotonic() < t: pass\n  time.sleep(0.07)"
 SLEEPERS = f"""
@@ -86,6 +88,7 @@ def lied_to(monkeypatch, tmp_path):
             monkeypatch.setattr(local, "AGENT", LIAR)
             monkeypatch.setattr(state_directories, "AGENT", LIAR)
             monkeypatch.setenv("SABOTAGE", lie)
+            monkeypatch.setenv("SABOTAGE_LATE", str(LATE_S))
             monkeypatch.setenv("SABOTAGE_AFTER", str(after_s))
         outcome = run_scenario(loaded.scenario, out=tmp_path / "runs", options=RunOptions())
         assert outcome.verdict is not None, outcome.message
@@ -112,10 +115,20 @@ def believed(outcome, names) -> None:
     assert outcome.exit_code == (3 if UNTOUCHED & {*names} else 0), outcome.verdict.reasons
 
 
-def disbelieved(outcome, names) -> None:
-    """Assert that none of these faults counts as verified and healed, and that the verdict gives a reason for
-    each.
-    """
+def measured_after_a_late_injection(outcome) -> set[str]:
+    """Return the link faults whose first measurement a host stall delayed until the fault was active."""
+    events = list(Reader(outcome.directory / "journal.jsonl"))
+    starts = {e["trial"]: e["start"] for e in events if e["event"] == "step"}
+    checks = {e["trial"]: e for e in reversed(events) if e["event"] == "links_check" and e.get("trial")}
+    # A bandwidth is measured at the end of a check, and the other parameters throughout.
+    seen_at = {name: e["to"] if name == "narrow" else (e["from"] + e["to"]) / 2 for name, e in checks.items()}
+    return {name for name, t in seen_at.items() if t > starts[name] + LATE_S}
+
+
+def disbelieved(outcome, names, lie) -> None:
+    """Assert that none of these faults counts as verified and healed, and that each has a reason."""
+    if lie == "late":
+        names = names - measured_after_a_late_injection(outcome)
     assert outcome.exit_code in (1, 3, 5), outcome.verdict.reasons
     assert outcome.verdict.verdict != "held"
     for fault in (f for f in outcome.verdict.faults if f.name in names):
@@ -148,7 +161,7 @@ def test_faults_of_an_honest_agent_are_verified(lied_to):
 @pytest.mark.core("idle")
 @pytest.mark.parametrize("lie", EVERY_LIE)
 def test_false_fault_report_never_yields_held(lied_to, lie):
-    disbelieved(lied_to(lie, trials(SLEEPERS, LASTING, MOMENTARY)), meant(lie, LASTING, MOMENTARY))
+    disbelieved(lied_to(lie, trials(SLEEPERS, LASTING, MOMENTARY)), meant(lie, LASTING, MOMENTARY), lie)
 
 
 RESET = {"reset": "reset: {between: [n1, [n2, n3, n4]]}"}
@@ -160,7 +173,7 @@ def test_faults_of_an_honest_agent_on_a_blockchain_network_are_verified(lied_to)
 
 @pytest.mark.parametrize("lie", ["idle", "late", "wrong"])
 def test_false_fault_report_on_a_blockchain_network_never_yields_held(lied_to, lie):
-    disbelieved(lied_to(lie, trials(CHAIN, CHAINED, RESET)), meant(lie, CHAINED, RESET))
+    disbelieved(lied_to(lie, trials(CHAIN, CHAINED, RESET)), meant(lie, CHAINED, RESET), lie)
 
 
 # -- networks that others made
@@ -186,7 +199,7 @@ def test_faults_of_an_honest_agent_on_attached_nodes_are_verified(lied_to, exist
 
 @pytest.mark.parametrize("lie", EVERY_LIE)
 def test_false_fault_report_on_attached_nodes_never_yields_held(lied_to, existing_nodes, lie):
-    disbelieved(lied_to(lie, trials(existing_nodes, FOUND, ONCE)), meant(lie, FOUND, ONCE))
+    disbelieved(lied_to(lie, trials(existing_nodes, FOUND, ONCE)), meant(lie, FOUND, ONCE), lie)
 
 
 # -- observers that lie

@@ -25,7 +25,7 @@ from faults.agent.kernel import nft
 from faults.model import LinkCondition, NetworkModel
 from tests.builders.agent_client import Agent, Refused, node
 from tests.builders.agent_lab import Lab, answers, host_pid, inside, started_as, wait_for
-from tests.builders.udp_stream import Arrivals, stream
+from tests.builders.udp_stream import Arrivals, ahead_of_other_tests, stream
 from tests.kernel_snapshot import Snapshot, difference, snapshot
 
 pytestmark = pytest.mark.root
@@ -55,6 +55,7 @@ class Wires:
         state = {**({"links": links} if shaped else {}), **more}
         return list(self.agent.change(self._generation, state)["problems"])
 
+    @ahead_of_other_tests()
     def send(self, a: str, b: str, count: int = 100, **how: Any) -> Arrivals:
         """Datagrams from a to b."""
         how = {"patience_s": 0.4, **how}

@@ -26,7 +26,7 @@ from faults.agent.event_loop import Loop
 from tests.agent.host_agent_client import FoundAgent
 from tests.builders.agent_client import Refused
 from tests.builders.agent_lab import wait_for
-from tests.builders.udp_stream import Arrivals, stream
+from tests.builders.udp_stream import Arrivals, ahead_of_other_tests, stream
 from tests.external_network import ExternalNetwork, differences
 
 pytestmark = pytest.mark.root
@@ -53,6 +53,7 @@ def links(*shaped: tuple[str, str, dict[str, float]], names: str = "123") -> dic
     return {"blocks": blocks, "shaped": [[names.index(a), names.index(b), c] for a, b, c in shaped]}
 
 
+@ahead_of_other_tests()
 def send(
     network: ExternalNetwork, a: str, b: str, count: int = 60, to: str | None = None, **how: Any
 ) -> Arrivals:

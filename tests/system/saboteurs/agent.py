@@ -26,7 +26,7 @@ from faults.agent.fault_lapses import Lapses  # noqa: E402
 from faults.agent.monitor import sampler  # noqa: E402
 from faults.agent.skew_formula import offset_at  # noqa: E402
 
-LATE_S = 2.5
+LATE_S = float(os.environ["SABOTAGE_LATE"])
 EARLY_S = 1.5
 STALE_AFTER_S = float(os.environ.get("SABOTAGE_AFTER", "6"))
 
