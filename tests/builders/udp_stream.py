@@ -6,9 +6,11 @@ import contextlib
 import os
 import select
 import socket
+import statistics
 import struct
 import time
 from dataclasses import dataclass
+from itertools import pairwise
 
 from faults.agent.kernel.scheduling_priority import set_realtime
 
@@ -25,6 +27,13 @@ class Arrivals:
     arrived: tuple[tuple[int, float, bool], ...]
     within_s: float
     """From the first sending to the last arrival."""
+    times: tuple[float, ...]
+
+    def rate_bit_s(self, packet_bytes: int) -> float:
+        """The median throughput of seven parts of the stream. A stall of the host distorts only two."""
+        step = (len(self.times) - 1) // 7
+        durations_s = [later - earlier for earlier, later in pairwise(self.times[::step])]
+        return 8 * packet_bytes * step / statistics.median(durations_s)
 
     @property
     def delays(self) -> list[float]:
@@ -87,6 +96,7 @@ def stream(
     receiver.setblocking(False)
     body = bytes(i * 7 & 255 for i in range(size - 12))
     found: list[tuple[int, float, bool]] = []
+    arrival_times: list[float] = []
     first = last = time.monotonic()
     times: dict[int, float] = {}
 
@@ -97,6 +107,7 @@ def stream(
         except BlockingIOError:  # no datagram, or the kernel validated and dropped it
             return False
         last = time.monotonic()
+        arrival_times.append(last)
         number, at = struct.unpack_from("=Id", data)
         whole = times.get(number) == at and data[12:] == body
         # A corrupted head: it is one of those that are missing, and its delay is not known.
@@ -119,4 +130,4 @@ def stream(
     end = time.monotonic()
     while (quiet := max(end, last) + patience_s) > time.monotonic():
         receive(min(quiet, time.monotonic() + 0.05))
-    return Arrivals(count, tuple(found), last - first)
+    return Arrivals(count, tuple(found), last - first, tuple(arrival_times))

@@ -254,7 +254,7 @@ def trees(network: ExternalNetwork) -> Iterator[Trees]:
 
 
 def rate_of(seen: Arrivals, size: int) -> float:
-    return (len(seen.arrived) - 1) * (size + 42) * 8 / seen.within_s
+    return seen.rate_bit_s(size + 42)
 
 
 def test_each_link_of_a_sender_has_its_own_rate_limit(network: ExternalNetwork, trees: Trees) -> None:
@@ -370,7 +370,8 @@ def test_undo_does_not_remove_the_shaping_of_another_run(network: ExternalNetwor
 def test_packets_pass_unshaped_after_the_lease_expires(network: ExternalNetwork, trees: Trees) -> None:
     trees.shape.renew(0.8, time.monotonic())
     trees.hold(links(("1", "2", {"rate_bit_s": 1e5})))
-    assert rate_of(send(network, "n1", "n2", 20, size=958, every_s=0.001), 958) < 4e5
+    limited = send(network, "n1", "n2", 20, size=958, every_s=0.001)
+    assert (len(limited.arrived) - 1) * 8000 / limited.within_s < 4e5  # too few arrive for a median
     time.sleep(1.0)
     assert rate_of(send(network, "n1", "n2", 50, size=958, every_s=0.001), 958) > 2e6
     trees.shape.renew(5, time.monotonic())

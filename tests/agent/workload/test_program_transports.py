@@ -9,6 +9,7 @@ import time
 import pytest
 
 from tests.agent.workload.mock_servers import PORT, WorkloadEvents, begin, end, start
+from tests.builders.agent_lab import wait_for
 from tests.builders.monitor_lab import Lab, address, possible
 
 pytestmark = [
@@ -89,14 +90,21 @@ def test_line_based_client_responses_are_classified_per_key(lab, monitor):
     assert {why for n, why in recorded.unknown["n0"].items() if n % 4 == 3} == {"it said: hm"}
 
 
-def test_client_that_responds_in_order_may_omit_the_key(lab, monitor):
+def test_client_that_responds_in_order_may_omit_the_key(lab, monitor, tmp_path):
     """Responses stay aligned even after one arrives too late."""
-    client_program = program("time.sleep(0.8 if number == 2 else 0)", "print('refused', number)")
-    begin(monitor, {"node": "n0", "program": client_program}, rate=20, timeout=0.4)
-    time.sleep(1.8)
+    release = tmp_path / "release"
+    wait = f"while number == 2 and not os.path.exists('{release}'): time.sleep(0.01)"
+    begin(monitor, {"node": "n0", "program": program(wait, "print('refused', number)")}, rate=20, timeout=0.4)
+
+    def so_far():
+        monitor.ask("processes")  # collects the events
+        return WorkloadEvents(monitor.events)
+
+    assert wait_for(lambda: 2 in so_far().unknown["n0"])
+    release.touch()
+    assert wait_for(lambda: len(so_far().refused["n0"]) > 3)
     recorded = end(monitor)
     assert recorded.unknown["n0"][2] == "timeout"
-    assert len(recorded.refused["n0"]) > 3
     assert all(why == str(n) for n, why in recorded.refused["n0"].items())
 
 
