@@ -34,6 +34,8 @@
   [{verdict: violated, violated: [always]}]
 "networks/test_spacemesh.py::test_synthetic_recording_shows_a_conflict_a_reorg_and_recovery":
   [{verdict: violated, violated: [always, always 2]}]
+"recorded/runs::network-hangs-after-the-heal":
+  [{verdict: violated, violated: [after split]}]
 "system/test_chain_observation.py::test_rewritten_blocks_are_detected_and_a_slow_node_is_still_observed":
   [{verdict: violated, violated: [rewritten]}]
 "system/test_chaostoolkit.py::test_ctrl_c_interrupts_the_experiment_during_network_startup":
@@ -264,8 +266,6 @@
   [{verdict: inconclusive, gaps: [forced_stop]}]
 "system/test_two_hosts.py::test_active_faults_are_reapplied_to_a_node_that_moves_mid_run":
   [{verdict: inconclusive, unverified: [still], gaps: [early_end, fault, expectation]}]
-"system/test_unresponsive_nodes.py::test_a_network_that_hangs_after_the_heal_is_violated":
-  [{verdict: violated, violated: [after split]}]
 "system/test_unresponsive_nodes.py::test_nodes_stopped_externally_with_sigstop_violate_recovery":
   [{verdict: violated, violated: [after split]}]
 "system/test_workload.py::test_lost_writes_and_corrupted_values_are_violations[corrupt@n2:restart-another value at n2]":

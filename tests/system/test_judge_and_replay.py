@@ -66,30 +66,6 @@ def test_rejudging_from_the_journal_gives_a_byte_identical_verdict(first, tmp_pa
     )
 
 
-def test_rejudging_with_different_expectations_changes_the_verdict(first, tmp_path):
-    _, run = first
-    stricter = tmp_path / "stricter.yaml"
-    stricter.write_text(TEXT.replace("that: connected", "that: height > 100000"))
-    ended = seatrial("judge", str(run), "--scenario", str(stricter), "--json")
-    assert ended.code == 1, str(ended)
-    unseen = tmp_path / "unseen.yaml"
-    unseen.write_text(TEXT.replace("that: connected", "that: temperature > 3"))
-    ended = seatrial("judge", str(run), "--scenario", str(unseen), "--json")
-    assert ended.code in (2, 3), str(ended)
-
-
-def test_truncated_journal_is_judged_inconclusive(first, tmp_path):
-    _, run = first
-    half = tmp_path / "half"
-    shutil.copytree(run, half)
-    text = (run / "journal.jsonl").read_bytes()
-    (half / "journal.jsonl").write_bytes(text[: len(text) // 2])
-    ended = seatrial("judge", str(half), "--json")
-    assert ended.code in (3, 4), str(ended)
-    assert "Traceback" not in ended.err
-    assert ended.verdict["verdict"] == "inconclusive"
-
-
 def test_replay_selects_the_same_targets(first, tmp_path):
     _, run = first
     ended = seatrial("replay", str(run), "--out", str(tmp_path / "again"), "--json")

@@ -1,11 +1,14 @@
 """``judge`` and ``replay``: everything comes from the run directory."""
 
 import json
+import tarfile
 
 import pytest
+import yaml
 
 from runner.records.run_directory import RunDirectory
 from runner.scenario import load
+from tests.released.test_released import HERE
 from tests.runner.cli.valid_scenario import GOOD
 
 
@@ -56,6 +59,30 @@ def test_judge_can_use_the_expectations_of_another_scenario(call, recorded, fold
         ]
     ]
     assert names == ["always"]
+
+
+@pytest.fixture
+def held(folder):
+    with tarfile.open(HERE / "7b6cc70a/runs.tar.xz") as archive:
+        members = [one for one in archive if one.name.startswith("runs/devnet-first/")]
+        archive.extractall(folder, members, filter="data")
+    return folder / "runs/devnet-first"
+
+
+@pytest.mark.parametrize(("that", "codes"), [("height > 100000", [1]), ("temperature > 3", [2, 3])])
+def test_other_expectations_change_the_verdict_of_a_run_that_held(call, held, folder, that, codes):
+    scenario = yaml.safe_load((held / "scenario.yaml").read_text())
+    scenario["expect"] = [{"after": "split", "within": "4s", "hold": "500ms", "that": that}]
+    (folder / "other.yaml").write_text(yaml.safe_dump(scenario))
+    assert call("judge", held, "--scenario", "other.yaml").exit_code in codes
+
+
+def test_the_first_half_of_a_journal_is_inconclusive(call, held):
+    journal = (held / "journal.jsonl").read_bytes()
+    (held / "journal.jsonl").write_bytes(journal[: len(journal) // 2])
+    done = call("judge", held, "--json")
+    assert json.loads(done.stdout)["verdict"] == "inconclusive"
+    assert done.exit_code in (3, 4)
 
 
 def test_judge_rejects_a_missing_run_or_invalid_journal(call, recorded, folder):
