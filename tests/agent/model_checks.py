@@ -25,6 +25,7 @@ from faults.conditions.versions import Version
 from faults.model import ClockCondition, LinkCondition, NetworkModel, ResourceLimits, Status
 from tests.agent.dns_server import answer, question
 from tests.agent.resource_hogs import group_of
+from tests.builders.udp_stream import ahead_of_other_tests, median_rate_bit_s
 
 HOSTS = ("peers.example", "deep.down.test")
 """The names that are tried out."""
@@ -339,6 +340,7 @@ def _unlike(what: str, number: int, probability: float, of: int, loose: float = 
         yield f"{number} of {of} are {what}, not {probability:.0%}"
 
 
+@ahead_of_other_tests()
 def exchanged(
     stage: Stage,
     names: Sequence[str],
@@ -424,6 +426,7 @@ def _rates(stage: Stage, model: NetworkModel) -> Iterator[str]:
                     yield f"{a} to {b} carries {rate:.0f} bit/s, not {expected.rate_bit_s:.0f}"
 
 
+@ahead_of_other_tests()
 def _train(stage: Stage, a: str, b: str, rate: float, size: int = 1000, lasts_s: float = 0.8) -> float:
     """Bits a second that arrive where twice the rate is sent."""
     every = (size + 28) * 8 / (2 * rate)
@@ -445,6 +448,4 @@ def _train(stage: Stage, a: str, b: str, rate: float, size: int = 1000, lasts_s:
             receive(started + number * every)
             sender.sendto(bytes(size), (stage.addresses[b], _TRAIN))
         receive(time.monotonic() + 0.6)
-    if len(times) < 2:
-        return 0.0
-    return (len(times) - 1) * (size + 28) * 8 / (times[-1] - times[0])
+    return median_rate_bit_s(times, size + 28)

@@ -9,6 +9,7 @@ import socket
 import statistics
 import struct
 import time
+from collections.abc import Sequence
 from dataclasses import dataclass
 from itertools import pairwise
 
@@ -30,10 +31,7 @@ class Arrivals:
     times: tuple[float, ...]
 
     def rate_bit_s(self, packet_bytes: int) -> float:
-        """The median throughput of seven parts of the stream. A stall of the host distorts only two."""
-        step = (len(self.times) - 1) // 7
-        durations_s = [later - earlier for earlier, later in pairwise(self.times[::step])]
-        return 8 * packet_bytes * step / statistics.median(durations_s)
+        return median_rate_bit_s(self.times, packet_bytes)
 
     @property
     def delays(self) -> list[float]:
@@ -67,6 +65,13 @@ class Arrivals:
             count += n < latest
             latest = max(latest, n)
         return count / max(1, len(self.arrived))
+
+
+def median_rate_bit_s(times: Sequence[float], packet_bytes: int) -> float:
+    """The median throughput of seven parts of a stream. A stall of the host distorts only two."""
+    step = max(1, (len(times) - 1) // 7)
+    durations_s = [later - earlier for earlier, later in pairwise(times[::step])]
+    return 8 * packet_bytes * step / statistics.median(durations_s) if durations_s else 0.0
 
 
 @contextlib.contextmanager

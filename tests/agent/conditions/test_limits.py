@@ -31,6 +31,8 @@ from tests.builders.agent_client import Agent, Refused
 from tests.builders.agent_lab import alive, host_pid, started_as, wait_for
 from tests.kernel_snapshot import difference, snapshot
 
+PF_EXITING = 4
+
 pytestmark = [pytest.mark.lab, pytest.mark.root]
 
 MIB = 1 << 20
@@ -86,7 +88,8 @@ def test_descendant_processes_share_one_cpu_limit(loaded: Agent, tmp_path: Path)
         with contextlib.suppress(OSError, LookupError):  # each lives for a moment only
             pid = host_pid(loaded, member["pid"])
             group = group_of(pid, "cpu")
-            assert mark(loaded) in group or not alive(pid)
+            flags = int(Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[6])
+            assert mark(loaded) in group or flags & PF_EXITING  # an exiting process shows the root cgroup
     assert loaded.change(2)["problems"] == []
     assert snapshot(marked=mark(loaded)).groups == {}
     for member in loaded.members("a"):
