@@ -78,6 +78,8 @@ def discrepancies(
 
 def agrees(stage: Stage, model: NetworkModel, within: float = 4.0, **how: Any) -> list[str]:
     """Wait until the network matches the model. Return the differences that remain at the timeout."""
+    if not discrepancies(stage, model, **how):  # with rates, one comparison can outlast the timeout
+        return []
     deadline = time.monotonic() + within
     while (wrong := discrepancies(stage, model, **how)) and time.monotonic() < deadline:
         time.sleep(0.02)

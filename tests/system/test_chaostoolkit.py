@@ -25,7 +25,7 @@ CHAOS = Path(sys.executable).with_name("chaos")
 SPLIT = """
 timeline:
   - {at: 500ms, for: 3s, partition: {sides: {left: [n1, n2], right: rest}}, name: split}
-  - {at: split + 30ms, for: 1s, pause: split.left, name: nap}
+  - {at: split + 30ms, for: 2s, pause: split.left, name: nap}
 expect:
   - {before: faults, hold: 1s, that: [connected, {agree: head}]}
   - {during: split, within: 500ms, that: matches_model}

@@ -20,9 +20,9 @@ network:
   driver: local
   nodes: {count: 7, use: devnet, layer: 500ms}
 timeline:
-  - {at: 500ms, for: 1s, partition: halves, name: split}
-  - {at: 500ms, for: 1s, clock: {pick: 3, offset: -9s..+9s}, name: off}
-  - {at: 2s, for: 500ms, kill: {pick: 2}, name: crash}
+  - {at: 500ms, for: 2s, partition: halves, name: split}
+  - {at: 500ms, for: 2s, clock: {pick: 3, offset: -9s..+9s}, name: off}
+  - {at: 3s, for: 2s, kill: {pick: 2}, name: crash}
 expect:
   - {after: faults, within: 4s, hold: 500ms, that: connected}
 """

@@ -77,6 +77,11 @@ def test_cpu_limit_throttles_a_busy_node_until_healed(loaded: Agent, tmp_path: P
     assert difference(before, snapshot({"a": f"/proc/{pid}/ns/net"}, marked=mark(loaded))) == []
 
 
+def is_exiting(pid: int) -> bool:
+    """The kernel shows such a process in the root cgroup."""
+    return bool(int(Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[6]) & PF_EXITING)
+
+
 def test_descendant_processes_share_one_cpu_limit(loaded: Agent, tmp_path: Path) -> None:
     home = group_of(run(loaded, tmp_path, FORKING), "memory")
     loaded.change(1, {"limits": {"a": {"cpu": 0.3, "memory": 1 << 30}}})
@@ -87,15 +92,13 @@ def test_descendant_processes_share_one_cpu_limit(loaded: Agent, tmp_path: Path)
     for member in loaded.members("a"):
         with contextlib.suppress(OSError, LookupError):  # each lives for a moment only
             pid = host_pid(loaded, member["pid"])
-            group = group_of(pid, "cpu")
-            flags = int(Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[6])
-            assert mark(loaded) in group or flags & PF_EXITING  # an exiting process shows the root cgroup
+            assert mark(loaded) in group_of(pid, "cpu") or is_exiting(pid)
     assert loaded.change(2)["problems"] == []
     assert snapshot(marked=mark(loaded)).groups == {}
     for member in loaded.members("a"):
         with contextlib.suppress(OSError, LookupError):
             pid = host_pid(loaded, member["pid"])
-            assert group_of(pid, "memory") == home or not alive(pid)
+            assert group_of(pid, "memory") == home or is_exiting(pid)
     assert not [e for e in loaded.events if e["event"] in ("lapsed", "problem")]
 
 
@@ -241,6 +244,7 @@ def speeds(agent: Agent, speed: int) -> tuple[int | None, int | None, str | None
 
 
 @pytest.mark.parametrize("busy", [0, 4])
+@pytest.mark.full
 def test_measured_disk_speed_matches_the_speed_that_a_program_gets(
     loaded: Agent, tmp_path: Path, busy: int
 ) -> None:

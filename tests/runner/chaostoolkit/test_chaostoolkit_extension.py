@@ -13,7 +13,7 @@ from runner.chaostoolkit import actions, discover, probes, step_arguments
 from runner.scenario.pydantic_errors import keys_of
 from runner.scenario.steps import STEP_KEYS
 
-pytestmark = pytest.mark.long
+pytestmark = [pytest.mark.long, pytest.mark.full]
 
 CHAOS = Path(sys.executable).with_name("chaos")
 TOLERANCE = {"type": "regex", "target": "verdict", "pattern": "^(held|not due)$"}

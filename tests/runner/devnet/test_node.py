@@ -15,7 +15,7 @@ import pytest
 from runner.devnet.frames import Frame, Hello, encode
 from tests.runner.devnet.processes import PORT, Nodes, address, wait_for
 
-pytestmark = pytest.mark.long
+pytestmark = [pytest.mark.long, pytest.mark.full]
 
 
 @pytest.fixture
