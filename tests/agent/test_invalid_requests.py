@@ -14,7 +14,7 @@ from faults.agent.server import Server
 from tests.builders.agent_client import Agent, Refused, node
 from tests.system.conftest import descendants
 
-pytestmark = pytest.mark.lab
+pytestmark = [pytest.mark.lab, pytest.mark.full]
 
 STATE = {
     "status": {"a": {"is": "paused", "disk": []}},

@@ -15,6 +15,8 @@ from runner.scenario import load
 from tests.released.test_released import HERE, RUNS
 from tests.runner.campaigns.test_measurements import verdict as measured
 
+pytestmark = pytest.mark.full
+
 HOSTILE = "</script><img src=x onerror=\"document.title='taken'\">"
 
 if not (shutil.which("chromium") and shutil.which("chromedriver")):

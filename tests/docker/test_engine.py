@@ -9,7 +9,7 @@ import pytest
 
 from tests.dockerd import IMAGE, engine
 
-pytestmark = pytest.mark.root
+pytestmark = [pytest.mark.root, pytest.mark.full]
 
 
 def test_devnet_containers_connect_and_finalize():

@@ -12,7 +12,7 @@ from tests.builders.enclaves import participants
 from tests.dockerd import IMAGE, engine
 from tests.system.conftest import seatrial
 
-pytestmark = [pytest.mark.root, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.full, pytest.mark.root, pytest.mark.timeout(300)]
 
 CLIENT = """
 import http.server, sys

@@ -14,7 +14,7 @@ from tests.dockerd import IMAGE, engine
 
 UIDS = ["python3", "-c", "print(open('/proc/self/uid_map').read())"]
 """Prints the mapping from container UIDs to host UIDs."""
-pytestmark = [pytest.mark.root, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.full, pytest.mark.root, pytest.mark.timeout(300)]
 
 
 def test_agent_container_runs_as_host_root_despite_userns_remap():

@@ -69,6 +69,7 @@ def test_simulated_faults_are_verified_and_healed(name):
     assert judge(*simulate_world([healthy])).verdict == "held"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("topic", TOPICS)
 def test_sampled_cells_get_the_verdict_that_the_manual_promises(topic):
     assert failures(sample(topic)) == ([], [])

@@ -20,7 +20,7 @@ from faults.agent.clock.vdso_patch import Target, patch_plan
 from tests import world_readable_checkout
 from tests.builders.clock_lab import HOUR, Node, compiled, end, members, needs_clock, start, untouched, waited
 
-pytestmark = [needs_clock, pytest.mark.lab]
+pytestmark = [pytest.mark.full, needs_clock, pytest.mark.lab]
 
 
 @pytest.fixture(scope="module")

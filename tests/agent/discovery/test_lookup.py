@@ -19,7 +19,7 @@ from tests.builders.agent_client import Refused
 from tests.builders.agent_lab import wait_for
 from tests.external_network import ExternalNetwork, differences
 
-pytestmark = pytest.mark.root
+pytestmark = [pytest.mark.root, pytest.mark.full]
 
 
 @pytest.fixture(scope="module")

@@ -24,7 +24,7 @@ from tests.agent.host_agent_client import FoundAgent
 from tests.builders.agent_client import AGENT, Refused
 from tests.external_network import ExternalNetwork
 
-pytestmark = pytest.mark.root
+pytestmark = [pytest.mark.root, pytest.mark.full]
 
 
 @pytest.fixture

@@ -7,6 +7,7 @@ import pytest
 from tests.builders.monitor_lab import Lab, possible
 
 pytestmark = [
+    pytest.mark.full,
     pytest.mark.lab,
     pytest.mark.skipif(not possible(), reason="network namespaces cannot be created here"),
 ]

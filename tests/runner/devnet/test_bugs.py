@@ -15,7 +15,7 @@ from runner.devnet.config import BadConfig, Config
 from runner.devnet.core import Core
 from runner.devnet.simulation import Simulation
 
-pytestmark = pytest.mark.long
+pytestmark = [pytest.mark.long, pytest.mark.full]
 
 # An example of a user-defined bug.
 MINE = """

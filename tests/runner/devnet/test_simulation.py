@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 
 from runner.devnet.simulation import Simulation
 
-pytestmark = pytest.mark.long
+pytestmark = [pytest.mark.long, pytest.mark.full]
 
 FEW = settings(max_examples=20, deadline=None, suppress_health_check=list(HealthCheck), derandomize=True)
 
@@ -137,7 +137,6 @@ def test_isolated_node_falls_behind_and_recovers_after_heal():
     assert_recovered(simulation)
 
 
-@pytest.mark.full
 def test_node_far_behind_syncs_the_chain_in_batches():
     simulation = start(4, layer_s=0.1)
     simulation.kill("v1")
@@ -275,7 +274,6 @@ FAULTS = st.sampled_from(
 OFFSETS = st.sampled_from([0.1, -0.3, 0.6, -2.0, 30.0, -30.0])
 
 
-@pytest.mark.full
 @pytest.mark.long
 @FEW
 @given(st.data())
