@@ -4,9 +4,11 @@ import os
 import signal
 import socket
 import subprocess
+from unittest.mock import MagicMock
 
 import pytest
 
+from faults.agent.monitor.connections.udp_flows import UdpFlows
 from tests.builders.monitor_lab import Lab, MonitorClient, address, possible
 
 pytestmark = [
@@ -134,3 +136,11 @@ def test_flows_with_unknown_addresses_are_reported_except_for_dns_and_ntp(lab, m
     flows = sorted(row[1:3] for row in reply["udp_unidentified"])
     assert flows == [["across", 4002], ["in", 4001], ["out", 4003]]
     assert (reply["udp_identified"], reply["udp_errors"]) == ([["far", "n0", 4001]], [])
+
+
+def test_a_node_whose_counters_were_not_read_has_unknown_senders():
+    node, nodes = MagicMock(), MagicMock()
+    node.name, nodes.__iter__.side_effect = "n0", lambda: iter([node])
+    flows = UdpFlows(nodes)
+    flows.configure({})
+    assert isinstance(flows.report()["n0"], str)

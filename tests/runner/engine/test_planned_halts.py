@@ -1,5 +1,7 @@
 """Upgrades with ``upon``, from the engine to the verdict, on simulated hosts."""
 
+import re
+
 import pytest
 
 from runner.judge.judge import judge
@@ -47,6 +49,9 @@ def play(monkeypatch, tmp_path, timeline, script):
             run.clock.at(t, lambda node=node, what=what: act(node, what))
         run.end()
         assert hosts.state.get("versions", {}).keys() == upgraded.keys(), "the final heal keeps the versions"
+        planned = [re.escape(LINE)] if timeline[0]["when"] == {"log": LINE} else []
+        for halt in (event for event in run.written if event["event"] == "halted"):
+            assert halt["expressions"] == planned, "a halt excuses only the planned panic"
         return upgraded, judge(run.live.scenario_to_judge, run.written)
 
 

@@ -377,6 +377,13 @@ def test_interrupted_kubernetes_watch_either_delivers_every_event_or_records_a_g
     assert [one.cause for one in watched(ScriptedCluster(early, late))] == causes
 
 
+def test_a_container_that_never_started_fails_the_run_at_its_end(monkeypatch):
+    monkeypatch.setattr("runner.networks.deploy.kubernetes.container_watch.START_WITHIN_S", 0)
+    unready = pod("ReplicaSet/db-5f7", running() | {"ready": False})
+    unready["spec"]["containers"][0]["readinessProbe"] = {"tcpSocket": {"port": 80}}
+    assert [(one.cause, one.excuse) for one in watched(ScriptedCluster([unready], []))] == [("failed", "")]
+
+
 def test_running_task_is_reported_as_unfinished_after_ctrl_c():
     early, late, _ = WATCHES["running task"]
     (found,) = watched(ScriptedCluster(early, late), is_abandoned=True)
