@@ -20,6 +20,9 @@ finish() {
   exit $((code ? code : failed))
 }
 trap finish EXIT
+# pytest handles these signals itself, after which bash would go on to the next stage.
+trap 'exit 130' INT
+trap 'exit 143' TERM
 
 # stage COMMAND...: run and time a command. A failure fails the job, but later stages still run.
 stage() {

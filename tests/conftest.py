@@ -92,10 +92,14 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
             item.add_marker("live")
         if runs_shipped.match(item.nodeid):
             item.add_marker("shipped")
-        if item.get_closest_marker("system") and item.get_closest_marker("long") and not stages.is_core(item):
+        is_long_trial = item.get_closest_marker("system") and not item.get_closest_marker("quick")
+        if is_long_trial and not stages.is_core(item):
             item.add_marker("full")
-    if config.option.stage:
-        items[:] = [item for item in items if stages.stage_of(item) == config.option.stage]
+        if is_long_trial or item.get_closest_marker("full"):
+            item.add_marker("long")
+    if stage := config.option.stage:
+        config.hook.pytest_deselected(items=[item for item in items if stages.stage_of(item) != stage])
+        items[:] = [item for item in items if stages.stage_of(item) == stage]
 
 
 def pytest_runtest_setup(item: pytest.Item) -> None:
@@ -106,7 +110,8 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_call(item: pytest.Function) -> Generator[None, None, None]:
     yield  # raises if the test fails
-    if item.config.option.record and item.get_closest_marker("system") and "tmp_path" in item.funcargs:
+    is_live = not stages.LIVE_MARKERS.isdisjoint(mark.name for mark in item.iter_markers())
+    if item.config.option.record and is_live and "tmp_path" in item.funcargs:
         store.record_test(item.nodeid, item.funcargs["tmp_path"])
 
 

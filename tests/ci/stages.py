@@ -35,7 +35,7 @@ _MATCHERS = {stage: matcher(prefixes) for stage, prefixes in FULL.items()}
 def is_core(item):
     """``core`` without arguments covers all variants of a test; with arguments, those with these IDs."""
     mark = item.get_closest_marker("core")
-    return mark is not None and (not mark.args or item.callspec.id in mark.args)
+    return mark is not None and (not mark.args or item.name.partition("[")[2].removesuffix("]") in mark.args)
 
 
 def stage_of(item):

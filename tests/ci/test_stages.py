@@ -23,6 +23,13 @@ def test_a_failure_in_the_middle_of_a_stage_fails_the_job(line, code, continues)
     assert "== total:" in done.stdout
 
 
+def test_ctrl_c_ends_the_job_although_the_stage_handles_it():
+    handles = "(trap 'exit 2' INT; kill -INT 0; sleep 5)"
+    script = f"source .ci/common.sh; tests() {{ {handles} || true; }}; stage tests; stage echo later"
+    done = subprocess.run(["bash", "-c", script], cwd=ROOT, capture_output=True, text=True, process_group=0)
+    assert (done.returncode, "later" in done.stdout) == (130, False)
+
+
 STUBS = """
 set_up() { :; }
 run_tests() { echo "$4" >>"$RAN"; [ "$4" != "$BROKEN" ]; }
@@ -84,6 +91,14 @@ def test_a_named_stage_runs_again_and_its_failure_cancels_an_earlier_pass(tmp_pa
     assert repository.full("docker", broken="docker") == (1, ["docker"])
     assert repository.pending() == {"agent", "docker"}
     assert repository.full("docker", "dokcer") == (2, [])
+
+
+def test_full_fails_if_it_cannot_list_its_stages(tmp_path):
+    repository = Repository(tmp_path)
+    (repository.path / "tests").mkdir()
+    (repository.path / "tests/__init__.py").write_text("raise SystemExit(1)")
+    repository.commit()
+    assert repository.full() == (1, [])
 
 
 def test_passes_are_neither_reused_nor_saved_with_uncommitted_changes(tmp_path):

@@ -34,13 +34,19 @@ def outcomes():
 
 
 def judged(files):
-    """Return today's verdict; None if the scenario needs something else, such as a plug-in."""
+    """Return today's verdict. Raises ValueError if the files are damaged or need more, such as a plug-in."""
     from runner.judge.judge import judge
+    from runner.records.journal import JournalError
     from runner.scenario import load
 
-    journal, text = (files[name].decode() for name in FILES)
-    scenario = load(text, file=FILES[1]).scenario
-    return scenario and judge(scenario, map(json.loads, journal.splitlines())).to_json()
+    loaded = load(files["scenario.yaml"].decode(), file="scenario.yaml")
+    if loaded.scenario is None:
+        raise ValueError(loaded.problems[0])
+    *lines, _unfinished = files["journal.jsonl"].split(b"\n")
+    try:
+        return judge(loaded.scenario, map(json.loads, lines)).to_json()
+    except JournalError as error:
+        raise ValueError(error) from error
 
 
 def files_of(key, number):
@@ -51,9 +57,9 @@ def record_test(test, folder):
     """Record the runs of a live test that did not hold. A false pass of the judge would change them."""
     runs = []
     for file in sorted(folder.rglob("verdict.json")):
-        with suppress(FileNotFoundError, ValueError):  # some tests damage their runs
+        with suppress(FileNotFoundError, ValueError):  # some tests damage their runs, or use plug-ins
             accepted, files = outcome(json.loads(file.read_text())), portable(file.parent, folder)
-            if accepted["verdict"] != "held" and (verdict := judged(files)) and outcome(verdict) == accepted:
+            if accepted["verdict"] != "held" and outcome(judged(files)) == accepted:
                 runs.append((files, accepted))
     if runs:
         save(test.removeprefix("tests/"), runs)
@@ -88,8 +94,8 @@ def save(key, runs):
 
 
 def _archive(key):
-    module = Path(key.partition("::")[0])
-    return HERE / f"{module.parent}-{module.stem.removeprefix('test_')}.tar.xz"
+    module = key.partition("::")[0].removesuffix(".py")
+    return HERE / f"{module.replace('/test_', '/').replace('/', '-')}.tar.xz"
 
 
 def _folder(key):

@@ -12,4 +12,10 @@ RUNS = [
 @pytest.mark.parametrize(("key", "number", "outcome"), RUNS)
 def test_a_recorded_run_keeps_its_outcome(key, number, outcome):
     verdict = store.judged(store.files_of(key, number))
-    assert store.outcome(verdict) == outcome, verdict["reasons"]
+    expected = {kind: value for kind, value in outcome.items() if value}
+    assert store.outcome(verdict) == expected, verdict["reasons"]
+
+
+def test_every_entry_has_an_outcome():
+    assert RUNS
+    assert all(store.outcomes().values())
