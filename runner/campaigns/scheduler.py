@@ -161,16 +161,17 @@ class CampaignScheduler:
         pool = self._pool
         is_settled = self._decision.is_settled
         waiting = self._pending_trials()
+        stopped = processes.stopped  # read once: a signal that arrives later is left to the next step
         # A final decision also cancels trials, but that is no interruption.
-        was_interrupted = processes.stopped and processes.stopped != DECISION_FINAL
+        was_interrupted = stopped and stopped != DECISION_FINAL
         if was_interrupted:
             # Once the cancelled trials have exited, they are pending again. If none is pending, the
             # interruption came too late to matter.
             if waiting and not pool.running:
-                self.ended_by = self.ended_by or f"interrupted ({processes.stopped})"
+                self.ended_by = self.ended_by or f"interrupted ({stopped})"
         elif not self.ended_by:
             self._offer_trials(waiting, processes)
-        has_trials_to_start = waiting and not self.ended_by and not processes.stopped
+        has_trials_to_start = waiting and not self.ended_by and not stopped
         if not pool.is_busy and not has_trials_to_start:
             return False
         # Running trials are cancelled once they cannot matter, unless all trials were requested.

@@ -201,6 +201,19 @@ def test_interrupted_gate_resumes_with_the_remaining_trials(run):
     assert sorted(r.trial.number for r in scheduler.results) == [1, 2, 3]
 
 
+def test_a_signal_just_before_the_next_trial_starts_interrupts_the_gate(run, monkeypatch):
+    has_room = trial_pool.TrialPool.has_room
+
+    def interrupted(pool, *arguments):
+        if pool.history.results and not pool.processes.stopped:
+            signal.raise_signal(signal.SIGINT)
+        return has_room(pool, *arguments)
+
+    monkeypatch.setattr(trial_pool.TrialPool, "has_room", interrupted)
+    _, scheduler, _ = run(gate(("a", 3)), {"a": ["held"]})
+    assert (len(scheduler.results), scheduler.ended_by) == (1, "interrupted (Ctrl-C)")
+
+
 def test_a_signal_after_the_last_trial_does_not_mark_the_gate_as_interrupted(run):
     decision, scheduler, _ = run(
         gate(("a", 1)), {"a": ["held"]}, on_trial=lambda result: os.kill(os.getpid(), signal.SIGTERM)
