@@ -9,13 +9,10 @@ LIVE_MARKERS = frozenset(["cluster", "lab", "live", "root", "system", "thirdpart
 RUN = ("quick", "offline", "live")
 FULL = {
     "agent": ("agent/", "chaos/", "uml/"),
-    "kubernetes": (
-        "cluster/test_chaos",
-        "cluster/test_incluster",
-        "cluster/test_kubernetes",
-        "cluster/test_lost",
-    ),
-    "kubernetes-deploy": ("cluster/",),
+    "kubernetes-chart": ("cluster/test_realistic_chart",),
+    "kubernetes-containers": ("cluster/test_container_failures", "cluster/test_stops"),
+    "kubernetes-deploy": ("cluster/test_deploy", "cluster/test_helm"),
+    "kubernetes": ("cluster/",),
     "conformance": ("conformance/",),
     "docker": ("docker/", "system/test_compose", "system/test_deploy", "system/test_docker"),
     "scenarios": ("system/test_scenarios", "system/test_devnet_bugs", "system/test_examples"),
