@@ -282,5 +282,6 @@ def test_a_stall_of_the_monitor_does_not_change_the_measured_throughput(length_s
 
 
 @pytest.mark.quick
-def test_a_train_that_was_read_during_a_stall_has_no_throughput():
-    assert throughput_with_stall(0.02, 1.0) is None
+@pytest.mark.parametrize(("start_s", "length_s"), [(0.02, 1.0), (0.3, 0.63)])
+def test_a_train_that_was_mostly_read_during_a_stall_has_no_throughput(start_s, length_s):
+    assert throughput_with_stall(start_s, length_s) is None

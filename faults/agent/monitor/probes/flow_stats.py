@@ -15,6 +15,7 @@ _COPY_BYTES = HEAD.size + 4
 LEAST = _COPIES * _COPY_BYTES
 """The smallest packet, in bytes."""
 _BURST_FRACTION = 0.4  # initial fraction of a packet train to ignore: the token bucket may still be full
+_MIN_MEASURED_FRACTION = 0.1  # a shorter part of a train may consist of one burst
 _QUANTILES = {"min": 0.0, "median": 0.5, "p90": 0.9, "max": 1.0}
 
 
@@ -108,17 +109,16 @@ def _throughput(train: list[tuple[float, int]], is_timely: Callable[[float], boo
     ``train`` holds each packet's (arrival time, bytes). Its initial token bucket burst is excluded. A packet
     that was read late counts, but cannot begin or end the measured period.
     """
-    timely = [index for index, (arrived_at, _) in enumerate(train) if is_timely(arrived_at)]
-    if not timely:
+    until = next((t for t, _ in reversed(train) if is_timely(t)), None)
+    if until is None:
         return None
-    first_at, last_at = train[0][0], train[timely[-1]][0]
-    burst_end = first_at + _BURST_FRACTION * (last_at - first_at)
-    counted = train[next(index for index in timely if train[index][0] >= burst_end) : timely[-1] + 1]
-    duration_s = last_at - counted[0][0]
-    if len(counted) < 5 or duration_s <= 0:
+    length_s = until - train[0][0]
+    burst_end = train[0][0] + _BURST_FRACTION * length_s
+    since = next(t for t, _ in train if t >= burst_end and is_timely(t))
+    sizes = [size for t, size in train if since < t <= until]
+    if len(sizes) < 4 or until - since < _MIN_MEASURED_FRACTION * length_s:
         return None
-    # The first packet only marks the start of the duration, so its bytes do not count.
-    return round(8 * sum(size for _, size in counted[1:]) / duration_s)
+    return round(8 * sum(sizes) / (until - since))
 
 
 def _rounded(value: float | None) -> float | None:
