@@ -30,7 +30,7 @@ from runner.records.events.workloads import HostClock, LoadControlEvent, SoughtE
 from runner.records.events.writing import emit, relay
 from runner.scenario.model import Scenario
 from runner.scenario.windows import within_and_hold
-from runner.workload.bitset import parse_ranges
+from runner.workload.bitset import complement, parse_ranges
 from runner.workload.config import Workload
 
 START_DELAY_S = 0.3
@@ -80,6 +80,8 @@ class WorkloadController:
         self._warm_ups: dict[str, WarmUp] = {}
         self._unrelayed_acks: dict[str, dict[str, str]] = {}
         """Workload → writer → the latest acknowledged numbers, which other hosts have not been told."""
+        self._sent: dict[str, dict[str, int]] = {load.name: {} for load in self._loads}
+        """Workload → node → the number of requests started."""
         self._refused: set[str] = set()
         """Nodes that rejected the credentials."""
         self._stopped = False
@@ -342,7 +344,9 @@ class WorkloadController:
         """
         # Each host runs its own part, and each hand-over starts another part with a new ID.
         is_split = workload.several_hosts or len(workload.ids) > 1
+        sent = self._sent[workload.load.name]
         for node, update in updates.items():
+            sent[node] = max(sent.get(node, 0), update.get("sent", 0))
             if update.get("acked"):
                 workload.acked.setdefault(node, []).append(update["acked"])
                 if is_split and (workload.read_at or needs_keys):
@@ -401,7 +405,8 @@ class WorkloadController:
         """Stop a workload's streams, read its acknowledged writes back, and journal the result.
 
         The agents' ``unload`` request stops the streams. Their ``seek`` request searches for the acknowledged
-        writes with the workload's ``find`` query: in blocks read by height, or else key by key.
+        writes with the workload's ``find`` query: in blocks read by height, or else key by key. A lookup
+        that counts copies also gets the unacknowledged writes, which may be absent but not duplicated.
         """
         for load_id in workload.ids:
             # Allow one timeout for the last write, and one for its read.
@@ -424,10 +429,19 @@ class WorkloadController:
                 load=load.name,
                 streams=streams,
                 of=acked_by_stream,
+                optional=self._unacknowledged(workload) if load.find.counts else {},
                 within=within_s,
             )
             nodes = reply["nodes"]
         emit(self._live.write, SoughtEvent, load=load.name, nodes=nodes, within=within_s)
+
+    def _unacknowledged(self, workload: RunningWorkload) -> dict[str, str]:
+        """Return the ranges of the requests without a recorded acknowledgement, by stream index."""
+        return {
+            str(workload.senders.index(node)): ranges
+            for node, sent in self._sent[workload.load.name].items()
+            if (ranges := complement(",".join(workload.acked.get(node, ())), sent))
+        }
 
     def _search_blocks(
         self, workload: RunningWorkload, acked_by_stream: Mapping[str, str], within_s: float

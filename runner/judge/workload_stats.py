@@ -13,7 +13,7 @@ from runner.judge.state.index import JournalIndex
 from runner.predicates.spans import Spans
 from runner.records.verdict import Anomaly, ClientOutage, Latency, WorkloadVerdict
 from runner.workload.history import ACKNOWLEDGED, SLOT_S, UNKNOWN, Stream, Tally, WorkloadHistory, tally
-from runner.workload.losses import affected_writes, count, duplicates, may_be_more, missing
+from runner.workload.losses import affected_writes, count, duplicates, failed_lookups, may_be_more, missing
 from runner.workload.read_back import MissingWrites
 
 SHORTEST_S = 0.5
@@ -41,7 +41,9 @@ def _statistics(load: WorkloadHistory, index: JournalIndex) -> WorkloadVerdict:
     phases = _tally_phases(load, index)
     # A count of zero is reported only if no write can have been missed. Otherwise the count is None.
     is_lost_count_known = bool(losses.lost) or (is_read_back_reliable and not losses.pending)
-    is_duplicate_count_known = bool(duplicated) or (is_read_back_reliable and load.detects_duplicates)
+    is_duplicate_count_known = bool(duplicated) or (
+        is_read_back_reliable and load.detects_duplicates and not failed_lookups(load)
+    )
     return WorkloadVerdict(
         about=load.about,
         sent=sum(stream.sent for stream in streams),
@@ -56,7 +58,8 @@ def _statistics(load: WorkloadHistory, index: JournalIndex) -> WorkloadVerdict:
         lost_is_minimum=bool(losses.lost) and may_be_more(losses),
         doubled=count(duplicated) if is_duplicate_count_known else None,
         astray=tuple(
-            Anomaly(item.key, item.node, item.at - index.start, item.readers) for item in example_writes
+            Anomaly(item.key, item.node if item.is_acknowledged else "", item.at - index.start, item.readers)
+            for item in example_writes
         ),
         late_s=load.late_s(load.streams, -inf, inf),
         interval_s=load.every / max(1, len(streams)),

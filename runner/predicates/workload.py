@@ -17,7 +17,15 @@ from runner.predicates.read_coverage import read_coverage, stale_reads, unread_s
 from runner.predicates.share import PercentField, names
 from runner.records.cause import Cause
 from runner.workload.inclusion import inclusion
-from runner.workload.losses import affected_writes, count, duplicates, may_be_more, missing
+from runner.workload.losses import (
+    affected_writes,
+    count,
+    duplicates,
+    failed_lookups,
+    may_be_more,
+    missing,
+    omits_unacknowledged,
+)
 from runner.workload.read_back import Inclusion
 
 if TYPE_CHECKING:
@@ -30,6 +38,9 @@ RECENT_S = 1.0
 MIN_REQUESTS = 10
 """... and at least this many."""
 _UNCONFIRMED = "the chain made no blocks without writes, so the last writes count without 'find.behind'"
+_ONLY_ACKNOWLEDGED = (
+    "this journal has no lookups of unacknowledged writes, so their duplicates are not detected"
+)
 
 LoadField = Annotated[str, Field(pattern=r"^[a-z][a-z0-9_-]*$")]
 
@@ -142,9 +153,11 @@ class NothingLost(ReadBackPredicate, name="nothing_lost", short="load"):
 
 
 class NothingTwice(ReadBackPredicate, name="nothing_twice", short="load"):
-    """Checks that no acknowledged write is stored twice at the end of the run.
+    """Checks that no write is stored twice at the end of the run, even if it timed out or was refused.
 
-    The workload's 'find' must read blocks, or be a program that reports duplicates (``counts: true``).
+    The workload's 'find' must read blocks, or be a program that reports duplicates (``counts: true``). The
+    result is unknown if a write cannot be looked up. Your own client must not retry a write, unless the
+    network promises to deduplicate it.
     """
 
     whole_run: ClassVar[bool] = True
@@ -159,13 +172,22 @@ class NothingTwice(ReadBackPredicate, name="nothing_twice", short="load"):
             if duplicate_count
             else ""
         )
-        remedy = "read blocks by $height, or use a 'program' with 'counts: true'"
+        gaps = []
+        if not load.detects_duplicates:
+            remedy = "read blocks by $height, or use a 'program' with 'counts: true'"
+            gaps.append(Gap("this 'find' cannot detect duplicates", remedy))
+        if failed := failed_lookups(load):
+            problem = describe_first_write(load, failed, view, "could not be looked up at")
+            remedy = "make 'find' reply 'KEY missing' for an absent key, or increase 'find.within'"
+            gaps.append(Gap(f"{problem}; not checked for duplicates: {count(failed)}", remedy))
+        is_partial = load.detects_duplicates and omits_unacknowledged(load)
         return Evidence(
-            summary="no acknowledged write is duplicated",
+            summary=f"no {'acknowledged ' if is_partial else ''}write is duplicated",
             counterexample=text,
             causes=_first_write(load, duplicated) if duplicate_count else (),
             coverage=_read_back(load, view),
-            gaps=() if load.detects_duplicates else (Gap("this 'find' cannot detect duplicates", remedy),),
+            gaps=tuple(gaps),
+            caveats=(_ONLY_ACKNOWLEDGED,) if is_partial else (),
             distance=float(duplicate_count),
             unit="requests",
         )
@@ -325,7 +347,11 @@ def describe_first_write(
     missing at", the text reads "KEY, acknowledged by n1 at TIME, is missing at n2".
     """
     write = next(affected_writes(load, of))
-    return f"{write.key}, acknowledged by {write.node} at {view.at(write.at)}, {what} {names(write.readers)}"
+    origin = f"{write.node} at {view.at(write.at)}"
+    history = (
+        f"acknowledged by {origin}" if write.is_acknowledged else f"sent to {origin} and not acknowledged"
+    )
+    return f"{write.key}, {history}, {what} {names(write.readers)}"
 
 
 def _quote_mismatch(load: WorkloadHistory, lookup: str, readers: Sequence[str]) -> str:
@@ -335,7 +361,7 @@ def _quote_mismatch(load: WorkloadHistory, lookup: str, readers: Sequence[str]) 
 
 
 def _first_write(load: WorkloadHistory, writes: Mapping[str, WritesByStream]) -> tuple[Cause]:
-    """Return the ``causes`` of a violation: the workload and key of the earliest acknowledged write."""
+    """Return the ``causes`` of a violation: the workload and key of the earliest write."""
     return (Cause(workload=load.name, key=next(affected_writes(load, writes)).key),)
 
 

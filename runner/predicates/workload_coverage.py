@@ -70,7 +70,8 @@ def require_controls(evidence: Evidence, load: WorkloadHistory, lookup: str) -> 
     if failed := [node for node in queried_nodes if controls.rejects_unsent.get(node) is False]:
         text = f"'{lookup}' found a key that was never sent at {names(failed)}"
         gaps.append(Gap(text, f"add 'ok' or 'value' to '{lookup}' so that it recognizes a missing key"))
-    elif queried_nodes and not any(controls.rejects_unsent.values()):
+    # A self-test begins with an acknowledged write. Without any, the coverage reports the better reason.
+    elif queried_nodes and load.acknowledged and not any(controls.rejects_unsent.values()):
         text = f"the control of '{lookup}' with a key that was never sent did not finish"
         gaps.append(Gap(text, f"make '{lookup}' respond within 'timeout', or start the first fault later"))
     return extended(evidence, gaps=gaps)

@@ -21,6 +21,16 @@ def parse_ranges(text: str) -> Iterator[tuple[int, int]]:
         yield low, high
 
 
+def complement(text: str, stop: int) -> str:
+    """Format the numbers below ``stop`` that the ranges in ``text`` lack. The ranges may be in any order."""
+    parts, start = [], 0
+    for first, last in sorted([*parse_ranges(text), (stop, stop)]):
+        if start < first <= stop:
+            parts.append(f"{start}-{first - 1}" if start < first - 1 else str(start))
+        start = max(start, last + 1)
+    return ",".join(parts)
+
+
 class Bitset:
     """A set of non-negative integers, stored in bitmap blocks. Full blocks share one object."""
 

@@ -249,9 +249,11 @@ class NodeReadBack:
     wrong: dict[int, Bitset] = field(default_factory=dict)
     """Keys that were returned with another value."""
     absent: dict[int, Bitset] = field(default_factory=dict)
-    """Keys that the node reported missing after ``find.within``."""
+    """Keys that the node reported missing after ``find.within`` or, if unacknowledged, at their lookup."""
     unconfirmed: dict[int, Bitset] = field(default_factory=dict)
-    """Keys in blocks that had fewer than ``behind`` others above them at the final audit."""
+    """Keys without a definite result: in blocks that had fewer than ``behind`` others above them at the final
+    audit, or of unacknowledged writes whose lookup by key failed.
+    """
     before_audit: dict[int, Bitset] = field(default_factory=dict)
     """Keys that were in the node's blocks during the run; the final audit replaces ``found``."""
     audited_height: int | None = None

@@ -1,4 +1,4 @@
-"""Classification of the writes that the final read-back did not find: lost or still pending."""
+"""Classification of writes by the final read-back: lost, still pending or duplicated."""
 
 from __future__ import annotations
 
@@ -172,48 +172,73 @@ def union(of: Mapping[str, WritesByStream]) -> dict[int, Bitset]:
 
 @dataclass(frozen=True)
 class AffectedWrite:
-    """One write: its key, the acknowledging node and time, and the affected readers."""
+    """One write: its key, the node that it was sent to, and the affected readers."""
 
     key: str
     node: str
     at: float
+    """The time of the acknowledgement or, without one, the scheduled time of the request."""
     readers: tuple[str, ...]
+    is_acknowledged: bool
 
 
 def affected_writes(load: WorkloadHistory, of: Mapping[str, WritesByStream]) -> Iterator[AffectedWrite]:
-    """Yield the details of each lost or duplicated write, in the order of acknowledgement.
+    """Yield the details of each lost or duplicated write, in the order of their times.
 
     ``of`` has the writes that each reading node lacks or has twice, as reader → stream → request numbers. A
     write that affects several readers is yielded once, with all of their names.
     """
     affected = union(of)
     streams = [s for s in load.streams.values() if s.number in affected]
-    # Each stream gives (acknowledgement time, stream number, request number).
-    timed_by_stream = [_with_acknowledgement_times(stream, affected[stream.number]) for stream in streams]
+    timed_by_stream = [_with_times(stream, affected[stream.number]) for stream in streams]
     for at, stream, number in merge(*timed_by_stream):
         readers = (reader for reader, writes in of.items() if number in writes.get(stream, ()))
-        yield AffectedWrite(load.key(stream, number), load.nodes[stream], at, tuple(readers))
+        node = load.nodes[stream]
+        is_acknowledged = number in load.streams[node].acknowledged
+        yield AffectedWrite(load.key(stream, number), node, at, tuple(readers), is_acknowledged)
 
 
-def _with_acknowledgement_times(stream: Stream, numbers: Bitset) -> Iterator[tuple[float, int, int]]:
-    """Iterate over a stream's writes as (acknowledgement time, stream number, request number)."""
-    return ((stream.acknowledged_at(n), stream.number, n) for n in numbers)
+def _with_times(stream: Stream, numbers: Bitset) -> Iterator[tuple[float, int, int]]:
+    """Iterate over a stream's writes as (``AffectedWrite.at``, stream number, request number)."""
+    for number in numbers:
+        at = stream.acknowledged_at(number) if number in stream.acknowledged else stream.due(number)
+        yield at, stream.number, number
 
 
 def duplicates(load: WorkloadHistory) -> Mapping[str, WritesByStream]:
-    """Return the acknowledged writes that were found more than once, by reader."""
+    """Return the writes that were found more than once, by reader, whatever their response was."""
     by_reader: dict[str, WritesByStream] = {}
     for reader, read_back in load.node_read_backs.items():
         # Skip a block scan whose final re-read of the chain (the audit) did not complete.
         if load.scans_blocks and load.has_final_audit and read_back.audited_height is None:
             continue  # the two copies may have been on different forks
-        repeated = {
-            stream.number: read_back.twice.get(stream.number, Bitset()) & stream.acknowledged
-            for stream in load.streams.values()
-        }
-        if nonempty := {stream: numbers for stream, numbers in repeated.items() if numbers}:
-            by_reader[reader] = nonempty
+        if read_back.twice:
+            by_reader[reader] = read_back.twice
     return by_reader
+
+
+def failed_lookups(load: WorkloadHistory) -> Mapping[str, WritesByStream]:
+    """Return the unacknowledged writes whose lookup by key had no definite response, by running reader."""
+    return {
+        reader: read_back.unconfirmed
+        for reader, read_back in load.node_read_backs.items()
+        if not load.scans_blocks and read_back.unconfirmed and reader in load.running_readers
+    }
+
+
+def omits_unacknowledged(load: WorkloadHistory) -> bool:
+    """Return whether a completed read-back by key left out unacknowledged writes, as in old journals."""
+    if load.scans_blocks:
+        return False
+    for reader in set(load.running_readers) - missing(load).unread.keys():
+        read_back = load.node_read_backs.get(reader, NodeReadBack())
+        for stream in load.streams.values():
+            omitted = Bitset([(0, stream.sent - 1)]) - stream.acknowledged
+            for tried in (read_back.found, read_back.absent, read_back.unconfirmed):
+                omitted -= tried.get(stream.number, Bitset())
+            if omitted:
+                return True
+    return False
 
 
 def may_be_more(losses: MissingWrites) -> bool:

@@ -22,7 +22,7 @@ class FoundKeys:
         self._new: dict[int, array[int]] = {}
         """Stream → the request numbers found since the last report."""
         self._notes: dict[str, list[Key]] = {}
-        """The unreported keys by problem: ``twice``, ``wrong`` or ``missing``."""
+        """The unreported keys by problem: ``twice``, ``wrong``, ``missing`` or ``unconfirmed``."""
         self._mismatch: dict[str, Any] | None = None
         """The details of the first wrong value since the last report."""
         self.height: int | None = None
@@ -42,7 +42,7 @@ class FoundKeys:
             self._new.setdefault(stream, array("I")).append(number)
 
     def note(self, result: str, key: Key) -> None:
-        """Record that a key is there ``twice``, has a ``wrong`` value, or is ``missing``."""
+        """Record a key as there ``twice``, with a ``wrong`` value, ``missing`` or ``unconfirmed``."""
         self._notes.setdefault(result, []).append(key)
 
     def note_wrong(self, key: Key, reason: str) -> None:
@@ -76,8 +76,8 @@ class FoundKeys:
     def report(self) -> dict[str, Any] | None:
         """Return the fields of a ``found`` event with the results since the last call; None without any.
 
-        ``of`` maps each stream to the numbers of its newly found keys. ``twice``, ``wrong`` and ``missing``
-        have the same format, and ``height`` is the highest block that was read.
+        ``of`` maps each stream to the numbers of its newly found keys. The results of ``note`` have the same
+        format, and ``height`` is the highest block that was read.
         """
         if not self._new and not self._notes and self.height == self._reported_height:
             return None

@@ -308,11 +308,14 @@ class Workload:
         within: float,
         lookup_specs: Sequence[Mapping[str, Any]],
         done: Callable[[Any], None],
+        *,
+        optional_keys: Ranges,
     ) -> None:
         """Read back ``written_keys`` (stream → numbers), and call ``done`` with each node's result.
 
         Missing keys may take ``within`` seconds to appear. ``lookup_specs`` has one key lookup per node. If
-        it is empty, the chain readers read the keys from blocks instead. Raises Refused.
+        it is empty, the chain readers read the keys from blocks instead. Key lookups also cover the
+        ``optional_keys``, which may be absent; blocks show those keys anyway. Raises Refused.
         """
         if self._poll_read_back is not None:
             raise Refused(f"the read-back of workload {self.name} is already running")
@@ -338,7 +341,8 @@ class Workload:
                 done({"nodes": results})
 
         read_backs = [
-            self._open_key_read_back(spec, written_keys, deadline, results) for spec in lookup_specs
+            self._open_key_read_back(spec, written_keys, optional_keys, deadline, results)
+            for spec in lookup_specs
         ]
         self._key_read_backs = read_backs
         self._poll_read_back = collect_results
@@ -346,9 +350,14 @@ class Workload:
             read_back.advance()
 
     def _open_key_read_back(
-        self, spec: Mapping[str, Any], written_keys: Ranges, deadline: float, results: dict[str, bool | str]
+        self,
+        spec: Mapping[str, Any],
+        written_keys: Ranges,
+        optional_keys: Ranges,
+        deadline: float,
+        results: dict[str, bool | str],
     ) -> KeyReadBack:
-        """Prepare to look up ``written_keys`` at the node of the key lookup ``spec``. Raises Refused.
+        """Prepare to look up the keys at the node of the key lookup ``spec``. Raises Refused.
 
         Missing keys may appear until the monotonic time ``deadline``. The read-back stores its final result
         in ``results``, under the node's name.
@@ -364,6 +373,7 @@ class Workload:
             self._prefix,
             written_keys,
             found_keys,
+            optional=optional_keys,
             until=deadline,
             timeout=self._timeout,
             done=on_result,

@@ -90,13 +90,18 @@ class WorkloadServer:
         request.ok({})
 
     def _do_seek(self, request: Request) -> None:
-        """Start the final read-back of the keys in ``of`` (stream → ranges), and reply when it ends."""
-        keys_by_stream = {
-            int(stream): number_ranges.read(text) for stream, text in request.fields["of"].items()
-        }
+        """Start the final read-back of the keys in ``of`` and ``optional``, and reply when it ends."""
+        required, optional = (
+            {int(stream): number_ranges.read(text) for stream, text in ranges_by_stream.items()}
+            for ranges_by_stream in (request.fields["of"], request.fields.get("optional") or {})
+        )
         within_s = request.seconds("within", 30.0)
         self._workload_of(request).read_back(
-            keys_by_stream, within_s, lookup_specs=request.fields.get("streams") or (), done=request.ok
+            required,
+            within_s,
+            lookup_specs=request.fields.get("streams") or (),
+            done=request.ok,
+            optional_keys=optional,
         )
 
     def _do_drop(self, request: Request) -> None:

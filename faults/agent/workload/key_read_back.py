@@ -2,6 +2,9 @@
 
 Missing keys are retried until the deadline, then once more. Only a response after the deadline counts as
 evidence that a key is missing.
+
+Optional keys need not exist, so their first definite response is final. They come last: by then the node has
+caught up with the acknowledged writes, and their lookups cannot take time from those writes.
 """
 
 from __future__ import annotations
@@ -38,6 +41,7 @@ class KeyReadBack:
         of: Mapping[int, Sequence[range]],
         finds: FoundKeys,
         *,
+        optional: Mapping[int, Sequence[range]],
         until: float,
         timeout: float,
         done: Callable[[bool | str], None],
@@ -46,6 +50,7 @@ class KeyReadBack:
 
         ``of`` maps each stream to the numbers of its keys, which begin with ``prefix``. ``timeout`` limits
         one lookup. ``done`` receives True once all keys have a result, or else the reason for giving up.
+        The ``optional`` keys do not affect that result: those without a response are noted as unconfirmed.
 
         The caller sets ``transport``, and then calls ``advance``.
         """
@@ -53,12 +58,11 @@ class KeyReadBack:
         # The final round starts at the deadline, and may take as long as the wait before it.
         self._hard_deadline = until + max(_FINAL_ROUND_S, until - monotonic())
         self._done, self.node = done, finds.node
-        self._key_prefixes = {stream: stream_prefix(prefix, stream) for stream in of}
-        self._remaining: Iterator[Key] = (
-            (stream, number) for stream, ranges in of.items() for numbers in ranges for number in numbers
-        )
+        self._key_prefixes = {stream: stream_prefix(prefix, stream) for stream in (*of, *optional)}
+        self._remaining, self._optional = _keys(of), optional
         self._retries: list[Key] = []
-        self._in_flight = 0
+        self._in_flight: list[Key] = []
+        self._only_optional_left = False
         self._is_final_round = self._ended = False
         self._failure = ""  # why the latest lookup failed
         self._last_response_at = until  # a node's silence counts only from the deadline on
@@ -77,12 +81,12 @@ class KeyReadBack:
         if not self._is_final_round and now >= self._deadline:
             self._is_final_round, self._remaining = True, chain(self._retries, self._remaining)
             self._retries = []
-        while not self._round_failed and self._in_flight < _MAX_IN_FLIGHT:
+        while not self._round_failed and len(self._in_flight) < _MAX_IN_FLIGHT:
             key = next(self._remaining, None)
             if key is None:
                 self._remaining = iter(())
                 break
-            self._in_flight += 1
+            self._in_flight.append(key)
             stream, number = key
             self.transport.ask(key, self._key_prefixes[stream] + b"%09d" % number, now + self._timeout)
         if not self._in_flight:
@@ -90,7 +94,12 @@ class KeyReadBack:
 
     def _end_round(self, now: float) -> None:
         """End a round of lookups: succeed if no key is left, give up on a silent node, or retry later."""
-        if not self._round_failed and not self._retries:
+        is_complete = not self._round_failed and not self._retries
+        if is_complete and self._optional and not self._only_optional_left:
+            self._only_optional_left = self._is_final_round = True
+            self._remaining, self._last_response_at = _keys(self._optional), now
+            self.advance()
+        elif is_complete:
             self._finish(True)
         elif now > self._last_response_at + _GIVE_UP_S:
             self._finish(self._failure or _TOO_LATE)
@@ -106,7 +115,7 @@ class KeyReadBack:
 
         The key is recorded as found or missing, or else queued for a retry.
         """
-        self._in_flight -= 1
+        self._in_flight.remove(key)
         kind, reason = outcome
         lookup_failed = kind in (UNKNOWN, UNSENT)
         self._round_failed = self._round_failed or lookup_failed
@@ -119,7 +128,7 @@ class KeyReadBack:
             self._found_keys.record_found(key, twice=kind == TWICE)
         elif kind in (REFUSED, WRONG) and self._is_final_round:
             self._found_keys.note("missing", key)
-            if kind == WRONG:
+            if kind == WRONG and not self._only_optional_left:
                 self._found_keys.note_wrong(key, reason)
         else:
             self._retries.append(key)
@@ -128,7 +137,10 @@ class KeyReadBack:
 
     def _finish(self, result: bool | str) -> None:
         self.close()
-        self._done(result)
+        if self._only_optional_left:
+            for key in chain(self._in_flight, self._retries, self._remaining):
+                self._found_keys.note("unconfirmed", key)
+        self._done(self._only_optional_left or result)
 
     def close(self) -> None:
         """Stop the read-back and close its transport."""
@@ -137,3 +149,7 @@ class KeyReadBack:
         if self._timer is not None:
             self._timer.cancel()
         self.transport.close()
+
+
+def _keys(of: Mapping[int, Sequence[range]]) -> Iterator[Key]:
+    return ((stream, number) for stream, ranges in of.items() for numbers in ranges for number in numbers)

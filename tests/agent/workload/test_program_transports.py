@@ -135,7 +135,9 @@ def test_client_program_can_read_keys_back(lab, monitor):
     finds = program("print(key, ['found', 'missing', 'twice'][number % 3] if do == 'find' else 'ok')")
     begin(monitor)
     reader = {"node": "n0", "program": finds}
-    read_back = monitor.ask("seek", load="it", of={"2": "0-8"}, within=0.5, streams=[reader])
+    read_back = monitor.ask(
+        "seek", load="it", of={"2": "0-5"}, optional={"2": "6-8"}, within=0.5, streams=[reader]
+    )
     assert read_back == {"nodes": {"n0": True}}
     recorded = WorkloadEvents(monitor.events)
     assert sorted(recorded.found["n0"]["2"]) == [0, 2, 3, 5, 6, 8]

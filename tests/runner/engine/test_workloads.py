@@ -133,6 +133,20 @@ def test_acknowledged_writes_are_read_back_at_the_end_of_the_run(live):
     assert live.written[-1]["nodes"] == {"n1": True, "n2": "refused"}
 
 
+@pytest.mark.parametrize(("counts", "optional"), [(True, {"0": "0-2", "1": "0,4,8-9"}), (False, {})])
+def test_unacknowledged_writes_are_looked_up_only_if_find_counts(live, counts, optional):
+    client = {"program": ["client"]}
+    loads = started(live, {"name": "etcd", "send": client, "find": {**client, "counts": counts}})
+    report(
+        loads, "load", nodes={"n1": {"sent": 3, "refused": {"full": "0"}}, "n2": {"sent": 8, "acked": "5-7"}}
+    )
+    report(loads, "load", nodes={"n2": {"sent": 10, "acked": "1-3"}, "n3": {"sent": 2, "acked": "0-1"}})
+    report(loads, "load", nodes={"n2": {"sent": 8}})  # from the host before a hand-over
+    loads.finish()
+    do, fields = live.driver.link.asked[-1]
+    assert (do, fields["of"], fields["optional"]) == ("seek", {"1": "5-7,1-3", "2": "0-1"}, optional)
+
+
 def test_interrupted_run_skips_the_read_back(live):
     live.loads.begin(0.0)
     live.ended_by = "interrupt"

@@ -232,7 +232,7 @@ CASES = [
     ("nothing_lost", sent(), HELD, "all 300 acknowledged writes are at n1"),
     ("nothing_lost", sent(lost=("n2", 7), times=0), VIOLATED, "s0001n000000007, acknowledged by n2 at 0.7 s, is missing at n1"),
     ("nothing_lost", sent(seeks=False), UNKNOWN, "read back at the end"),
-    ("nothing_twice", sent(walks=True, looks_s=9.0), HELD, "no acknowledged write is duplicated"),
+    ("nothing_twice", sent(walks=True, looks_s=9.0), HELD, "no write is duplicated"),
     ("nothing_twice", sent(lost=("n2", 7), times=2), VIOLATED, "is stored twice at n1"),
     ("nothing_twice", sent(), UNKNOWN, "cannot detect duplicates"),
     ("included", sent(walks=True, looks_s=9.0), HELD, "100% of 300 writes were included within 10s"),
